@@ -3,5 +3,5 @@
 use consensus_bench_suite::REFERENCES;
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::groups(&[1, 100, 1_000, 10_000], &REFERENCES, &consensus_bench_suite::suite())
+    consensus_bench::bench::scenarios_of(&["groups"], &REFERENCES, &consensus_bench_suite::suite())
 }

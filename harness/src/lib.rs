@@ -32,9 +32,9 @@ pub use consensus_bench_gate::{gate, pair};
 pub use consensus_bench_records::{compare, export, history, import, profile, table};
 pub use consensus_bench_report::report;
 pub use consensus_bench_run::{
-    analysis, behaviour, exit, expectation, files, groups, histogram_log, hooks, host, interrupt, load,
-    machine, measure, output, progress, quantity, resources, results, run, safety, scenario, stats, store,
-    suite, threshold, topology,
+    analysis, behaviour, exit, expectation, files, histogram_log, hooks, host, interrupt, load, machine,
+    measure, output, progress, quantity, resources, results, run, safety, scenario, stats, store, suite,
+    threshold, topology,
 };
 use consensus_bench_run::{caller, text};
 pub use consensus_bench_study::{calibration, explore, model, quorum_choice, trial, tune, validate};

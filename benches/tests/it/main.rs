@@ -14,11 +14,13 @@ mod measurements;
 mod model;
 mod outputs;
 mod place;
+mod planted_changes;
 mod processes;
 mod profile;
 mod quorum_choice;
 mod quorums;
 mod report;
+mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
 mod stores;

@@ -33,7 +33,7 @@ pub use exact::{ExactCell, ExactResult, GrowthFit};
 pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
 pub use headline::{guarantee_in_words, outside_or_all, shown_as};
-pub use metrics::{KnownMetric, OF_FAULTS, OF_PHASES, OF_SIZES, head_of};
+pub use metrics::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES, head_of};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{
     Analysis, Basis, Cost, Costs, Crossing, CurveComparison, CurveOutcome, NotRanked, Place, Ranking, Ratio,

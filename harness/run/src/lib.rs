@@ -3,7 +3,6 @@
 
 pub mod costs;
 pub mod expectation;
-pub mod groups;
 pub mod histogram_log;
 pub mod hooks;
 pub mod host;

@@ -6,7 +6,6 @@
 mod args;
 mod aside;
 mod closed;
-mod groups;
 mod matching;
 mod overhead;
 mod profiler;
@@ -25,7 +24,6 @@ use aside::Aside;
 use closed::ClosedLoops;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, Criterion, PlottingBackend};
-pub use groups::groups;
 pub use overhead::{Bare, Commit, overhead};
 pub use profiler::PprofProfiler;
 use samples::Samples;

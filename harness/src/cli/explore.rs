@@ -192,7 +192,7 @@ fn not_repeated(
     let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
     let healthy = (0..report.seeds).map(|index| first.wrapping_add(index)).find(|seed| !broke(seed));
     let Some(seed) = healthy else { return Ok(None) };
-    let schedule = Schedule::borne(&protocol.descriptor(), settings, &report.plan, seed);
+    let schedule = Schedule::of(protocol, settings, &report.plan, seed);
     let found = differs_again(protocol, settings, &schedule)?;
     Ok(found.map(|what| format!("seed {seed}: {what}")))
 }

@@ -29,12 +29,15 @@ pub(super) struct Overrides {
     /// Seed, instead of the scenario's
     #[arg(long)]
     pub(super) seed: Option<u64>,
-    /// How many times as fast the load of phases is sent, in as much less time: 0.01 to 100
+    /// Factor by which the load of phases is sped up: 0.01 to 100
     #[arg(long, value_name = "TIMES", value_parser = speed)]
     pub(super) speed: Option<f64>,
     /// How often each fault is given, instead of the scenario's cycles; in virtual time under how many seeds
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(super) cycles: Option<u32>,
+    /// Megabytes of state in `joining`, or groups in `groups`, instead of the scenario's
+    #[arg(long, value_name = "NUMBER")]
+    pub(super) size: Option<u64>,
 }
 
 fn speed(text: &str) -> Result<f64, String> {
@@ -61,6 +64,13 @@ impl Overrides {
         scenario.seed = self.seed.unwrap_or(scenario.seed);
         if let Some(cycles) = self.cycles {
             repeat_faults(scenario, cycles as usize);
+        }
+        match self.size.map(|size| scenario.with_size(size)) {
+            Some(Some(sized)) => *scenario = sized,
+            Some(None) => {
+                eprintln!("{}: it has no state and no groups, so --size changes nothing", scenario.name)
+            }
+            None => {}
         }
         if self.speed.is_some() && scenario.phases.is_empty() {
             eprintln!("{}: it has no phases, so --speed changes nothing", scenario.name);
@@ -119,6 +129,7 @@ impl Overrides {
         flag("seed", self.seed.map(|seed| seed.to_string()));
         flag("speed", self.speed.map(|speed| speed.to_string()));
         flag("cycles", self.cycles.map(|cycles| cycles.to_string()));
+        flag("size", self.size.map(|size| size.to_string()));
         flags
     }
 }

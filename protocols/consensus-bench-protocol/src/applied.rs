@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
 
+use crate::change::Standing;
 use crate::client_rule::ClientRule;
 use crate::command::{Command, CommandId};
 use crate::id_set::IdSet;
 use crate::operation::Mix;
 use crate::registers::Registers;
-use crate::replica::{Slot, Time};
+use crate::replica::{Change, Members, Slot, Time};
+use crate::state_data;
 use crate::wire::WireError;
 
 /// What applying a command did.
@@ -276,6 +278,7 @@ fn chain(digest: u64, slot: Slot, command: u64) -> u64 {
 #[derive(Clone, Debug, Default)]
 pub struct Application {
     log: Arc<Mutex<AppliedLog>>,
+    standing: Arc<Mutex<Standing>>,
     /// When the replica below it started, for [`Boot::now`](crate::Boot::now).
     started: Time,
 }
@@ -288,7 +291,11 @@ impl Application {
 
     /// The same above a replica that starts now.
     pub(crate) fn started(order: Order, now: Time) -> Self {
-        Application { log: Arc::new(Mutex::new(AppliedLog::new(order))), started: now }
+        Application {
+            log: Arc::new(Mutex::new(AppliedLog::new(order))),
+            standing: Arc::default(),
+            started: now,
+        }
     }
 
     /// The same, and commands also read and write registers where there is a mix of them. Where clients gather the answers of
@@ -313,14 +320,42 @@ impl Application {
     /// replica's [`restore`](Application::restore).
     pub fn snapshot(&self) -> (Option<Slot>, Bytes) {
         let log = self.log();
-        (log.last_slot(), log.encode())
+        (log.last_slot(), state_data::attach(log.encode(), self.noted().state_bytes))
     }
 
     /// Replaces the state by a snapshot. Violations already seen here are kept.
     pub fn restore(&self, snapshot: Bytes) -> Result<(), WireError> {
+        let (snapshot, state_bytes) = state_data::detach(snapshot)?;
         let mut log = self.log();
         *log = log.restored(snapshot)?;
+        self.noted().state_bytes = state_bytes;
         Ok(())
+    }
+
+    /// Does the application's part of a change, before the replica is given it.
+    pub fn prepare(&self, change: &Change) {
+        if let Change::Compact { state_bytes } = *change {
+            self.noted().state_bytes = state_bytes;
+        }
+    }
+
+    /// The replica has applied these members, from its log or with a snapshot. A joint configuration is not noted.
+    pub fn note_members(&self, members: Members) {
+        self.noted().members = Some(members);
+    }
+
+    /// The replica has finished a [`Change::Compact`].
+    pub fn note_compaction(&self) {
+        self.noted().compactions += 1;
+    }
+
+    /// What changes have made of the replica.
+    pub fn standing(&self) -> Standing {
+        self.noted().clone()
+    }
+
+    fn noted(&self) -> MutexGuard<'_, Standing> {
+        self.standing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the command took effect here.

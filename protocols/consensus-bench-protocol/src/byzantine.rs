@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::behaviour::Behaviour;
 use crate::command::Command;
-use crate::replica::{AfterFailedFlush, Effects, Input, Replica, ReplicaId, Slot, Time, TimerId};
+use crate::replica::{AfterFailedFlush, Change, Effects, Input, Replica, ReplicaId, Slot, Time, TimerId};
 
 /// A state machine whose messages can be twisted by its own replica.
 pub trait Corruptible: Replica {
@@ -145,6 +145,10 @@ impl<R: Corruptible> Replica for Byzantine<R> {
 
     fn read(&mut self, now: Time, reads: Vec<Command>, effects: &mut Effects<Self>) -> Vec<Command> {
         self.core.read(now, reads, effects)
+    }
+
+    fn change(&mut self, now: Time, change: Change, effects: &mut Effects<Self>) {
+        self.core.change(now, change, effects);
     }
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {

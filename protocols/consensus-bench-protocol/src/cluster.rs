@@ -9,13 +9,14 @@ use thiserror::Error;
 
 use crate::applied::{AppliedLog, Order};
 use crate::behaviour::Behaviour;
+use crate::change::{ChangeError, Standing};
 use crate::client_rule::ClientRule;
 use crate::command::{Command, CommandId};
 use crate::counters::Counters;
 use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
 use crate::operation::Mix;
 use crate::phases::Phases;
-use crate::replica::{Misbehaviour, ReplicaId, Slot, View};
+use crate::replica::{Change, Misbehaviour, ReplicaId, Slot, View};
 use crate::tunable::LiveError;
 
 /// A command took effect.
@@ -376,6 +377,16 @@ pub trait Cluster: Send + Sync {
     /// Whether a replica answers who reads what it holds, whatever the others say; none where clients can't ask it.
     async fn answers_reads(&self, _id: ReplicaId) -> Option<bool> {
         None
+    }
+
+    /// Asks a replica for a change that the protocol [supports](crate::Protocol::supports), without waiting for it.
+    fn change(&self, _at: ReplicaId, _change: Change) -> Result<(), ChangeError> {
+        Err(ChangeError::Unsupported)
+    }
+
+    /// What changes have made of a replica.
+    fn standing(&self, _id: ReplicaId) -> Standing {
+        Standing::default()
     }
 
     /// Changes a tunable while the cluster runs, on every live replica and on those that restart. It

@@ -65,6 +65,7 @@ mod applied;
 mod behaviour;
 mod byzantine;
 mod causes;
+mod change;
 mod client;
 mod client_rule;
 mod cluster;
@@ -95,6 +96,7 @@ mod role;
 mod seat;
 mod settings;
 pub mod simulation;
+mod state_data;
 mod storage;
 mod submit;
 mod timers;
@@ -106,6 +108,7 @@ pub use applied::{Application, Applied, AppliedLog, Order};
 pub use behaviour::Behaviour;
 pub use byzantine::{Byzantine, Corruptible};
 pub use causes::{Caused, caused, ignore_causes, watch_causes};
+pub use change::{ChangeError, Standing};
 pub use client::{Offer, SharedClient};
 pub use client_rule::{ClientRule, Seal};
 pub use cluster::{
@@ -135,8 +138,8 @@ pub use pool::{Places, Pool};
 pub use protocol::Protocol;
 pub use quorums::{Quorums, no_quorums};
 pub use replica::{
-    AfterFailedFlush, Delivery, EffectQueues, Effects, Input, Misbehaviour, Rejection, Replica, ReplicaId,
-    Slot, SyncToken, Time, TimerChange, TimerId, View,
+    AfterFailedFlush, Change, Delivery, EffectQueues, Effects, Input, Members, Misbehaviour, Rejection,
+    Replica, ReplicaId, Slot, SyncToken, Time, TimerChange, TimerId, View,
 };
 pub use replica_cluster::{Boot, DriverOptions, ReplicaCluster};
 pub use replicas::{ClusterSpec, Replicas};
@@ -144,6 +147,7 @@ pub use role::Role;
 pub use seat::Seat;
 pub use settings::Settings;
 pub use simulation::{Answered, Costs, SharedCores, SimulatedCluster, Simulation, SimulationSpec, Spread};
+pub use state_data::MOST_STATE_BYTES;
 pub use storage::{FaultyDisk, OpenLog, Records, Recovered, StorageSpec, Store, Wal};
 pub use submit::{SUBMIT_DEADLINE, submit_and_wait};
 pub use timers::Timers;

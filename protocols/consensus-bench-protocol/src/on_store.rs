@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::descriptor::Descriptor;
 use crate::launch_error::LaunchError;
 use crate::protocol::Protocol;
+use crate::replica::Change;
 use crate::replicas::{ClusterSpec, Replicas};
 use crate::settings::Settings;
 use crate::simulation::{Simulation, SimulationSpec};
@@ -42,6 +43,10 @@ impl Protocol for OnStore {
 
     fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
         self.protocol.election_window(timing, settings)
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        self.protocol.supports(change)
     }
 
     fn slowest_start(&self) -> Duration {

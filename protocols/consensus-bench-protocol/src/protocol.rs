@@ -10,6 +10,7 @@ use crate::cluster::Cluster;
 use crate::descriptor::{Descriptor, check_size};
 use crate::launch_error::LaunchError;
 use crate::launch_spec::LaunchSpec;
+use crate::replica::Change;
 use crate::replicas::{ClusterSpec, Replicas};
 use crate::settings::Settings;
 use crate::simulation::{Simulation, SimulationSpec};
@@ -38,6 +39,11 @@ pub trait Protocol: Send + Sync {
     /// the library, and an interval of heartbeats.
     fn election_window(&self, timing: Timing, _settings: &Settings) -> (Duration, Duration) {
         (timing.election_min, timing.election_max)
+    }
+
+    /// Whether its replicas make changes of this kind. Scenarios with others say *unsupported*, and schedules have none.
+    fn supports(&self, _change: &Change) -> bool {
+        false
     }
 
     /// How long a cluster may take to start, or a replica to come back, on a busy machine.

@@ -1,5 +1,6 @@
 //! The sans-IO contract: time, messages and randomness go in as data, effects come out as data.
 
+use std::collections::BTreeSet;
 use std::ops::Add;
 use std::time::Duration;
 
@@ -61,6 +62,26 @@ pub struct SyncToken(pub u64);
 /// A term, view, ballot or epoch: whatever the protocol numbers its leaders by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct View(pub u64);
+
+/// The replicas that vote. At the launch these are all; the others run too, and may be added again.
+pub type Members = BTreeSet<ReplicaId>;
+
+/// What an operator asks of a replica. It has no answer: the operator looks at the replica's
+/// [`Standing`](crate::Standing), and asks again until that shows the change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Change {
+    /// Of the leader: these are to be the members, whatever was asked for before. New ones catch up before they vote.
+    /// Replicas [note](crate::Application::note_members) the members that they apply.
+    Members(Members),
+    /// Of the leader: this member is to lead.
+    Leader(ReplicaId),
+    /// Of any replica: take a snapshot, drop the log before it, and [note](crate::Application::note_compaction) that.
+    Compact {
+        /// Data that the application holds from now on, and so every snapshot. The driver sees to it.
+        state_bytes: u64,
+    },
+}
 
 /// What happens to a replica.
 #[derive(Debug)]
@@ -143,6 +164,10 @@ pub trait Replica: Send + Sized + 'static {
     fn read(&mut self, _now: Time, reads: Vec<Command>, _effects: &mut Effects<Self>) -> Vec<Command> {
         reads
     }
+
+    /// Begins a change that the protocol [supports](crate::Protocol::supports). One that is under way, or that this
+    /// replica can't make now, is ignored.
+    fn change(&mut self, _now: Time, _change: Change, _effects: &mut Effects<Self>) {}
 
     /// Ends a round of inputs.
     fn flush(&mut self, _now: Time, _effects: &mut Effects<Self>) {}

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use async_trait::async_trait;
 use openraft::Config;
 use protocol_core::{
-    AppliedLog, ClientRule, Cluster, Degradation, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError,
-    LaunchError, LaunchSpec, Mix, Network, Observation, ReplicaId, Request, Seat, SharedClient, StorageSpec,
-    View,
+    AppliedLog, Change, ChangeError, ClientRule, Cluster, Degradation, DiskFault, DiskFaultError, DiskSeen,
+    Fault, FaultError, LaunchError, LaunchSpec, Mix, Network, Observation, ReplicaId, Request, Seat,
+    SharedClient, Standing, StorageSpec, View,
 };
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
@@ -25,6 +25,8 @@ pub(crate) struct OpenraftCluster {
     storage: StorageSpec,
     client: Arc<SharedClient>,
     client_task: JoinHandle<()>,
+    /// Whether the other replicas are in other processes, whose coordinator knows which of them run.
+    is_apart: bool,
     lives: Mutex<Vec<Option<Life>>>,
 }
 
@@ -50,6 +52,7 @@ impl OpenraftCluster {
             storage: spec.storage.clone(),
             client,
             client_task,
+            is_apart: !ReplicaId::all(spec.replicas).all(Seat::is_here),
             lives: Mutex::default(),
         };
         match cluster.start_all().await {
@@ -170,6 +173,18 @@ impl Cluster for OpenraftCluster {
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
         self.nodes.get(id.index()).map(|node| node.disk.seen()).unwrap_or_default()
+    }
+
+    fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        change.check(
+            at,
+            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_apart)),
+        )?;
+        self.nodes[at.index()].change(change).ok_or(ChangeError::Down(at))
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        self.nodes.get(id.index()).map(|node| node.application().standing()).unwrap_or_default()
     }
 
     fn observe(&self) -> Observation {

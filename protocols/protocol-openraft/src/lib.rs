@@ -10,6 +10,7 @@
 //! measured with the same log and the same application, but without this crate's network and client.
 
 mod append_stream;
+mod changes;
 mod cluster;
 mod environment;
 mod gate;
@@ -30,7 +31,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use openraft::{Config, SnapshotPolicy};
 use protocol_core::{
-    Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation, Particulars,
+    Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation, Particulars,
     Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec, Timing,
     Tunable, check_size,
 };
@@ -117,6 +118,10 @@ impl Protocol for Openraft {
             particulars: Particulars { heap_varies: true, ..Particulars::default() },
             ..Descriptor::new("openraft", Family::Raft)
         }
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        matches!(change, Change::Members(_) | Change::Leader(_) | Change::Compact { .. })
     }
 
     fn election_window(&self, timing: Timing, _: &Settings) -> (Duration, Duration) {

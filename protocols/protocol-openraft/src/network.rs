@@ -16,8 +16,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, OptionalSend, RPCTypes};
 use protocol_core::ReplicaId;
@@ -27,6 +27,9 @@ use crate::append_stream::{Incoming, Outgoing, Reply};
 use crate::environment::{Carrier, Environment, RealTime, Tasks};
 use crate::marks::Marks;
 use crate::types::{Answer, Question, Raft, Rpc, Snapshot, TypeConfig};
+
+/// A follower answers a snapshot when it has saved it, at least as fast as this.
+const SLOW_DISK_BYTES_PER_S: u64 = 10_000_000;
 
 pub(crate) type CallError<E> = RPCError<TypeConfig<E>>;
 
@@ -197,6 +200,9 @@ impl<E: Environment> Endpoint<E> {
             Question::Append(request) => Answer::Append(raft.append_entries(request).await.ok()?),
             Question::Vote(request) => Answer::Vote(raft.vote(request).await.ok()?),
             Question::PreVote(request) => Answer::Vote(raft.pre_vote(request).await.ok()?),
+            Question::TransferLeader(request) => {
+                Answer::TransferLeader(raft.handle_transfer_leader(request).await.ok()?)
+            }
             Question::Snapshot { vote, meta, state } => {
                 let snapshot = Snapshot { meta, snapshot: state };
                 Answer::Snapshot(raft.install_full_snapshot(vote, snapshot).await.ok()?)
@@ -404,13 +410,27 @@ impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
             Answer::Snapshot(response) => Some(response),
             _ => None,
         };
+        let saving = Duration::from_secs(state.len() as u64 / SLOW_DISK_BYTES_PER_S);
         let question = Question::Snapshot { vote, meta, state };
-        let patience = option.soft_ttl() + transfer;
+        let patience = option.soft_ttl() + transfer + saving;
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
             answer = self.ask(question, RPCTypes::InstallSnapshot, patience, expected) => Ok(answer?),
         }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig<E>>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig<E>>, CallError<E>> {
+        let expected = |answer| match answer {
+            Answer::TransferLeader(response) => Some(response),
+            _ => None,
+        };
+        self.ask(Question::TransferLeader(request), RPCTypes::TransferLeader, option.hard_ttl(), expected)
+            .await
     }
 
     fn backoff(&self) -> Option<Backoff> {

@@ -9,13 +9,14 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Config, Instant as _};
 use protocol_core::{
-    Application, CounterCell, Fault, FaultError, FaultyDisk, Inbox, LaunchError, Network, Offer, ReplicaId,
-    ReplicaStatus, Request, SharedClient,
+    Application, Change, CounterCell, Fault, FaultError, FaultyDisk, Inbox, LaunchError, Network, Offer,
+    ReplicaId, ReplicaStatus, Request, SharedClient,
 };
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
+use crate::changes::Changes;
 use crate::environment::{RealTime, Tasks};
 use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
@@ -40,6 +41,7 @@ pub(crate) struct Node {
     requests: Mutex<Option<mpsc::UnboundedSender<Request>>>,
     endpoint: Mutex<Option<Arc<Endpoint<RealTime>>>>,
     raft: Mutex<Option<Raft>>,
+    changes: Mutex<Option<Changes<RealTime>>>,
     application: Mutex<Application>,
     failure: Mutex<Option<String>>,
 }
@@ -54,6 +56,13 @@ impl Node {
                 endpoint.receive(from, message);
             }
         })
+    }
+
+    /// Begins a change; none when the replica is down.
+    pub(crate) fn change(&self, change: Change) -> Option<()> {
+        let endpoint = held(&self.endpoint).clone()?;
+        held(&self.changes).as_ref()?.begin(change, &endpoint.tasks);
+        Some(())
     }
 
     pub(crate) fn application(&self) -> Application {
@@ -96,6 +105,7 @@ impl Node {
         self.live.store(false, Relaxed);
         *held(&self.requests) = None;
         *held(&self.raft) = None;
+        *held(&self.changes) = None;
         if let Some(endpoint) = held(&self.endpoint).take() {
             endpoint.close();
         }
@@ -169,6 +179,7 @@ impl Life {
             log.flushed(),
         ));
         let (sender, requests) = mpsc::unbounded_channel();
+        *held(&node.changes) = Some(Changes::new(raft.clone(), application.clone()));
         *held(&node.application) = application;
         *held(&node.failure) = None;
         *held(&node.raft) = Some(raft.clone());

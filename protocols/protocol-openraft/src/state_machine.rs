@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use protocol_core::{Application, Slot};
+use protocol_core::{Application, ReplicaId, Slot};
 
 use crate::environment::{Environment, RealTime};
 use crate::log_store::{LogStore, SavedSnapshot};
@@ -31,6 +31,12 @@ impl<E: Environment> StateMachine<E> {
         StateMachine { application, log, last_applied: None, membership: StoredMembership::default() }
     }
 
+    fn note_members(&self) {
+        if let [voters] = &self.membership.membership().get_joint_config()[..] {
+            self.application.note_members(voters.iter().map(|&id| ReplicaId(id as u32)).collect());
+        }
+    }
+
     /// Applies `first` and all entries that are ready behind it, under one lock.
     fn apply_ready<S>(
         &mut self,
@@ -52,6 +58,7 @@ impl<E: Environment> StateMachine<E> {
                 }
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
+                    self.note_members();
                 }
                 EntryPayload::Blank => {}
             }
@@ -102,6 +109,7 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
         self.application.restore(state.clone()).map_err(invalid)?;
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
+        self.note_members();
         self.log.save_snapshot(SavedSnapshot { meta: meta.clone(), state }).await
     }
 

@@ -11,8 +11,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use protocol_core::{Command, Message, MessageKind, Wire, WireError};
@@ -161,6 +161,8 @@ pub enum Question<E: Environment> {
         /// From [`Application::snapshot`](protocol_core::Application::snapshot).
         state: Bytes,
     },
+    /// A leader names its successor.
+    TransferLeader(TransferLeaderRequest<TypeConfig<E>>),
 }
 
 /// Answers to [`Question`]s.
@@ -175,6 +177,8 @@ pub enum Answer<E: Environment> {
     Vote(VoteResponse<TypeConfig<E>>),
     /// To [`Question::Snapshot`].
     Snapshot(SnapshotResponse<TypeConfig<E>>),
+    /// To [`Question::TransferLeader`].
+    TransferLeader(TransferLeaderResponse<TypeConfig<E>>),
 }
 
 impl<E: Environment> Message for Rpc<E> {

@@ -1,6 +1,7 @@
 //! consensus-bench adapter over TiKV's [`raft`]: one [`RawNode`](raft::RawNode) as a
 //! [`Replica`](protocol_core::Replica).
 
+mod members;
 mod messages;
 mod reads;
 mod replica;
@@ -10,8 +11,8 @@ mod transfers;
 use std::time::Duration;
 
 use protocol_core::{
-    ClusterSpec, Constraint, Descriptor, DriverOptions, Family, Floors, LaunchError, Operation, Protocol,
-    Quorums, Replicas, Role, Settings, Situation, StorageSpec, Timing, Tunable,
+    Change, ClusterSpec, Constraint, Descriptor, DriverOptions, Family, Floors, LaunchError, Operation,
+    Protocol, Quorums, Replicas, Role, Settings, Situation, StorageSpec, Timing, Tunable,
 };
 
 pub use messages::{RaftMessage, Record};
@@ -114,6 +115,10 @@ impl Protocol for RaftRs {
             ],
             ..Descriptor::new("raft-rs", Family::Raft)
         }
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        matches!(change, Change::Members(_) | Change::Leader(_) | Change::Compact { .. })
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {

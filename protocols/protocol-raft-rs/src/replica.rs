@@ -7,12 +7,13 @@
 use std::time::Duration;
 
 use protocol_core::{
-    Application, Boot, Command, CommandId, Effects, Input, LaunchError, Operation, Rejection, Replica,
-    ReplicaId, Settings, Slot, SyncToken, Time, TimerId, Timing, View,
+    Application, Boot, Change, Command, CommandId, Effects, Input, LaunchError, Members, Operation,
+    Rejection, Replica, ReplicaId, Settings, Slot, SyncToken, Time, TimerId, Timing, View,
 };
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Config, INVALID_ID, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole};
 
+use crate::members::{self, node_id, replica_of};
 use crate::messages::{RaftMessage, Record};
 use crate::reads::Reads;
 use crate::storage::LogStore;
@@ -81,6 +82,8 @@ pub struct RaftReplica {
     node: RawNode<LogStore>,
     transfers: Transfers,
     reads: Reads,
+    /// The members that this replica works towards while it leads.
+    wanted: Option<Members>,
     /// Whether reads are entries of the log.
     reads_in_log: bool,
     tick: Duration,
@@ -95,15 +98,6 @@ pub struct RaftReplica {
     bytes_since_checkpoint: usize,
     application: Application,
     boot_snapshot: Option<bytes::Bytes>,
-}
-
-/// Replicas count from 0, the library from 1.
-fn node_id(replica: ReplicaId) -> u64 {
-    u64::from(replica.0) + 1
-}
-
-fn replica_of(node: u64) -> Option<ReplicaId> {
-    (node != INVALID_ID).then(|| ReplicaId((node - 1) as u32))
 }
 
 impl RaftReplica {
@@ -147,6 +141,7 @@ impl RaftReplica {
             node,
             transfers: Transfers::new(ticks(timing.election_max)),
             reads: Reads::default(),
+            wanted: None,
             reads_in_log: settings.get(&Operation::LOG_READS) != 0.0,
             tick,
             durable,
@@ -210,6 +205,12 @@ impl RaftReplica {
     fn redirect(&self, commands: impl IntoIterator<Item = CommandId>, effects: &mut Effects<Self>) {
         let leader = replica_of(self.node.raft.leader_id);
         commands.into_iter().for_each(|command| effects.reject(Rejection { command, leader }));
+    }
+
+    /// Whether the library has work for this round, the next step of a change of members included.
+    fn has_ready(&mut self) -> bool {
+        self.wanted.take_if(|wanted| !members::step_towards(&mut self.node, wanted));
+        self.node.has_ready()
     }
 
     fn handle_ready(&mut self, mut ready: Ready, effects: &mut Effects<Self>) {
@@ -287,6 +288,13 @@ impl RaftReplica {
             if entry.data.is_empty() {
                 continue;
             }
+            if entry.entry_type == EntryType::EntryConfChange {
+                match members::apply(&mut self.node, &entry) {
+                    Ok(configuration) => self.node.mut_store().configure(configuration),
+                    Err(error) => self.application.log().violate(format!("slot {}: {error}", entry.index)),
+                }
+                continue;
+            }
             match Command::from_encoded(entry.data) {
                 Ok(command) => effects.deliver(Slot(entry.index), command),
                 Err(error) => self.application.log().violate(format!("slot {}: {error}", entry.index)),
@@ -326,6 +334,7 @@ impl Replica for RaftReplica {
     type Record = Record;
 
     fn step(&mut self, _now: Time, input: Input<RaftMessage>, effects: &mut Effects<Self>) {
+        self.node.mut_store().reached(self.applied);
         match input {
             Input::Start => {
                 if let Some(snapshot) = self.boot_snapshot.take() {
@@ -361,8 +370,31 @@ impl Replica for RaftReplica {
         Vec::new()
     }
 
+    fn change(&mut self, _now: Time, change: Change, effects: &mut Effects<Self>) {
+        match change {
+            Change::Members(wanted) => self.wanted = Some(wanted),
+            Change::Leader(next) if self.node.raft.state == StateRole::Leader => {
+                self.node.transfer_leader(node_id(next))
+            }
+            // The library still reads entries that it does not count as applied.
+            Change::Compact { .. } if self.snapshot_sync.is_none() => {
+                let store = self.node.mut_store();
+                store.reached(self.applied);
+                store.compact(self.applied);
+                if self.durable
+                    && let Some(records) = store.checkpoint()
+                {
+                    effects.checkpoint(records);
+                }
+                self.application.note_compaction();
+            }
+            _ => {}
+        }
+    }
+
     fn flush(&mut self, _now: Time, effects: &mut Effects<Self>) {
-        while self.node.has_ready() {
+        self.node.mut_store().reached(self.applied);
+        while self.has_ready() {
             let ready = self.node.ready();
             self.handle_ready(ready, effects);
         }

@@ -7,11 +7,12 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protobuf::Message as _;
-use protocol_core::{Application, Slot};
-use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
+use protocol_core::Application;
+use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::storage::{GetEntriesContext, RaftState, Storage};
 use raft::{Error, NO_LIMIT, Result, StorageError};
 
+use crate::members::voters;
 use crate::messages::Record;
 
 /// Entries of one replica.
@@ -21,7 +22,11 @@ pub struct LogStore {
     truncated: (u64, u64),
     entries: VecDeque<Entry>,
     hard_state: HardState,
+    /// Index up to which the application has been given everything, and the members there: what a snapshot covers.
+    reached: u64,
     members: ConfState,
+    /// Members after the entries of this round, which the application gets when the round is over.
+    next_members: Option<ConfState>,
     application: Application,
 }
 
@@ -33,6 +38,8 @@ impl LogStore {
             entries: VecDeque::new(),
             hard_state: HardState::default(),
             members: ConfState::from(((1..=replicas as u64).collect::<Vec<_>>(), Vec::new())),
+            reached: 0,
+            next_members: None,
             application,
         }
     }
@@ -52,7 +59,27 @@ impl LogStore {
         }
         // Commit indices are written without a sync of their own, so one may outlive its entries.
         self.hard_state.commit = self.hard_state.commit.min(self.last());
+        // Or be lost without them. A change of members is proposed after the last one was committed, and a replica that is two
+        // changes behind could find a majority that shares no member with the present one.
+        let mut changes =
+            self.entries.iter().rev().filter(|entry| entry.entry_type == EntryType::EntryConfChange);
+        self.hard_state.commit = self.hard_state.commit.max(changes.nth(1).map_or(0, |entry| entry.index));
+        self.reached(self.truncated.0);
         state
+    }
+
+    /// The members have changed in this round.
+    pub(crate) fn configure(&mut self, members: ConfState) {
+        self.application.note_members(voters(&members));
+        self.next_members = Some(members);
+    }
+
+    /// Between two rounds: the application has everything up to this index.
+    pub(crate) fn reached(&mut self, index: u64) {
+        self.reached = index;
+        if let Some(members) = self.next_members.take() {
+            self.members = members;
+        }
     }
 
     /// Index of the snapshot point, 0 when there is none.
@@ -81,14 +108,14 @@ impl LogStore {
         let metadata = snapshot.get_metadata();
         self.truncated = (metadata.index, metadata.term);
         self.entries.clear();
+        self.configure(metadata.get_conf_state().clone());
         self.hard_state.commit = self.hard_state.commit.max(metadata.index);
         self.hard_state.term = self.hard_state.term.max(metadata.term);
     }
 
     /// Drops entries up to `index`, but none that the application has not applied yet.
     pub(crate) fn compact(&mut self, index: u64) {
-        let applied = self.application.log().last_slot().map_or(0, |slot| slot.0);
-        let index = index.min(applied);
+        let index = index.min(self.reached);
         while self.entries.front().is_some_and(|entry| entry.index <= index) {
             if let Some(entry) = self.entries.pop_front() {
                 self.truncated = (entry.index, entry.term);
@@ -111,7 +138,7 @@ impl LogStore {
 
     fn snapshot_now(&self) -> Option<Snapshot> {
         let (slot, data) = self.application.snapshot();
-        let Slot(index) = slot?;
+        let index = Some(slot.map_or(0, |slot| slot.0).max(self.reached)).filter(|&index| index > 0)?;
         let mut snapshot = Snapshot { data, ..Snapshot::default() };
         let metadata = snapshot.mut_metadata();
         metadata.index = index;

@@ -22,6 +22,12 @@ pub fn in_memory(folder: &Path) -> Option<&'static str> {
     }
 }
 
+/// The room that is left where a folder is; none where the system does not say.
+pub fn free_bytes(folder: &Path) -> Option<u64> {
+    let found = rustix::fs::statvfs(folder).ok()?;
+    Some(found.f_bavail.saturating_mul(found.f_frsize))
+}
+
 /// A temporary folder for logs: beside this program where the usual one is in memory.
 pub fn log_folder() -> io::Result<TempDir> {
     let usual = tempfile::tempdir()?;

@@ -156,6 +156,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     lower("unavailability_ns_max", "ns"),
     lower("first_commit_ns", "ns"),
     lower("recovered_ns", "ns"),
+    lower("restart_ns", "ns"),
     lower("new_term_ns", "ns"),
     lower("new_leader_ns", "ns"),
     lower("backlog_drain_ns", "ns"),
@@ -172,6 +173,21 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     describes("reads_answered_share", "1"),
     describes("flushes_held", "1"),
     describes("flushes_failed", "1"),
+    // Changes of members, and replicas that need a snapshot.
+    lower("changed_ns", "ns"),
+    describes("changed_ns_floor", "ns"),
+    lower("snapshot_bytes_sent", "bytes"),
+    lower("leader_cpu_ns", "ns").of_cpu(),
+];
+
+/// Metrics of many groups in one process, whose number comes before them.
+pub const OF_GROUPS: &[KnownMetric] = &[
+    lower("heap_bytes_per_group", "bytes"),
+    lower("idle_cpu_ns_per_group_and_s", "ns").of_cpu(),
+    lower("busy_response_ns_p50", "ns"),
+    lower("busy_response_ns_p99", "ns"),
+    lower("idle_response_ns_p50", "ns"),
+    lower("idle_response_ns_p99", "ns"),
 ];
 
 /// Metrics of a cluster's size, which comes before them.
@@ -190,6 +206,10 @@ const COUNTED: &[KnownMetric] = &[
     // Of reads that come one by one; the way of reading comes before the name.
     lower("messages_per_read", "1"),
     lower("rounds_per_read", "1"),
+    // Of a cluster without load.
+    lower("idle_messages_per_s", "1/s"),
+    lower("messages_per_change", "1"),
+    describes("messages_per_change_floor", "1"),
     describes("leader_bytes_share", "1"),
     lower("growth_exponent", "1"),
     // Faults.
@@ -219,7 +239,7 @@ const COUNTED: &[KnownMetric] = &[
 /// If it has none: a metric that nobody defined is a mistake in this program.
 fn known(name: &str) -> KnownMetric {
     let own = name.split(OF).next().unwrap_or(name);
-    let all = [OF_PHASES, OF_FAULTS, OF_SIZES, COUNTED];
+    let all = [OF_PHASES, OF_FAULTS, OF_GROUPS, OF_SIZES, COUNTED];
     let found = all.into_iter().flatten().find(|known| known.name == own);
     *found.unwrap_or_else(|| panic!("{own} is missing in results/metrics.rs"))
 }
@@ -260,7 +280,7 @@ mod tests {
 
     #[test]
     fn each_metric_has_one_line_and_one_unit() {
-        let all = || [OF_PHASES, OF_FAULTS, OF_SIZES, COUNTED].into_iter().flatten();
+        let all = || [OF_PHASES, OF_FAULTS, OF_GROUPS, OF_SIZES, COUNTED].into_iter().flatten();
         let names: BTreeSet<&str> = all().map(|known| known.name).collect();
         assert_eq!(names.len(), all().count());
         for known in all() {

@@ -5,11 +5,13 @@ use super::{ExactPlan, FaultConfig, FaultPlan, KneeSearch, Measure, Scenario, Sw
 /// Long enough to send something.
 const PHASE_S: f64 = 0.2;
 const RATE_PER_S: f64 = 1_000.0;
+/// Megabytes of state, or groups.
+const SIZE: u64 = 2;
 
 impl Scenario {
     /// The same scenario, in a fraction of a second per part.
     pub fn brief(&self) -> Scenario {
-        let mut brief = self.clone();
+        let mut brief = self.with_size(SIZE).unwrap_or_else(|| self.clone());
         for phase in &mut brief.phases {
             phase.requests = None;
             phase.duration_s = phase.duration_s.min(PHASE_S);

@@ -2,8 +2,8 @@
 
 use super::{
     CostsConfig, ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Measure,
-    NetworkConfig, Phase, PlannedFault, Scenario, ScenarioError, StorageConfig, Sweep, Target, TimingConfig,
-    VirtualFaultPlan,
+    NetworkConfig, Phase, PlannedFault, Scenario, ScenarioError, Series, StorageConfig, Sweep, Target,
+    TimingConfig, VirtualFaultPlan,
 };
 
 use crate::output::{printable, shown};
@@ -58,7 +58,8 @@ impl Checker<'_> {
             Measure::Exact(plan) => self.check_exact(scenario, plan)?,
             Measure::VirtualFaultTolerance(plan) => self.check_virtual_faults(scenario, plan)?,
         }
-        if scenario.measure.needs_phases() {
+        self.check_series(scenario)?;
+        if scenario.measure.needs_phases() && scenario.series().is_none() {
             self.require(!scenario.phases.is_empty(), "phase", "[]", "at least one phase")?;
             let measured = scenario.measured_phase().is_some();
             self.require(measured, "phase", "none measured", "at least one `steady` or `stress` phase")?;
@@ -67,6 +68,26 @@ impl Checker<'_> {
             self.require(none, "phase", "given", "none: this kind of measurement generates its own load")?;
         }
         scenario.phases.iter().enumerate().try_for_each(|(index, phase)| self.check_phase(index, phase))
+    }
+
+    fn check_series(&self, scenario: &Scenario) -> Result<(), ScenarioError> {
+        let all_within = |key, sizes: &[u64], most, allowed| {
+            sizes.iter().try_for_each(|&size| self.within(key, size as f64, 1.0, most, allowed))
+        };
+        match scenario.series() {
+            None | Some(Series::Disks) => return Ok(()),
+            Some(Series::Groups(counts)) => return all_within("groups", &counts, 1e6, "1 to 1000000"),
+            Some(Series::Joining(sizes)) => {
+                all_within("state in MB", &sizes, protocol_core::MOST_STATE_BYTES as f64 / 1e6, "1 to 2000")?
+            }
+            Some(Series::Members) => {}
+        }
+        self.require(
+            scenario.replicas >= 3,
+            "replicas",
+            scenario.replicas,
+            "at least 3: with fewer, a member that is away leaves no quorum",
+        )
     }
 
     fn check_network(&self, network: &NetworkConfig) -> Result<(), ScenarioError> {
@@ -257,9 +278,9 @@ impl Checker<'_> {
     }
 
     fn check_fault_list(&self, scenario: &Scenario, faults: &[FaultConfig]) -> Result<(), ScenarioError> {
-        // Without a list it is the disks that fail.
+        // Every series restarts replicas.
         let has_disks = !faults.is_empty() || scenario.storage == StorageConfig::Wal;
-        let allowed = "faults in `[[scenario.measure.fault]]`, or `storage = \"wal\"` for those of disks";
+        let allowed = "faults in `[[scenario.measure.fault]]`, or `storage = \"wal\"` for a built-in series";
         self.require(has_disks, "measure.fault", "[]", allowed)?;
         let names: Vec<String> = faults.iter().map(FaultConfig::name).collect();
         for (index, fault) in faults.iter().enumerate() {

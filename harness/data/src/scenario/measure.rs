@@ -87,15 +87,6 @@ impl Measure {
         }
     }
 
-    /// Whether its faults are those of disks.
-    pub fn breaks_disks(&self) -> bool {
-        match self {
-            Measure::FaultTolerance(plan) => plan.faults.is_empty(),
-            Measure::VirtualFaultTolerance(plan) => plan.faults.is_empty(),
-            _ => false,
-        }
-    }
-
     /// Whether it runs in virtual time, over links of a topology.
     pub fn is_virtual(&self) -> bool {
         matches!(self, Measure::Exact(_) | Measure::VirtualFaultTolerance(_))

@@ -7,6 +7,7 @@ mod file;
 mod measure;
 mod place;
 mod planned;
+mod series;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -31,6 +32,7 @@ pub use measure::{
 };
 pub use place::Place;
 pub use planned::{DiskTrouble, PlannedFault};
+pub use series::{Procedure, Series};
 
 /// The seed of scenarios that don't say one.
 pub const USUAL_SEED: u64 = 1;

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use crate::policy::{Policy, PolicyError};
 use crate::report::Tier;
-use crate::results::{KnownMetric, OF_FAULTS, OF_PHASES, OF_SIZES};
+use crate::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
 use crate::run::Pair;
-use crate::scenario::Measure;
+use crate::scenario::{Measure, Scenario, Series};
 
 impl Policy {
     /// Refuses targets for what these pairs do not measure. A metric that only some runs have passes here, and so does
@@ -18,7 +18,7 @@ impl Policy {
         }
         let of_pair = |pair: &Pair| {
             let row = format!("{}/{}", pair.scenario.name, pair.name);
-            names_of(&pair.scenario.measure).into_iter().map(move |name| (row.clone(), name))
+            names_of(&pair.scenario).into_iter().map(move |name| (row.clone(), name))
         };
         let known: Vec<(String, String)> = pairs.iter().flat_map(of_pair).collect();
         self.check_names(path, Tier::Targets, known.iter().map(|(row, name)| (row.as_str(), name.as_str())))
@@ -26,15 +26,21 @@ impl Policy {
 }
 
 /// The metrics that a real run may have.
-fn names_of(measure: &Measure) -> Vec<String> {
+fn names_of(scenario: &Scenario) -> Vec<String> {
     let after = |prefix: String, metrics: &[KnownMetric]| {
         metrics.iter().map(|metric| format!("{prefix}_{}", metric.name)).collect::<Vec<_>>()
     };
-    let own: Vec<String> = match measure {
-        Measure::FaultTolerance(plan) => {
+    let own: Vec<String> = match (scenario.series(), &scenario.measure) {
+        (Some(Series::Groups(counts)), _) => {
+            counts.iter().flat_map(|count| after(format!("groups_{count}"), OF_GROUPS)).collect()
+        }
+        (Some(series @ (Series::Members | Series::Joining(_))), _) => {
+            series.procedures().iter().flat_map(|procedure| after(procedure.name(), OF_FAULTS)).collect()
+        }
+        (_, Measure::FaultTolerance(plan)) => {
             plan.planned().iter().flat_map(|fault| after(fault.name(), OF_FAULTS)).collect()
         }
-        Measure::Scalability(sweep) => {
+        (_, Measure::Scalability(sweep)) => {
             let of_size = |&size: &usize| {
                 let of_clients = |clients| format!("replicas_{size}_clients_{clients}_throughput_per_s");
                 let peaks = after(format!("replicas_{size}"), OF_SIZES);

@@ -1,9 +1,8 @@
 //! Faults of disks: a row per fault and protocol, in real and in virtual time.
 
-use super::faults::{faults_not_measured, names_of, verdict};
-use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
-use crate::results::{FaultResult, Metric, ScenarioResult};
+use super::quantity;
+use super::sheet::{Sheet, by_fault, violation, with_interval};
+use crate::results::{FaultResult, Metric};
 
 const HEADS: [&str; 7] = [
     "fault",
@@ -21,32 +20,16 @@ const LEGEND: &str = "Medians over the cycles, from the fault on. Another leads:
                       restarted; commands missing: acknowledged, and not on every replica in the end. Control: the same without\n\
                       a fault.";
 
-/// All faults of rows that have some; nothing when none has.
-pub fn disks_table(rows: &[&ScenarioResult]) -> String {
-    if rows.iter().all(|result| result.faults.is_empty()) {
-        return String::new();
-    }
-    let mut table = empty_table(&HEADS, false);
-    for name in names_of(rows) {
-        for result in rows {
-            let fault = result.faults.iter().find(|fault| fault.fault == name);
-            if let Some(fault) = fault.filter(|fault| fault.not_measured.is_none()) {
-                table.add_row(row(result, fault));
-            }
-        }
-    }
-    let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    let mut parts = vec![lines_of(&table), LEGEND.into()];
-    parts.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
-    parts.extend(rows.iter().filter(measured).map(|result| verdict(result)));
-    parts.join("\n")
-}
+pub(super) const DISKS: Sheet = Sheet {
+    title: "When a disk fails",
+    legend: LEGEND,
+    heads: &HEADS,
+    lines: |result| by_fault(result, cells),
+};
 
-fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
+fn cells(fault: &FaultResult) -> Vec<Option<String>> {
     let seen = DiskSights::of(fault);
-    let cells = [seen.unavailable, seen.another_leads, seen.answers_reads, Some(seen.replica), seen.witness];
-    let cells = cells.into_iter().map(|cell| cell.unwrap_or_else(|| NOTHING.into()));
-    [fault.fault.clone(), result.protocol.clone()].into_iter().chain(cells).collect()
+    vec![seen.unavailable, seen.another_leads, seen.answers_reads, Some(seen.replica), seen.witness]
 }
 
 /// What a fault of a disk did, in words; none where it was not looked for.
@@ -70,12 +53,11 @@ impl DiskSights {
         let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
         let time = |name: &str| {
             let metric = metric(name)?;
-            let shown = quantity::in_unit(metric.value, "ns");
+            let shown = with_interval(metric);
             // A number that some cycles did not come to is not the median of all.
             let all = metric.n as usize == fault.cycles.len();
             Some(if all { shown } else { format!("{shown} ({}/{})", metric.n, fault.cycles.len()) })
         };
-        let count = |count: u64| quantity::count(count as f64);
         let witness = ["flushes_held", "flushes_failed"].into_iter().filter_map(metric);
         let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
         DiskSights {
@@ -83,11 +65,8 @@ impl DiskSights {
             another_leads: time("new_leader_ns")
                 .or_else(|| metric("replaced_share").map(|share| answer(share, "yes", "never"))),
             answers_reads: metric("reads_answered_share").map(|share| answer(share, "yes", "no")),
-            replica: match (fault.lost, fault.applied_twice) {
-                (0, 0) => replica(metric("stopped_share"), metric("restart_needed_share")),
-                (0, twice) => format!("{} commands twice", count(twice)),
-                (lost, _) => format!("{} commands missing", count(lost)),
-            },
+            replica: violation(fault)
+                .unwrap_or_else(|| replica(metric("stopped_share"), metric("restart_needed_share"))),
             witness: (witness > 0.0).then(|| quantity::count(witness)),
         }
     }
@@ -118,6 +97,7 @@ mod tests {
 
     use super::*;
     use crate::files;
+    use crate::table::series::series_table;
 
     #[test]
     fn what_never_happened_is_said() {
@@ -134,9 +114,9 @@ mod tests {
             fault("flush_error_follower", &[&[(unavailable, 1e6), (reads, 0.0)], &restarted[..]].concat()),
             FaultResult { not_measured: Some("out of reach".into()), ..fault("disk_full_leader", &[]) },
         ];
-        let shown = disks_table(&[&results[0]]);
+        let shown = series_table(&DISKS, &[&results[0]]);
         assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
         insta::assert_snapshot!(shown);
-        assert_eq!(disks_table(&[]), "");
+        assert_eq!(series_table(&DISKS, &[]), "");
     }
 }

@@ -16,6 +16,8 @@ mod notes;
 mod phases;
 mod ranking;
 mod scalability;
+mod series;
+mod sheet;
 mod throughput;
 mod virtual_faults;
 mod virtual_load;
@@ -25,6 +27,8 @@ pub use disks::DiskSights;
 pub use faults::faults_not_measured;
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;
+pub use series::{sheet_of, sheet_table};
+pub use sheet::{Sheet, SheetLine};
 pub use throughput::search_ended_by;
 pub use width::fit_terminal;
 mod resources;
@@ -72,13 +76,15 @@ pub fn scenario_table(results: &[ScenarioResult]) -> String {
 
 /// What is shown depends on what was measured.
 fn body(rows: &[&ScenarioResult]) -> String {
+    if let Some(sheet) = sheet_of(&rows[0].scenario) {
+        return series::series_table(sheet, rows);
+    }
     let parts = match &rows[0].scenario.measure {
         Measure::Load => vec![table(rows), phases::phases_table(rows)],
         Measure::Throughput(_) => vec![table(rows), throughput::throughput_table(rows)],
         Measure::Latency => vec![latency::latency_table(rows)],
         Measure::Resources => vec![table(rows), resources_table(rows)],
         Measure::Scalability(_) => vec![scalability_table(rows)],
-        measure if measure.breaks_disks() => vec![disks::disks_table(rows)],
         Measure::FaultTolerance(_) => vec![faults::faults_table(rows)],
         Measure::Exact(plan) if plan.costs.is_none() => {
             vec![exact::exact_table(rows), dissemination::dissemination_table(rows)]

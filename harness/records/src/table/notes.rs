@@ -8,7 +8,7 @@ use crate::results::{ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, Ti
 pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
-    let loads = rows[0].scenario.measure.needs_phases();
+    let loads = rows[0].scenario.measure.needs_phases() && rows[0].scenario.series().is_none();
     if loads && rows.iter().any(|result| no_numbers(result).is_none()) {
         note("Response times; below a value its 95 % interval (± its wider side); - is not measured.".into());
         let batches: Vec<String> = rows.iter().filter_map(|result| batches(result)).collect();

@@ -7,10 +7,11 @@ use super::material::{Rows, by_scenario};
 use super::reasons::said_once;
 use super::story::{is_rising, metric_of, shown};
 use crate::results::{ExactCell, ExactResult, Outcome, ScenarioResult, head_of};
-use crate::scenario::Measure;
+use crate::scenario::{Measure, Series};
 use crate::table::quantity::{self, NOTHING};
 use crate::table::{
     DiskSights, empty_table, faults_not_measured, held_back, lines_of, missing_numbers, search_ended_by,
+    sheet_of, sheet_table,
 };
 
 /// Faults that have a column, at most.
@@ -34,6 +35,14 @@ pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -
 }
 
 fn table(rows: &Rows) -> String {
+    // The sheet of disks is too long.
+    let scenario =
+        rows.all.first().map(|first| &first.scenario).filter(|one| one.series() != Some(Series::Disks));
+    if let Some(sheet) = scenario.and_then(sheet_of) {
+        let head = format!("{}: {}", rows.scenario, sheet.title.to_lowercase());
+        let table = sheet_table(sheet, &rows.shown().collect::<Vec<_>>());
+        return [head].into_iter().chain(table).chain(notes(rows)).collect::<Vec<_>>().join("\n");
+    }
     let (about, columns) = columns(rows);
     let place = place(rows);
     let heads: Vec<&str> =
@@ -133,7 +142,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 sizes.map(|size| metric(&format!("{size} replicas"), format!("replicas_{size}_peak_per_s")));
             ("most commits per second by size, in a closed loop".into(), peak.collect())
         }
-        measure if measure.breaks_disks() => {
+        _ if first.scenario.series() == Some(Series::Disks) => {
             ("time without a commit when a disk fails, and the replica then".into(), DISKS.map(disk).into())
         }
         Measure::FaultTolerance(_) | Measure::VirtualFaultTolerance(_) => {

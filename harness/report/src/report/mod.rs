@@ -2,11 +2,11 @@
 //! and the data of every chart for other tools.
 
 pub mod charts;
-mod disks;
 mod hosts;
 pub mod identity;
 mod imports;
 pub mod material;
+mod sheets;
 pub mod story;
 
 mod advice;

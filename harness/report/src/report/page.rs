@@ -9,7 +9,7 @@ use super::identity::{Looks, definitions};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 use super::story::Story;
-use super::{advice, disks, figures, hosts, imports, overview, profiles};
+use super::{advice, figures, hosts, imports, overview, profiles, sheets};
 use crate::compare::Comparison;
 
 const STYLE: &str = include_str!("report.css");
@@ -32,7 +32,7 @@ pub fn page(material: &Material) -> String {
             section("overview", "At a glance", overview::glance(material, &story, &looks)),
             section("protocols", "Protocol by protocol", overview::protocols(&story, &looks)),
             section("results", "Every protocol under every scenario", overview::matrix(&story, &looks)),
-            section("disks", "When a disk fails", disks::section(material, &looks)),
+            section("series", "Disks, members and groups", sheets::section(material, &looks)),
             section("hosts", "Host by host", hosts::section(material, &looks)),
             section("advice", "What to change", advice::section(material, &cards)),
             section("charts", "Charts", figures::all(&cards, &looks, detail)),

@@ -1,5 +1,6 @@
 //! From records to numbers: the metrics of a phase, with intervals from its blocks of time.
 
+mod changes;
 mod conduct;
 mod disks;
 mod dissemination;
@@ -17,6 +18,7 @@ use protocol_core::{Counters, Floors, MessageKind};
 
 pub use crate::results::OF;
 pub use crate::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
+pub(crate) use changes::{ChangeCycle, change_floor, change_metrics, transfer_floor};
 pub use conduct::{LinkTimes, Looks, conduct, conduct_of_phase};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
 pub use dissemination::{Churn, Dissemination, dissemination_metrics};
@@ -24,6 +26,7 @@ pub(crate) use exact::closed_loop_metrics;
 pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metrics};
 pub(crate) use generators::{GeneratorRecord, names as names_of_generators};
 pub use latency::latency_metrics;
+pub(crate) use outage::restart_metric;
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
     read_metrics, succession_metrics,

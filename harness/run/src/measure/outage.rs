@@ -244,6 +244,12 @@ pub fn succession_metrics(seen: &[Succession], seed: u64) -> Vec<Metric> {
     seen.map(|(name, times)| median_metric(name, times, seed)).collect()
 }
 
+/// How long it took to start crashed replicas again, which for a library is to open and read their logs.
+pub(crate) fn restart_metric(crashes: &[FaultMarks], seed: u64) -> Option<Metric> {
+    let times: Vec<f64> = crashes.iter().map(|marks| (marks.ended_ns - marks.end_ns) as f64).collect();
+    (!times.is_empty()).then(|| median_metric("restart_ns", times, seed))
+}
+
 pub(super) fn median_metric(name: &str, values: Vec<f64>, seed: u64) -> Metric {
     let value = median(&values.iter().collect::<Vec<_>>());
     let bounds = bootstrap_interval(&values, RESAMPLES, seed, median);

@@ -2,7 +2,10 @@
 
 mod blow;
 mod fault_script;
+mod groups;
 mod live;
+mod operator;
+mod procedures;
 mod real_time;
 mod standing;
 mod virtual_time;
@@ -39,7 +42,7 @@ use crate::progress::Progress;
 use crate::results::{ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, ScenarioResult, TimingUsed};
 use crate::safety::Registers;
 pub use crate::scenario::MOST_GENERATORS;
-use crate::scenario::{Measure, Scenario, StorageConfig};
+use crate::scenario::{Measure, Scenario, Series, StorageConfig};
 use crate::suite::sizes;
 use crate::topology::{self, Topology, TopologyError};
 
@@ -175,6 +178,13 @@ impl Pair {
         progress: &Progress,
         result: &mut ScenarioResult,
     ) -> Result<(), RunError> {
+        match self.scenario.series() {
+            Some(Series::Groups(counts)) => return groups::run(self, &counts, progress, result),
+            Some(series @ (Series::Members | Series::Joining(_))) => {
+                return procedures::run(self, &series.procedures(), folder, progress, result);
+            }
+            _ => {}
+        }
         match &self.scenario.measure {
             Measure::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Measure::FaultTolerance(plan) => real_time::faults::run(self, plan, folder, progress, result),

@@ -2,11 +2,12 @@
 
 use std::array;
 
-use protocol_core::{Behaviour, Descriptor, Settings};
+use protocol_core::{Behaviour, Descriptor, Protocol, Settings};
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::operator::Task;
 use super::schedule::{Action, Conditions, Plan, Schedule, Step};
 use crate::run::bears_faults;
 
@@ -62,6 +63,31 @@ impl Schedule {
         }
         schedule
     }
+
+    /// The same with the changes of members and the snapshots that the protocol supports.
+    pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
+        let mut schedule = Schedule::borne(&protocol.descriptor(), settings, plan, seed);
+        let is_supported =
+            |step: &Step| step.action.task().is_some_and(|(task, _)| task.is_supported(protocol));
+        schedule.steps.extend(operator_steps(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
+        schedule.steps.sort_by_key(|step| step.at_us);
+        schedule
+    }
+}
+
+/// In every other schedule an operator is at work. Drawn from its own stream, so that the faults are the same without.
+fn operator_steps(plan: &Plan) -> Vec<Step> {
+    const OPERATOR: u64 = 3;
+    let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
+    random.set_stream(OPERATOR);
+    // With fewer members fewer Byzantine replicas would be tolerated.
+    let tasks = if plan.liars == 0 && random.random_bool(0.5) { random.random_range(1..=30) } else { 0 };
+    let step = |_| {
+        let task = Task::ALL[random.random_range(0..Task::ALL.len())];
+        let action = Action::by_operator(task, random.random_range(0..plan.replicas as u32));
+        Step { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), action }
+    };
+    (0..tasks).map(step).collect()
 }
 
 /// Each Byzantine replica starts with one behaviour and may change to others. Drawn from its own stream, so
@@ -327,8 +353,10 @@ mod tests {
 
     #[test]
     fn a_schedule_survives_json() {
-        let schedule = Schedule::draw(&Plan { liars: 2, behaviours: &Behaviour::LIES, ..plan(9) });
+        let mut schedule = Schedule::draw(&Plan { liars: 2, behaviours: &Behaviour::LIES, ..plan(9) });
+        schedule.steps.extend(Task::ALL.map(|task| Step { at_us: 7, action: Action::by_operator(task, 2) }));
         let json = serde_json::to_string(&schedule).unwrap();
+        assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");
         assert_eq!(serde_json::from_str::<Schedule>(&json).unwrap(), schedule);
     }
 }

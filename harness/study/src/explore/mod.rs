@@ -2,6 +2,7 @@
 //! clients were promised. A schedule that breaks a promise is made smaller until a person can read it.
 
 mod draw;
+mod operator;
 mod panics;
 mod repeat;
 mod run;

@@ -32,7 +32,7 @@ pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option
     let descriptor = protocol.descriptor();
     let plan = Plan { replicas: descriptor.size_for(Plan::default().replicas), ..Plan::default() };
     (0..SCHEDULES).find_map(|seed| {
-        let schedule = Schedule::borne(&descriptor, settings, &plan, seed);
+        let schedule = Schedule::of(protocol, settings, &plan, seed);
         differs_again(protocol, settings, &schedule).ok().flatten()
     })
 }

@@ -11,6 +11,7 @@ use protocol_core::{
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::operator::Operator;
 use super::panics;
 use super::schedule::{Action, Schedule, Step};
 use crate::run::simulate;
@@ -159,6 +160,7 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
 struct Run {
     order: Order,
     simulation: Box<dyn Simulation>,
+    operator: Operator,
     down: Vec<bool>,
     paused: Vec<bool>,
     /// Whose disk refused a flush at some time.
@@ -190,6 +192,7 @@ impl Run {
         let mut run = Run {
             order: descriptor.order,
             simulation,
+            operator: Operator::new(schedule.replicas),
             down: vec![false; schedule.replicas],
             paused: vec![false; schedule.replicas],
             may_stop: vec![false; schedule.replicas],
@@ -247,7 +250,8 @@ impl Run {
         while self.simulation.now() < until && !self.is_storm() {
             let look_at = (self.simulation.now() + LOOK_EVERY).min(until);
             self.simulation.run_until(look_at);
-            self.look();
+            let now = self.look();
+            self.operator.follow_up(&now, &mut *self.simulation);
         }
     }
 
@@ -255,6 +259,10 @@ impl Run {
     /// before the restart.
     fn act(&mut self, action: Action) -> Result<(), ExploreError> {
         self.look();
+        if let Some((task, replica)) = action.task() {
+            self.operator.begin(task, replica, &mut *self.simulation);
+            return Ok(());
+        }
         let applies = match action {
             Action::Crash { replica } => !self.down[replica as usize],
             Action::Restart { replica } => self.down[replica as usize],
@@ -355,6 +363,7 @@ impl Run {
     /// Ends all faults, and waits until commands are answered and replicas stand at the same point.
     fn recover(&mut self, schedule: &Schedule) -> Result<(), ExploreError> {
         self.act(Action::Heal)?;
+        self.operator.add_all();
         for replica in 0..schedule.replicas as u32 {
             self.act(Action::Resume { replica })?;
             self.act(Action::Restart { replica })?;
@@ -377,7 +386,8 @@ impl Run {
             let probes = first_probe..self.submitted;
             let missing = probes.clone().filter(|&id| !self.acknowledged.contains(CommandId(id))).count();
             let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
-            if missing == 0 && level {
+            let are_members = self.operator.follow_up(&observation, &mut *self.simulation);
+            if missing == 0 && level && are_members {
                 return Ok(());
             }
             if self.is_storm() {
@@ -389,8 +399,9 @@ impl Run {
                 let counts: Vec<u64> = observation.replicas.iter().map(|replica| replica.delivered).collect();
                 let what = format!(
                     "{RECOVERY:?} after all faults ended {missing} of {} new commands were not \
-                     answered, and replicas applied {counts:?} commands",
-                    probes.end - probes.start
+                     answered, and replicas applied {counts:?} commands{}",
+                    probes.end - probes.start,
+                    if are_members { "" } else { "; not all are members again" }
                 );
                 self.break_promise(Promise::Liveness, what);
                 return Ok(());

@@ -9,8 +9,11 @@ use protocol_core::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::operator::Task;
 use crate::behaviour;
 
+/// Stands for the operator in an [`Action`], which can have no new variants: released programs may match all of them.
+const OPERATOR: u32 = u32::MAX;
 /// Short against the horizon, so that leaders change often; long against [`Conditions`], so that a
 /// healed cluster can keep one.
 const TIMING: Timing = Timing {
@@ -104,6 +107,17 @@ pub enum Action {
 }
 
 impl Action {
+    /// A task of the operator.
+    pub(super) fn by_operator(task: Task, replica: u32) -> Action {
+        Action::Degrade { from: OPERATOR, to: replica, extra_delay_us: task as u64, loss: 0.0 }
+    }
+
+    /// The operator's task, if it is one.
+    pub(super) fn task(self) -> Option<(Task, ReplicaId)> {
+        let Action::Degrade { from: OPERATOR, to, extra_delay_us, .. } = self else { return None };
+        Some((*Task::ALL.get(extra_delay_us as usize)?, ReplicaId(to)))
+    }
+
     /// What it does to which replica's disk; none where it is a fault of anything else.
     pub fn of_disk(self) -> Option<(ReplicaId, DiskFault)> {
         match self {
@@ -143,25 +157,66 @@ impl Action {
 
 /// An action and its time, in microseconds since the start.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "WrittenStep", into = "WrittenStep")]
 pub struct Step {
     /// When.
     pub at_us: u64,
     /// What.
-    #[serde(flatten)]
     pub action: Action,
+}
+
+/// A step as JSON has it.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum WrittenStep {
+    Task {
+        at_us: u64,
+        change: Task,
+        replica: u32,
+    },
+    Fault {
+        at_us: u64,
+        #[serde(flatten)]
+        action: Action,
+    },
+}
+
+impl From<Step> for WrittenStep {
+    fn from(Step { at_us, action }: Step) -> Self {
+        match action.task() {
+            Some((change, ReplicaId(replica))) => WrittenStep::Task { at_us, change, replica },
+            None => WrittenStep::Fault { at_us, action },
+        }
+    }
+}
+
+impl From<WrittenStep> for Step {
+    fn from(written: WrittenStep) -> Self {
+        match written {
+            WrittenStep::Task { at_us, change, replica } => {
+                Step { at_us, action: Action::by_operator(change, replica) }
+            }
+            WrittenStep::Fault { at_us, action } => Step { at_us, action },
+        }
+    }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>12.3} ms  ", self.at_us as f64 / 1e3)?;
-        match self.action {
-            action if let Some((replica, fault)) = action.of_disk() => match fault {
+        if let Some((task, replica)) = self.action.task() {
+            return write!(f, "{task} {replica}");
+        }
+        if let Some((replica, fault)) = self.action.of_disk() {
+            return match fault {
                 DiskFault::Stall => write!(f, "the disk of {replica} stands still"),
                 DiskFault::Slow(by) => write!(f, "flushes of {replica} take {by:?} more"),
                 DiskFault::Heal => write!(f, "the disk of {replica} works again"),
                 DiskFault::FailOnce => write!(f, "the next flush of {replica} fails"),
                 _ => write!(f, "all flushes of {replica} fail"),
-            },
+            };
+        }
+        match self.action {
             Action::Crash { replica } => write!(f, "crash {replica}"),
             Action::Restart { replica } => write!(f, "restart {replica}"),
             Action::Pause { replica } => write!(f, "pause {replica}"),

@@ -94,7 +94,7 @@ pub fn sweep(
                 return;
             }
             let seed = sweep.plan.seed.wrapping_add(index);
-            let schedule = Schedule::borne(&descriptor, settings, &sweep.plan, seed);
+            let schedule = Schedule::of(protocol, settings, &sweep.plan, seed);
             let Ok(ran) = stoppable(limit, || run(protocol, settings, &schedule)) else {
                 next.store(sweep.seeds, Relaxed);
                 return;
@@ -154,7 +154,7 @@ fn shrink_first_of_each(
             continue;
         }
         shrunk.push(promise);
-        let schedule = Schedule::borne(&protocol.descriptor(), settings, &sweep.plan, finding.seed);
+        let schedule = Schedule::of(protocol, settings, &sweep.plan, finding.seed);
         // What goes differently each time can't be made smaller: each attempt would fail or pass by chance.
         if let Some(what) = differs_again(protocol, settings, &schedule)? {
             finding.violations.push(Violation { promise: Promise::Health, what });

@@ -12,7 +12,8 @@ use super::{FRAME_HEADER_BYTES, Inbox};
 use crate::replica::ReplicaId;
 use crate::wire::Message;
 
-const LARGEST_FRAME: usize = 256 << 20;
+/// Room for the largest snapshot.
+const LARGEST_FRAME: usize = i32::MAX as usize;
 /// Messages encoded into one write, at most.
 const WRITE_BATCH: usize = 256;
 

@@ -124,6 +124,10 @@ impl<R: Replica> Driver<R> {
                 Event::Tune(name, value) => {
                     self.replica.step(now, Input::Tune { name, value }, &mut self.effects);
                 }
+                Event::Change(change) => {
+                    self.application.prepare(&change);
+                    self.replica.change(now, change, &mut self.effects);
+                }
                 Event::Wake => {}
             }
         }

@@ -26,6 +26,7 @@ use tokio::task::JoinHandle;
 
 use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
+use crate::change::{ChangeError, Standing};
 use crate::client::SharedClient;
 use crate::client_rule::{ClientRule, Seal};
 use crate::cluster::{Cluster, Fault, FaultError, Observation, Request};
@@ -35,7 +36,7 @@ use crate::launch_error::LaunchError;
 use crate::launch_spec::LaunchSpec;
 use crate::network::{Degradation, Inbox, Network, NetworkSpec};
 use crate::operation::Mix;
-use crate::replica::{Replica, ReplicaId, Time, View};
+use crate::replica::{Change, Replica, ReplicaId, Time, View};
 use crate::role::Role;
 use crate::seat::Seat;
 use crate::storage::{FaultyDisk, StorageSpec, Store, Wal};
@@ -142,6 +143,8 @@ pub struct ReplicaCluster<R: Replica> {
     group_commit: bool,
     /// Which commands read, if any do.
     mix: Option<Mix>,
+    /// Whether the other replicas are in other processes, whose coordinator knows which of them run.
+    is_apart: bool,
     /// Tunables that were changed since the launch.
     live: Mutex<BTreeMap<&'static str, f64>>,
     tasks: tokio::sync::Mutex<Vec<Option<JoinHandle<()>>>>,
@@ -194,6 +197,7 @@ impl<R: Replica> ReplicaCluster<R> {
             linger: Arc::new(linger),
             group_commit: spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0,
             mix: Mix::of_log(&spec.settings).filter(|_| order == Order::Total),
+            is_apart: Seat::current().is_some(),
             live: Mutex::default(),
             tasks: tokio::sync::Mutex::new((0..spec.replicas).map(|_| None).collect()),
         };
@@ -434,6 +438,18 @@ impl<R: Replica> Cluster for ReplicaCluster<R> {
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
         self.disks.get(id.index()).map(FaultyDisk::seen).unwrap_or_default()
+    }
+
+    fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        change.check(
+            at,
+            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_apart)),
+        )?;
+        self.nodes[at.index()].post(Event::Change(change)).map_err(|_| ChangeError::Down(at))
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        self.nodes.get(id.index()).map(|node| held(&node.application).standing()).unwrap_or_default()
     }
 
     fn set_live(&self, name: &str, value: f64) -> Result<(), LiveError> {

@@ -11,7 +11,7 @@ use crate::applied::Application;
 use crate::behaviour::Behaviour;
 use crate::cluster::{ReplicaStatus, Request};
 use crate::counters::CounterCell;
-use crate::replica::{Misbehaviour, Replica, ReplicaId, SyncToken, Time};
+use crate::replica::{Change, Misbehaviour, Replica, ReplicaId, SyncToken, Time};
 
 /// What happens to a replica, from outside its task.
 pub(super) enum Event<R: Replica> {
@@ -23,6 +23,7 @@ pub(super) enum Event<R: Replica> {
     Synced(u64, SyncToken, Result<Time, String>),
     Link(ReplicaId, bool),
     Corrupt(Behaviour),
+    Change(Change),
     /// A tunable has another value.
     Tune(&'static str, f64),
     /// Nothing happened, but the task should look up.

@@ -16,6 +16,7 @@ use super::node::{Item, Node};
 use super::{Answered, Costs, Simulation, SimulationSpec};
 use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
+use crate::change::{ChangeError, Standing};
 use crate::client_rule::{ClientRule, Seal};
 use crate::cluster::{Fault, FaultError, Observation};
 use crate::command::{Command, CommandId};
@@ -23,7 +24,7 @@ use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
 use crate::launch_error::LaunchError;
 use crate::network::{Degradation, LinkSpec};
 use crate::operation::Mix;
-use crate::replica::{Input, Replica, ReplicaId, Time, TimerId, View};
+use crate::replica::{Change, Input, Replica, ReplicaId, Time, TimerId, View};
 use crate::replica_cluster::{Boot, DriverOptions};
 use crate::storage::StorageSpec;
 use crate::tunable::{LiveError, Tunable};
@@ -327,6 +328,16 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
         let disk = self.nodes.get(id.index()).and_then(|node| node.disk.as_ref());
         disk.map(Disk::seen).unwrap_or_default()
+    }
+
+    fn change(&mut self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        change.check(at, &Vec::from_iter(self.nodes.iter().map(|node| node.replica.is_some())))?;
+        self.arrive(at, Item::Change(change));
+        Ok(())
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        self.nodes.get(id.index()).map(|node| node.application.standing()).unwrap_or_default()
     }
 
     fn set_live(&mut self, name: &str, value: f64) -> Result<(), LiveError> {

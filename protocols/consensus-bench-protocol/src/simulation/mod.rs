@@ -35,11 +35,12 @@ pub use links::Links;
 pub use node::skewed;
 
 use crate::applied::AppliedLog;
+use crate::change::{ChangeError, Standing};
 use crate::cluster::{Fault, FaultError, Observation, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
 use crate::network::LinkSpec;
-use crate::replica::{ReplicaId, Slot, Time};
+use crate::replica::{Change, ReplicaId, Slot, Time};
 use crate::settings::Settings;
 use crate::timing::Timing;
 use crate::tunable::LiveError;
@@ -194,6 +195,16 @@ pub trait Simulation: Send {
     /// What the latest fault of a replica's disk did since it was given.
     fn disk_seen(&self, _id: ReplicaId) -> DiskSeen {
         DiskSeen::default()
+    }
+
+    /// Asks a replica for a change that the protocol [supports](crate::Protocol::supports), without waiting for it.
+    fn change(&mut self, _at: ReplicaId, _change: Change) -> Result<(), ChangeError> {
+        Err(ChangeError::Unsupported)
+    }
+
+    /// What changes have made of a replica.
+    fn standing(&self, _id: ReplicaId) -> Standing {
+        Standing::default()
     }
 
     /// Changes a tunable now, as [`Cluster::set_live`](crate::Cluster::set_live) does.

@@ -10,7 +10,7 @@ use crate::cluster::ReplicaStatus;
 use crate::command::CommandId;
 use crate::counters::Counters;
 use crate::held::Held;
-use crate::replica::{Effects, Misbehaviour, Replica, ReplicaId, SyncToken, TimerId};
+use crate::replica::{Change, Effects, Misbehaviour, Replica, ReplicaId, SyncToken, TimerId};
 
 const KEPT_ACCUSATIONS: usize = 64;
 
@@ -24,6 +24,7 @@ pub(super) enum Item<M> {
     FlushFailed(SyncToken),
     Link(ReplicaId, bool),
     Corrupt(Behaviour),
+    Change(Change),
     /// A tunable has another value.
     Tune(&'static str, f64),
     /// Clients' commands have waited long enough for others.

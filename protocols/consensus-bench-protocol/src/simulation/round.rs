@@ -34,7 +34,8 @@ impl<R: Replica> SimulatedCluster<R> {
             self.nodes[id.index()].failure = Some("a flush of its log failed".into());
             return false;
         }
-        let Node { replica: Some(replica), inbox, effects, held, counters, .. } = &mut self.nodes[id.index()]
+        let Node { replica: Some(replica), inbox, effects, held, counters, application, .. } =
+            &mut self.nodes[id.index()]
         else {
             return false;
         };
@@ -53,6 +54,11 @@ impl<R: Replica> SimulatedCluster<R> {
                     counters.drained_messages += 1;
                     work += self.costs.message_ns + self.costs.byte_ns * f64::from(bytes);
                     Input::Message { from, message }
+                }
+                Item::Change(change) => {
+                    application.prepare(&change);
+                    replica.change(now, change, effects);
+                    continue;
                 }
                 Item::Timer(timer) => Input::Timer(timer),
                 Item::Link(peer, up) => Input::Link { peer, up },

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use protocol_core::{
-    Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Observation, Protocol, Replicas, Settings,
-    Simulation, SimulationSpec, Timing,
+    Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Observation, Protocol, Replicas,
+    Settings, Simulation, SimulationSpec, Timing,
 };
 
 /// Characters of a cause that are shown.
@@ -103,6 +103,10 @@ impl Protocol for Noted<'_> {
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         note(spec.replicas, "in virtual time", spec.seed, &spec.settings);
         self.0.replicas(spec)
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        self.0.supports(change)
     }
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {

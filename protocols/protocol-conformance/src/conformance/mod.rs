@@ -23,6 +23,7 @@
 )]
 
 pub mod bench;
+pub mod changes;
 pub mod commits;
 pub mod counts;
 pub mod disks;
@@ -227,6 +228,10 @@ macro_rules! log {
                 soak::{leaders_crash_and_restart_under_load}
             }
             virtually {
+                changes::{
+                    a_removed_member_is_not_needed_and_can_be_added_again, the_leader_moves,
+                    a_replica_behind_a_compaction_gets_the_whole_state,
+                }
                 commits::{answers_tell_what_every_replica_applied}
                 counts::{what_replicas_count_adds_up}
                 disks::{nothing_is_acknowledged_while_too_many_disks_stand_still}

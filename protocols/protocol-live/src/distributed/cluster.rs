@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use protocol_core::{
-    AppliedLog, ClientRule, Cluster, Descriptor, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError,
-    HostUse, HostsMeasured, LaunchError, LaunchSpec, LiveError, Mix, NetworkKind, Observation, ProcessUse,
-    ReplicaId, ReplicaStatus, Request, SharedClient, StorageSpec, patient,
+    AppliedLog, Change, ChangeError, ClientRule, Cluster, Descriptor, DiskFault, DiskFaultError, DiskSeen,
+    Fault, FaultError, HostUse, HostsMeasured, LaunchError, LaunchSpec, LiveError, Mix, NetworkKind,
+    Observation, ProcessUse, ReplicaId, ReplicaStatus, Request, SharedClient, Standing, StorageSpec, patient,
 };
 use tokio::sync::oneshot;
 
@@ -326,6 +326,16 @@ impl Cluster for DistributedCluster {
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
         self.replicas.get(id.index()).map(|replica| replica.link.state().disk).unwrap_or_default()
+    }
+
+    fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        change.check(at, &Vec::from_iter(self.replicas.iter().map(|replica| replica.link.is_up())))?;
+        self.replicas[at.index()].link.ask(Task::Change(at, change), drop);
+        Ok(())
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        self.replicas.get(id.index()).map(|replica| replica.link.state().standing).unwrap_or_default()
     }
 
     fn set_live(&self, name: &str, value: f64) -> Result<(), LiveError> {

@@ -18,7 +18,8 @@ use async_trait::async_trait;
 use clients::{Guest, Invitation};
 use cluster::DistributedCluster;
 use protocol_core::{
-    Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Settings, Simulation, SimulationSpec, Timing,
+    Change, Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Settings, Simulation, SimulationSpec,
+    Timing,
 };
 
 use crate::assignment::{Assignment, Start};
@@ -53,6 +54,10 @@ impl Protocol for Distributed {
 
     fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
         self.protocol.election_window(timing, settings)
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        self.protocol.supports(change)
     }
 
     fn slowest_start(&self) -> Duration {

@@ -112,6 +112,9 @@ async fn obey(
             Order::Task(Task::SetLive { name, value }) => {
                 Report::Done(cluster.set_live(&name, value).map_err(|error| error.to_string()))
             }
+            Order::Task(Task::Change(at, change)) => {
+                Report::Done(cluster.change(at, change).map_err(|error| error.to_string()))
+            }
             Order::Task(Task::Audit) => {
                 Report::Audited(cluster.audit().into_iter().next().map(|(_, log)| Box::new(log)))
             }
@@ -128,6 +131,7 @@ async fn tell_state(cluster: &dyn Cluster, watched: Option<ReplicaId>, answers: 
             leader: seen.leader,
             view: seen.view.map_or(0, |view| view.0),
             disk: watched.map(|own| cluster.disk_seen(own)).unwrap_or_default(),
+            standing: watched.map(|own| cluster.standing(own)).unwrap_or_default(),
             status: watched.map(|own| seen.replicas.swap_remove(own.index())).unwrap_or_default(),
             clients: cluster.client_rule(),
         };

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use protocol_core::{
-    AppliedLog, ClientRule, Command, CommandId, Committed, DiskFault, DiskSeen, Fault, Phases, ReplicaId,
-    ReplicaStatus, Slot, SubmitError,
+    AppliedLog, Change, ClientRule, Command, CommandId, Committed, DiskFault, DiskSeen, Fault, Phases,
+    ReplicaId, ReplicaStatus, Slot, Standing, SubmitError,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,7 @@ pub(super) enum Task {
     Inject(Fault),
     BreakDisk(ReplicaId, DiskFault),
     SetLive { name: String, value: f64 },
+    Change(ReplicaId, Change),
     Audit,
 }
 
@@ -62,6 +63,7 @@ pub(super) struct State {
     pub(super) view: u64,
     pub(super) status: ReplicaStatus,
     pub(super) disk: DiskSeen,
+    pub(super) standing: Standing,
     pub(super) clients: ClientRule,
 }
 

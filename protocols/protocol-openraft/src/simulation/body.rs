@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use protocol_core::simulation::{Disk, Pending, skewed};
-use protocol_core::{Application, CounterCell, ReplicaId, ReplicaStatus, SyncToken};
+use protocol_core::{Application, Change, CounterCell, ReplicaId, ReplicaStatus, SyncToken};
 
 use super::environment::VirtualTime;
 use crate::log_store::Record;
@@ -22,6 +22,7 @@ pub(super) enum Item {
     /// A timer ran out.
     Timer(u64),
     Request(Pending),
+    Change(Change),
     /// A flush is over, and whether the disk carried it out.
     Synced(SyncToken, bool),
 }
@@ -88,7 +89,7 @@ impl Body {
             match item {
                 Item::Request(pending) => lost.push(pending),
                 Item::Timer(timer) => wakers.extend(self.timers.remove(&timer)),
-                Item::Message(..) | Item::Synced(..) => {}
+                Item::Message(..) | Item::Change(_) | Item::Synced(..) => {}
             }
         }
         lost.extend(std::mem::take(&mut self.waiting).into_values());

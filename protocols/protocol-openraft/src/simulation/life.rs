@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use super::body::Item;
 use super::environment::{VirtualJournal, VirtualTime};
 use super::world::{Event, Here, World};
+use crate::changes::Changes;
 use crate::log_store::LogStore;
 use crate::network::{Carriage, Endpoint, Links};
 use crate::reads::Reads;
@@ -44,6 +45,7 @@ pub(super) struct Life {
     log: LogStore<VirtualTime>,
     requests: mpsc::UnboundedSender<Pending>,
     reads: Reads,
+    changes: Changes<VirtualTime>,
     metrics: WatchReceiverOf<TypeConfig<VirtualTime>, ServerMetrics>,
     leads: bool,
 }
@@ -71,6 +73,7 @@ impl Life {
         );
         let raft =
             here.clone().guard(build).await.map_err(|error| LaunchError::Library(error.to_string()))?;
+        let changes = Changes::new(raft.clone(), application.clone());
         {
             let mut state = origin.world.state();
             let now = state.now;
@@ -90,7 +93,7 @@ impl Life {
         }
         let metrics = raft.server_metrics();
         let reads = origin.reads.clone();
-        Ok(Life { here, raft, endpoint, log, requests, reads, metrics, leads: false })
+        Ok(Life { here, raft, endpoint, log, requests, reads, changes, metrics, leads: false })
     }
 
     /// Hands the library what waited in the inbox.
@@ -104,6 +107,7 @@ impl Life {
                     }
                     Item::Message(from, message, _) => self.endpoint.receive(from, message),
                     Item::Request(pending) => self.pass_on(world, pending),
+                    Item::Change(change) => self.changes.begin(change, &self.here),
                     Item::Timer(timer) => {
                         let waker = world.state().body(id).timers.remove(&timer);
                         if let Some(waker) = waker {

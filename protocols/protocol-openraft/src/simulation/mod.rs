@@ -23,8 +23,8 @@ use openraft::{AsyncRuntime, Config};
 use openraft_rt_sim::{SimInstant, SimRuntime};
 use protocol_core::simulation::{Disk, Pending};
 use protocol_core::{
-    Answered, AppliedLog, Command, Degradation, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError,
-    LaunchError, Observation, ReplicaId, Simulation, SimulationSpec, Time, View,
+    Answered, AppliedLog, Change, ChangeError, Command, Degradation, DiskFault, DiskFaultError, DiskSeen,
+    Fault, FaultError, LaunchError, Observation, ReplicaId, Simulation, SimulationSpec, Standing, Time, View,
 };
 
 use crate::network::Carriage;
@@ -296,6 +296,17 @@ impl Simulation for OpenraftSimulation {
         let state = self.cluster.world().state();
         let disk = state.bodies.get(id.index()).and_then(|body| body.disk.as_ref());
         disk.map(Disk::seen).unwrap_or_default()
+    }
+
+    fn change(&mut self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        change.check(at, &Vec::from_iter(self.cluster.lives.iter().map(Option::is_some)))?;
+        self.cluster.world().state().arrive(at, Item::Change(change));
+        Ok(())
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        let state = self.cluster.world().state();
+        state.bodies.get(id.index()).map(|body| body.application.standing()).unwrap_or_default()
     }
 
     fn run_until(&mut self, until: Time) {

@@ -201,7 +201,7 @@ impl State {
         let work = |item: &Item| match item {
             Item::Message(_, _, bytes) => costs.message_ns + costs.byte_ns * f64::from(*bytes),
             Item::Request(_) => costs.request_ns,
-            Item::Timer(_) | Item::Synced(..) => 0.0,
+            Item::Change(_) | Item::Timer(_) | Item::Synced(..) => 0.0,
         };
         let work = resume_ns as f64 + costs.wake_up_ns + round.iter().map(work).sum::<f64>();
         self.work(id, work);

@@ -4,7 +4,7 @@ use super::{is_rising, metric_of, shown};
 use crate::output::printable;
 use crate::report::material::{Material, Rows};
 use crate::results::{ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of};
-use crate::scenario::Measure;
+use crate::scenario::{Measure, Series};
 
 /// A table of protocols and scenarios.
 #[derive(Clone, Debug)]
@@ -68,6 +68,10 @@ fn headline(rows: &Rows) -> (String, String) {
     let Some(result) = rows.all.first() else { return Default::default() };
     let of = |metric: &str, what: &str| (metric.to_string(), what.to_string());
     let named = |metric: &str| of(metric, head_of(metric));
+    if let Some(Series::Groups(counts)) = result.scenario.series() {
+        let count = counts.iter().find(|&&count| count > 1).unwrap_or(&1);
+        return of(&format!("groups_{count}_busy_response_ns_p99"), &format!("p99, {count} groups"));
+    }
     match &result.scenario.measure {
         Measure::Load if is_rising(result) => named("throughput_per_s"),
         Measure::Load | Measure::Latency => named("response_ns_p99"),

@@ -2,33 +2,69 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc::Sender;
+use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
 use protocol_core::Cluster;
 
-use super::super::RunError;
+use super::super::{Pair, RunError};
+use super::failover::Sights;
 use super::phases::await_first_commit;
+use super::scene::Scene;
+use super::stage::Stage;
+use crate::interrupt;
 use crate::load::{Book, OpenLoop, Pacer, Trace, drain, run_phase};
 use crate::machine::{Side, keep_to_cores_of};
 use crate::progress::Progress;
 use crate::safety::{Claims, Registers};
-use crate::scenario::{Phase, PhaseKind, Scenario};
+use crate::scenario::{FaultPlan, Phase, PhaseKind, Scenario};
 
 /// The load is sent in phases of this length, until the last cycle is over.
 const SLICE_S: f64 = 1.0;
 
+/// Does something to a cluster under the plan's load; returns the scene, what came of it, and what the load recorded.
+pub(super) fn under_load<'a, T>(
+    pair: &Pair,
+    plan: &FaultPlan,
+    (stage, sights): (&'a Stage, &'a Sights),
+    progress: &Progress,
+    act: impl FnOnce(&Scene) -> T,
+) -> Result<(Scene<'a>, T, LoadRecord), RunError> {
+    let (started, has_started) = channel();
+    let over = Arc::new(AtomicBool::new(false));
+    let load = FaultLoad {
+        scenario: pair.scenario.clone(),
+        rate_per_s: plan.rate_per_s,
+        start_limit: pair.limits.start,
+        registers: pair.registers()?,
+        started,
+        over: over.clone(),
+        progress: progress.of_load(),
+    };
+    let load = stage.start_load(move |cluster| load.drive(cluster))?;
+    let patience = pair.limits.start + pair.limits.grace;
+    let acted = interrupt::receive(&has_started, patience, Duration::ZERO).map(|(epoch, book)| {
+        let scene = Scene { stage, epoch, book, sights };
+        (act(&scene), scene)
+    });
+    over.store(true, Relaxed);
+    // When the load ends before it started, its own error says why.
+    let load = load.wait(pair.scenario.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
+    let (acted, scene) = acted.map_err(|_| RunError::NoFirstCommit(patience))?;
+    Ok((scene, acted, load))
+}
+
 /// What is sent, and to whom it is told.
-pub(super) struct FaultLoad {
-    pub(super) scenario: Scenario,
-    pub(super) rate_per_s: f64,
+struct FaultLoad {
+    scenario: Scenario,
+    rate_per_s: f64,
     /// How long the first commit may take.
-    pub(super) start_limit: Duration,
-    pub(super) registers: Option<Registers>,
+    start_limit: Duration,
+    registers: Option<Registers>,
     /// Gets the start of all times, and the book, once the cluster serves.
-    pub(super) started: Sender<(Instant, Arc<Book>)>,
-    pub(super) over: Arc<AtomicBool>,
-    pub(super) progress: Progress,
+    started: Sender<(Instant, Arc<Book>)>,
+    over: Arc<AtomicBool>,
+    progress: Progress,
 }
 
 /// What became of it.
@@ -40,7 +76,7 @@ pub(super) struct LoadRecord {
 
 impl FaultLoad {
     /// Sends until it is over, on its own thread.
-    pub(super) fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<LoadRecord, RunError> {
+    fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<LoadRecord, RunError> {
         let FaultLoad { scenario, rate_per_s, registers, .. } = self;
         keep_to_cores_of(Side::Generator);
         let pacer = Pacer::start();

@@ -1,9 +1,6 @@
 //! Faults under a constant load, each on its own cluster, again and again.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use protocol_core::{Observation, ReplicaId, check_size};
@@ -13,7 +10,7 @@ use super::super::fault_script::FaultScript;
 use super::super::standing::{all_delivered, is_led, most_delivered, view};
 use super::super::{Pair, RunError};
 use super::failover::{Failover, Sights};
-use super::fault_load::FaultLoad;
+use super::fault_load::under_load;
 use super::scene::{Scene, sleep, sleep_until, wait_for_next_look};
 use super::stage::Stage;
 use crate::files::{file_name, write_atomically};
@@ -21,12 +18,12 @@ use crate::interrupt;
 use crate::load::{Ended, Trace};
 use crate::measure::{
     DiskCycle, FaultMarks, Succession, disk_metrics, fault_cycle, fault_metrics, fault_metrics_of_scenario,
-    keep_one_timeline, read_metrics, succession_metrics,
+    keep_one_timeline, read_metrics, restart_metric, succession_metrics,
 };
 use crate::place::{no_fault_of, runs_already};
 use crate::progress::Progress;
 use crate::results::{FaultCycle, FaultResult, Metric, Outcome, Safety, ScenarioResult};
-use crate::scenario::{DiskTrouble, FaultPlan, PlannedFault, Scenario};
+use crate::scenario::{DiskTrouble, FaultKind, FaultPlan, PlannedFault, Scenario};
 
 /// Gives every fault of the plan, and fills the result with what was measured.
 pub(crate) fn run(
@@ -109,36 +106,14 @@ impl<'a> Episode<'a> {
         check_size(&self.pair.protocol.descriptor(), self.scenario.replicas)?;
         let stage = Stage::launch(self.pair, &self.scenario, folder)?;
         result.fsync = stage.fsync();
-        let (started, has_started) = channel();
-        let over = Arc::new(AtomicBool::new(false));
-        let load = FaultLoad {
-            scenario: self.scenario.clone(),
-            rate_per_s: self.plan.rate_per_s,
-            start_limit: self.pair.limits.start,
-            registers: self.pair.registers()?,
-            started,
-            over: over.clone(),
-            progress: progress.of_load(),
-        };
-        let load = stage.start_load(move |cluster| load.drive(cluster))?;
-        // When the load ends before it started, its own error says why.
         let sights = Sights::default();
-        let patience = self.pair.limits.start + self.pair.limits.grace;
-        let scene = interrupt::receive(&has_started, patience, Duration::ZERO)
-            .map(|(epoch, book)| Scene { stage: &stage, epoch, book, sights: &sights })
-            .ok();
-        let cycles = match &scene {
-            Some(scene) => Conductor { episode: self, scene, progress }.cycles(),
-            None => Ok(Vec::new()),
-        };
-        over.store(true, Relaxed);
-        let limit = self.scenario.timeout() * 2 + self.pair.limits.grace + self.pair.limits.start;
-        let load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
+        let conduct = |scene: &Scene| Conductor { episode: self, scene, progress }.cycles();
+        let (scene, cycles, load) = under_load(self.pair, self.plan, (&stage, &sights), progress, conduct)?;
         let marks = cycles?;
         let mut safety = stage.check(load.claims.clone())?;
         let may_forget =
             safety.violations.is_empty() && self.script.trouble().is_some_and(DiskTrouble::forgets);
-        if let Some(scene) = scene.filter(|_| may_forget) {
+        if may_forget {
             progress.step(&format!("{}, restart of all", self.fault.name()));
             scene.restart_all(self.scenario.replicas, self.pair.limits.settle)?;
             // The same commands again: what is missing now was in memory only.
@@ -156,6 +131,9 @@ impl<'a> Episode<'a> {
         let requests = load.trace.clone().together();
         let (cycles, mut metrics) = self.judge(&load.trace, &requests, &marks);
         metrics.extend(succession_metrics(&successions, self.scenario.seed));
+        if matches!(self.fault, PlannedFault::Listed(fault) if fault.kind == FaultKind::Crash) {
+            metrics.extend(restart_metric(&marks, self.scenario.seed));
+        }
         metrics.extend(disk_metrics(&disks, self.scenario.seed));
         if safety.violations.is_empty() {
             self.write_failover(folder, (&cycles, &marks, &successions), &sights, &requests)?;

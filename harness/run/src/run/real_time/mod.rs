@@ -10,6 +10,7 @@ mod generators;
 mod knee;
 mod machine_record;
 pub(crate) mod phases;
+pub(crate) mod procedure;
 mod scene;
 mod stage;
 pub(crate) mod sweep;

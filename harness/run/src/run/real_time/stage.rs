@@ -88,8 +88,17 @@ impl Stage {
 
     /// A look at the cluster.
     pub fn observe(&self) -> Result<Observation, RunError> {
+        self.ask("observe", |cluster| cluster.observe())
+    }
+
+    /// Asks the cluster something that it answers at once.
+    pub(crate) fn ask<T: Send + 'static>(
+        &self,
+        what: &'static str,
+        question: impl FnOnce(&dyn Cluster) -> T + Send + 'static,
+    ) -> Result<T, RunError> {
         let cluster = self.cluster().clone();
-        Ok(self.host.call("observe", self.limits.grace, async move { cluster.observe() })?)
+        self.call(what, self.limits.grace, async move { question(&*cluster) })
     }
 
     /// Gives a fault.
@@ -111,8 +120,7 @@ impl Stage {
 
     /// What the latest fault of a replica's disk did.
     pub(crate) fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError> {
-        let cluster = self.cluster().clone();
-        Ok(self.host.call("disk_seen", self.limits.grace, async move { cluster.disk_seen(id) })?)
+        self.ask("disk_seen", move |cluster| cluster.disk_seen(id))
     }
 
     /// Whether a replica answers who reads what it holds; none where clients can't ask it.

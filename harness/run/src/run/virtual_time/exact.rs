@@ -8,7 +8,7 @@ use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
 use super::exact_open;
 use super::reads::costs_of_reads;
-use super::simulated::{NEVER, SETTLING_NS, spec};
+use super::simulated::{NEVER, SETTLING_NS, spec, uniform_delay};
 use crate::costs::CostModel;
 use crate::interrupt;
 use crate::measure::{
@@ -85,6 +85,17 @@ pub(crate) fn run(
     Ok(())
 }
 
+/// What a cluster sends that has no work: the cost of each of many groups.
+fn idle_messages(pair: &Pair, spec: &SimulationSpec) -> Result<Metric, RunError> {
+    const SECONDS: u64 = 3;
+    let mut simulation = super::stoppable::simulate(&*pair.protocol, spec)?;
+    let [before, after] = [SECONDS, 2 * SECONDS].map(|seconds| {
+        simulation.run_until(Time(0) + Duration::from_secs(seconds));
+        simulation.observe().total().traffic.iter().map(|traffic| traffic.messages).sum::<u64>()
+    });
+    Ok(Metric::exact("idle_messages_per_s", (after - before) as f64 / SECONDS as f64))
+}
+
 struct Combination<'a> {
     pair: &'a Pair,
     plan: &'a ExactPlan,
@@ -147,6 +158,7 @@ impl Combination<'_> {
         let mut safety = run.clients.check(SETTLING_NS);
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
+            metrics.push(idle_messages(self.pair, &spec)?);
             metrics.extend(costs_of_reads(self.pair, &spec, one_way_ns, &mut safety)?);
         }
         let cell = ExactCell {
@@ -160,14 +172,6 @@ impl Combination<'_> {
         };
         Ok((cell, safety, run.clients.simulation.events()))
     }
-}
-
-/// The one-way delay of all links, in nanoseconds, if they have the same.
-fn uniform_delay(spec: &SimulationSpec) -> Option<u64> {
-    let between = |from: usize| spec.links[from].iter().enumerate().filter(move |(to, _)| *to != from);
-    let mut delays = (0..spec.replicas).flat_map(between).map(|(_, link)| link.delay);
-    let first = delays.next()?;
-    delays.all(|delay| delay == first).then_some(first.as_nanos() as u64)
 }
 
 /// A closed loop on one simulation.

@@ -55,6 +55,11 @@ impl VirtualLoad {
         self.acknowledged
     }
 
+    /// Clients send nothing more.
+    pub(crate) fn stop_sending(&mut self) {
+        self.next_ns.clear();
+    }
+
     /// Goes on for so long.
     pub(crate) fn advance(&mut self, ns: u64) {
         let until_ns = self.clients.now().0.saturating_add(ns);

@@ -8,6 +8,7 @@ pub(crate) mod exact;
 mod exact_open;
 mod fault_load;
 pub(crate) mod faults;
+pub(crate) mod procedure;
 mod reads;
 pub(crate) mod simulated;
 mod stoppable;

@@ -39,3 +39,11 @@ pub fn spec(pair: &Pair, topology: &str, replicas: usize, seed: u64) -> Result<S
         clock_skew_ppm: Vec::new(),
     })
 }
+
+/// The one-way delay of all links, in nanoseconds, if they have the same.
+pub(super) fn uniform_delay(spec: &SimulationSpec) -> Option<u64> {
+    let between = |from: usize| spec.links[from].iter().enumerate().filter(move |(to, _)| *to != from);
+    let mut delays = (0..spec.replicas).flat_map(between).map(|(_, link)| link.delay);
+    let first = delays.next()?;
+    delays.all(|delay| delay == first).then_some(first.as_nanos() as u64)
+}

@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Answered, AppliedLog, Command, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError, LaunchError,
-    LiveError, Observation, Protocol, ReplicaId, Simulation, SimulationSpec, Time,
+    Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError, DiskSeen, Fault,
+    FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation, SimulationSpec,
+    Standing, Time,
 };
 
 use crate::interrupt;
@@ -119,6 +120,14 @@ impl Simulation for Stoppable {
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
         self.simulation.disk_seen(id)
+    }
+
+    fn change(&mut self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        self.simulation.change(at, change)
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        self.simulation.standing(id)
     }
 
     fn set_live(&mut self, name: &str, value: f64) -> Result<(), LiveError> {

@@ -202,6 +202,7 @@ pub(in crate::simulation) fn trace_item<M>(trace: &Trace, at: u64, id: ReplicaId
         Item::Link(peer, true) => format!("the link to replica {peer}, which is up"),
         Item::Link(peer, false) => format!("the link to replica {peer}, which is down"),
         Item::Corrupt(behaviour) => format!("the behaviour {behaviour:?}"),
+        Item::Change(change) => format!("the change {change:?}"),
         Item::Tune(name, value) => format!("{name} = {value}"),
         Item::Request(_) | Item::LingerOver => return,
     };

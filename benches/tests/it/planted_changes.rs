@@ -1,0 +1,134 @@
+//! Slips of leases, members and snapshots, planted around a replica of raft-rs: random schedules have to find each.
+
+use consensus_bench::explore::{Plan, Promise, Schedule, run};
+use protocol_core::{
+    Application, Change, ClusterSpec, Command, Descriptor, DriverOptions, Effects, Input, LaunchError,
+    Members, Protocol, Replica, ReplicaId, Replicas, Settings, Time,
+};
+use protocol_raft_rs::{Elections, RaftMessage, RaftReplica, RaftRs, RaftSetup, Record};
+use raft::eraftpb::MessageType;
+
+/// Two heartbeats, where no other replica is elected before five.
+const LEASE_TICKS: u32 = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Slip {
+    /// A leader answers reads alone while a lease lasts that it counts in ticks, which stand still with it.
+    LeaseOutlivesPause,
+    /// What a member that was added acknowledges counts for another one too.
+    MemberCountedTwice,
+    /// A snapshot claims one entry more than it has.
+    SnapshotForgetsLastCommand,
+    /// A leader that was asked to leave goes on answering reads.
+    RemovedLeaderAnswers,
+}
+
+impl Protocol for Slip {
+    fn descriptor(&self) -> Descriptor {
+        RaftRs.descriptor()
+    }
+
+    fn supports(&self, _: &Change) -> bool {
+        // A leader that hands over would end any lease early.
+        *self != Slip::LeaseOutlivesPause
+    }
+
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let (slip, ClusterSpec { timing, settings, durable, seed, .. }) = (*self, spec);
+        let setup = RaftSetup { timing, settings, durable, elections: Elections::Fixed { seed } };
+        Ok(Replicas::new(DriverOptions::of(&self.descriptor()), move |boot| {
+            let (id, application) = (boot.id, boot.application.clone());
+            let raft = RaftReplica::new(boot, &setup)?;
+            Ok(Planted { slip, id, application, raft, lease: 0, was_removed: false, added: Members::new() })
+        }))
+    }
+}
+
+struct Planted {
+    slip: Slip,
+    id: ReplicaId,
+    application: Application,
+    raft: RaftReplica,
+    /// Ticks that are left.
+    lease: u32,
+    was_removed: bool,
+    added: Members,
+}
+
+impl Replica for Planted {
+    type Message = RaftMessage;
+    type Record = Record;
+
+    fn step(&mut self, now: Time, mut input: Input<RaftMessage>, effects: &mut Effects<Self>) {
+        match &mut input {
+            Input::Timer(_) => self.lease = self.lease.saturating_sub(1),
+            Input::Message { from, message: RaftMessage(message) } => match (self.slip, message.msg_type) {
+                // A follower has confirmed it for a read.
+                (Slip::LeaseOutlivesPause, MessageType::MsgHeartbeatResponse)
+                    if !message.context.is_empty() =>
+                {
+                    self.lease = LEASE_TICKS
+                }
+                (Slip::MemberCountedTwice, MessageType::MsgAppendResponse) if self.added.contains(from) => {
+                    let from = ReplicaId::all(3).find(|id| id != from && *id != self.id).unwrap();
+                    let mut twin = message.clone();
+                    twin.from = u64::from(from.0) + 1;
+                    self.raft.step(now, Input::Message { from, message: RaftMessage(twin) }, effects);
+                }
+                (Slip::SnapshotForgetsLastCommand, MessageType::MsgSnapshot) => {
+                    message.mut_snapshot().mut_metadata().index += 1
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+        self.raft.step(now, input, effects);
+    }
+
+    fn read(&mut self, now: Time, reads: Vec<Command>, effects: &mut Effects<Self>) -> Vec<Command> {
+        if self.lease == 0 && !(self.slip == Slip::RemovedLeaderAnswers && self.was_removed) {
+            return self.raft.read(now, reads, effects);
+        }
+        reads.iter().for_each(|read| effects.answer_read(read.id()));
+        Vec::new()
+    }
+
+    fn change(&mut self, now: Time, change: Change, effects: &mut Effects<Self>) {
+        if let Change::Members(wanted) = &change {
+            self.was_removed = !wanted.contains(&self.id);
+            self.added
+                .extend(self.application.standing().members.iter().flat_map(|members| wanted - members));
+        }
+        self.raft.change(now, change, effects);
+    }
+
+    fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
+        self.raft.flush(now, effects);
+    }
+}
+
+#[test]
+fn each_slip_is_found_by_a_schedule_that_the_adapter_survives() {
+    use consensus_bench::explore::Action::Pause;
+    for (slip, promise) in [
+        (Slip::LeaseOutlivesPause, Promise::Linearizability),
+        // The library panics when it is told to commit what it does not have.
+        (Slip::MemberCountedTwice, Promise::Health),
+        (Slip::SnapshotForgetsLastCommand, Promise::Agreement),
+        (Slip::RemovedLeaderAnswers, Promise::Linearizability),
+    ] {
+        let settings = Settings::default();
+        let breaks = |schedule: &Schedule| run(&slip, &settings, schedule).unwrap().breaks(promise);
+        let needs_pauses = |schedule: &Schedule| {
+            let mut without = schedule.clone();
+            without.steps.retain(|step| !matches!(step.action, Pause { .. }));
+            !breaks(&without)
+        };
+        let mut schedules = (0..1_000).map(|seed| Schedule::of(&slip, &settings, &Plan::default(), seed));
+        let found =
+            schedules.find(|one| breaks(one) && (slip != Slip::LeaseOutlivesPause || needs_pauses(one)));
+        let found = found.unwrap_or_else(|| panic!("{slip:?} is not found"));
+        println!("{slip:?}: seed {}", found.seed);
+        assert_eq!(run(&RaftRs, &settings, &found).unwrap().violations, [], "{slip:?}");
+    }
+}

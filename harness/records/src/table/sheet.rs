@@ -1,0 +1,73 @@
+//! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
+
+use super::quantity::{self, NOTHING};
+use crate::results::{FaultResult, Metric, ScenarioResult};
+
+/// A line of one result: what was done, and its cells.
+pub(super) type Line = (String, Vec<Option<String>>);
+
+/// How the results of a series are shown.
+pub struct Sheet {
+    /// What it is about.
+    pub title: &'static str,
+    /// What its columns mean.
+    pub legend: &'static str,
+    /// Of what was done, of the protocol, and of each cell.
+    pub(super) heads: &'static [&'static str],
+    pub(super) lines: fn(&ScenarioResult) -> Vec<Line>,
+}
+
+/// One line of a sheet.
+pub struct SheetLine<'a> {
+    /// What was done.
+    pub name: String,
+    /// To whom.
+    pub result: &'a ScenarioResult,
+    /// What came of it.
+    pub cells: Vec<String>,
+}
+
+impl Sheet {
+    /// The heads, and the lines of all results by what was done. Columns without any value are left out.
+    pub fn fill<'a>(&self, results: &[&'a ScenarioResult]) -> (Vec<&'static str>, Vec<SheetLine<'a>>) {
+        let of_result =
+            |&result: &&'a ScenarioResult| (self.lines)(result).into_iter().map(move |line| (line, result));
+        let mut lines: Vec<(Line, &ScenarioResult)> = results.iter().flat_map(of_result).collect();
+        let names: Vec<String> = lines.iter().map(|((name, _), _)| name.clone()).collect();
+        lines.sort_by_cached_key(|((name, _), _)| names.iter().position(|first| first == name));
+        let (first, others) = self.heads.split_at(2);
+        let used: Vec<usize> =
+            (0..others.len()).filter(|&at| lines.iter().any(|((_, cells), _)| cells[at].is_some())).collect();
+        let shown = lines.into_iter().map(|((name, cells), result)| {
+            let cells = used.iter().map(|&at| cells[at].as_deref().unwrap_or(NOTHING).into()).collect();
+            SheetLine { name, result, cells }
+        });
+        (first.iter().copied().chain(used.iter().map(|&at| others[at])).collect(), shown.collect())
+    }
+}
+
+/// A line for each fault that was measured.
+pub(super) fn by_fault(result: &ScenarioResult, cells: fn(&FaultResult) -> Vec<Option<String>>) -> Vec<Line> {
+    let measured = result.faults.iter().filter(|fault| fault.not_measured.is_none());
+    measured.map(|fault| (fault.fault.clone(), cells(fault))).collect()
+}
+
+/// A value, with its interval where it has one.
+pub(super) fn with_interval(metric: &Metric) -> String {
+    let value = quantity::in_unit(metric.value, &metric.unit);
+    let spread = metric
+        .lower
+        .zip(metric.upper)
+        .and_then(|(lower, upper)| quantity::spread(metric.value, lower, upper));
+    spread.map_or(value.clone(), |spread| format!("{value} {spread}"))
+}
+
+/// What the safety check found wrong after a fault.
+pub(super) fn violation(fault: &FaultResult) -> Option<String> {
+    let count = |count: u64| quantity::count(count as f64);
+    match (fault.lost, fault.applied_twice) {
+        (0, 0) => (fault.metrics.is_empty() && !fault.cycles.is_empty()).then(|| "safety violation".into()),
+        (0, twice) => Some(format!("{} commands twice", count(twice))),
+        (lost, _) => Some(format!("{} commands missing", count(lost))),
+    }
+}

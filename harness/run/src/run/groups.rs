@@ -1,0 +1,211 @@
+//! Many groups in one process, of which one has work: what an idle one takes, and whose commands wait.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use protocol_core::{Cluster, LaunchError, Order};
+
+use super::{Pair, RunError};
+use crate::host::Host;
+use crate::interrupt;
+use crate::load::{ClosedLoop, ClosedLoopError};
+use crate::machine::{CpuTimes, free_memory_bytes};
+use crate::place::is_server;
+use crate::progress::Progress;
+use crate::resources::HeapCounts;
+use crate::results::{Metric, Outcome, Safety, ScenarioResult};
+use crate::safety::{Claims, settle_and_check};
+use crate::scenario::{NetworkConfig, StorageConfig};
+use crate::stats::nearest_rank;
+
+/// How long all groups are watched while none has work.
+const IDLE: Duration = Duration::from_secs(2);
+/// The group that works gets more commands until it has had so many, or for so long.
+const COMMANDS: usize = 20_000;
+const BUSY: Duration = Duration::from_secs(2);
+/// Idle groups that get a command meanwhile, one after the other.
+const ASKED: usize = 200;
+/// Groups that show what the others will take.
+const FIRST: usize = 20;
+/// Share of the free memory that groups may take.
+const MOST_OF_MEMORY: f64 = 0.7;
+/// For what all groups do together.
+const LONGEST: Duration = Duration::from_secs(300);
+
+/// Measures each number of groups. Of one that does not fit into memory only what a group takes is known.
+pub(super) fn run(
+    pair: &Pair,
+    counts: &[u64],
+    progress: &Progress,
+    result: &mut ScenarioResult,
+) -> Result<(), RunError> {
+    let scenario = &pair.scenario;
+    if is_server(&*pair.protocol)
+        || scenario.network != NetworkConfig::default()
+        || scenario.storage != StorageConfig::Memory
+    {
+        return Err(RunError::Failed(
+            "groups are those of a library in one process: leave out place, network and storage".into(),
+        ));
+    }
+    if pair.protocol.descriptor().order == Order::Set {
+        // Nothing runs, and so nothing goes wrong.
+        result.safety.checked = true;
+        result.disturbed.push("not measured: gossip is not run in groups".into());
+        return Ok(());
+    }
+    for &count in counts {
+        if interrupt::requested() {
+            result.outcome = Outcome::Interrupted;
+            break;
+        }
+        progress.step(&format!("{count} groups"));
+        let mut groups = Groups::launch(pair)?;
+        let metrics = groups.measure(count as usize)?;
+        groups.check_and_stop(&mut result.safety)?;
+        let named = |metric: Metric| Metric { name: format!("groups_{count}_{}", metric.name), ..metric };
+        result.metrics.extend(metrics.into_iter().map(named));
+    }
+    Ok(())
+}
+
+/// Clusters on one thread, each with its clients.
+struct Groups<'a> {
+    pair: &'a Pair,
+    clusters: Vec<Arc<dyn Cluster>>,
+    loops: Vec<Arc<ClosedLoop>>,
+    host: Host,
+}
+
+impl<'a> Groups<'a> {
+    /// The first one.
+    fn launch(pair: &'a Pair) -> Result<Self, RunError> {
+        let spec = pair.launch_spec(&pair.scenario, Path::new(""))?;
+        let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
+        let mut groups = Groups { pair, clusters: vec![host.cluster().clone()], loops: Vec::new(), host };
+        groups.grow_to(1)?;
+        Ok(groups)
+    }
+
+    /// Launches further ones, and has each commit a command.
+    fn grow_to(&mut self, count: usize) -> Result<(), RunError> {
+        let Groups { pair, clusters, loops, host } = self;
+        let (protocol, spec) = (pair.protocol.clone(), pair.launch_spec(&pair.scenario, Path::new(""))?);
+        let new = clusters.len()..count;
+        let launching = async move {
+            let mut launched = Vec::new();
+            for _ in new {
+                launched.push(protocol.launch(spec.clone()).await?);
+            }
+            Ok::<_, LaunchError>(launched)
+        };
+        clusters.extend(host.call("launch of all groups", LONGEST, launching)??);
+        let known = loops.len();
+        for cluster in &clusters[known..] {
+            let (runtime, payload) = (host.runtime().clone(), pair.scenario.payload_bytes);
+            loops.push(Arc::new(ClosedLoop::new(cluster.clone(), runtime, payload, LONGEST, None)));
+        }
+        host.call("first commands", LONGEST, one_by_one(loops[known..].to_vec()))??;
+        Ok(())
+    }
+
+    fn measure(&mut self, count: usize) -> Result<Vec<Metric>, RunError> {
+        let live_bytes = || HeapCounts::now().map(|counts| counts.live_bytes as f64);
+        // The first group also pays for what all share.
+        let before = live_bytes();
+        let heap_of_each = |groups: usize| {
+            let further = Some(groups as u64 - 1).filter(|&further| further > 0)?;
+            Some(Metric::measured(
+                "heap_bytes_per_group",
+                (live_bytes()? - before?) / further as f64,
+                None,
+                further,
+            ))
+        };
+        self.grow_to(count.min(FIRST))?;
+        let room = free_memory_bytes() as f64 * MOST_OF_MEMORY;
+        if let Some(each) = heap_of_each(self.loops.len()).filter(|each| each.value * count as f64 > room) {
+            return Ok(vec![each]);
+        }
+        self.grow_to(count)?;
+        let mut metrics = Vec::from_iter(heap_of_each(count));
+        let idle_ns = idle_share().map(|share| share * 1e9 / count as f64);
+        metrics.extend(idle_ns.map(|ns| Metric::measured("idle_cpu_ns_per_group_and_s", ns, None, 1)));
+        let (busy, idle) = self.host.call(
+            "work of a group",
+            LONGEST,
+            work(self.loops.clone(), self.pair.scenario.clients),
+        )??;
+        metrics.extend([percentiles("busy", &busy), percentiles("idle", &idle)].concat());
+        Ok(metrics)
+    }
+
+    fn check_and_stop(self, safety: &mut Safety) -> Result<(), RunError> {
+        let limits = self.pair.limits;
+        for (cluster, clients) in self.clusters.into_iter().zip(&self.loops) {
+            let claims = Claims { submitted: clients.submitted(), acknowledged: clients.acknowledged() };
+            let is_first = Arc::ptr_eq(&cluster, self.host.cluster());
+            let check = async move {
+                let checked = settle_and_check(cluster.clone(), claims, limits.settle).await;
+                // The host stops its own.
+                if !is_first {
+                    cluster.stop().await;
+                }
+                checked
+            };
+            safety.include(self.host.call("safety check", limits.settle + limits.grace, check)?);
+        }
+        Ok(())
+    }
+}
+
+/// Cores that this process takes while it is left alone.
+fn idle_share() -> Option<f64> {
+    let (started, before) = (Instant::now(), CpuTimes::now()?);
+    std::thread::sleep(IDLE);
+    let spent = CpuTimes::now()? - before;
+    Some(spent.process_ns as f64 / started.elapsed().as_nanos() as f64)
+}
+
+/// A command to each group; how long they took.
+async fn one_by_one(loops: Vec<Arc<ClosedLoop>>) -> Result<Vec<Duration>, ClosedLoopError> {
+    let mut took = Vec::with_capacity(loops.len());
+    for clients in loops {
+        took.extend(clients.timed_round(1, 1, LONGEST).await?.1);
+    }
+    Ok(took)
+}
+
+/// Has the first group work, and asks some of the others meanwhile; how long the commands of both took.
+async fn work(
+    loops: Vec<Arc<ClosedLoop>>,
+    clients: usize,
+) -> Result<(Vec<Duration>, Vec<Duration>), ClosedLoopError> {
+    let others = loops.iter().skip(1).take(ASKED).cloned().collect();
+    let busy = async {
+        let (started, mut took) = (Instant::now(), Vec::new());
+        while took.len() < COMMANDS && started.elapsed() < BUSY {
+            // Twice as many each time, so that a slow protocol ends as soon as a fast one.
+            took.extend(loops[0].timed_round(clients, took.len().max(clients) as u64, LONGEST).await?.1);
+        }
+        Ok(took)
+    };
+    tokio::try_join!(busy, one_by_one(others))
+}
+
+/// The median and the 99th percentile.
+fn percentiles(whose: &str, times: &[Duration]) -> Vec<Metric> {
+    let mut times: Vec<u64> = times.iter().map(|time| time.as_nanos() as u64).collect();
+    times.sort_unstable();
+    let at = |percent: u8| {
+        let ns = nearest_rank(&times, f64::from(percent) / 100.0)?;
+        Some(Metric::measured(
+            &format!("{whose}_response_ns_p{percent}"),
+            ns as f64,
+            None,
+            times.len() as u64,
+        ))
+    };
+    [50, 99].into_iter().filter_map(at).collect()
+}

@@ -1,0 +1,84 @@
+//! Which [changes](Change) are refused, and how an operator sees what became of the others.
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use crate::replica::{Change, Members, ReplicaId};
+use crate::state_data::MOST_STATE_BYTES;
+
+/// What changes have made of one replica, in its present life.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Standing {
+    /// The members that it applied last; none as long as they are those of the launch.
+    pub members: Option<Members>,
+    /// Compactions that it was asked for and has finished.
+    pub compactions: u64,
+    /// Data that its application holds.
+    pub state_bytes: u64,
+}
+
+impl Standing {
+    /// Whether these are the members, of so many replicas.
+    pub fn has_members(&self, wanted: &Members, replicas: usize) -> bool {
+        self.members.as_ref().map_or(wanted.len() == replicas, |members| members == wanted)
+    }
+}
+
+/// Why a replica was not asked for a change.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub enum ChangeError {
+    #[error("unsupported by its adapter")]
+    Unsupported,
+    #[error("there is no replica {0}")]
+    Unknown(ReplicaId),
+    #[error("replica {0} is down")]
+    Down(ReplicaId),
+    #[error(
+        "{running} of the {members} new members run, which would leave no quorum: start more of them first"
+    )]
+    NoQuorum { running: usize, members: usize },
+    #[error("a state of {0} bytes is too large; at most {MOST_STATE_BYTES}")]
+    TooLarge(u64),
+}
+
+impl Change {
+    /// Refuses what replica `at` must not be asked for. `live` says of each replica whether it runs.
+    pub fn check(&self, at: ReplicaId, live: &[bool]) -> Result<(), ChangeError> {
+        let runs = |id: ReplicaId| live.get(id.index()).copied().ok_or(ChangeError::Unknown(id));
+        let must_run = |id| runs(id)?.then_some(()).ok_or(ChangeError::Down(id));
+        must_run(at)?;
+        match *self {
+            Change::Members(ref members) => {
+                let running =
+                    members.iter().map(|&id| runs(id).map(usize::from)).sum::<Result<usize, _>>()?;
+                let members = members.len();
+                if 2 * running > members { Ok(()) } else { Err(ChangeError::NoQuorum { running, members }) }
+            }
+            Change::Leader(next) => must_run(next),
+            Change::Compact { state_bytes } if state_bytes > MOST_STATE_BYTES => {
+                Err(ChangeError::TooLarge(state_bytes))
+            }
+            Change::Compact { .. } => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_that_would_stop_the_cluster_is_refused() {
+        let check = |change: Change| change.check(ReplicaId(0), &[true, true, false]);
+        let members = |ids: &[u32]| check(Change::Members(ids.iter().copied().map(ReplicaId).collect()));
+        assert_eq!([members(&[0, 1, 2]), members(&[1])], [Ok(()), Ok(())]);
+        assert_eq!(members(&[0, 2]), Err(ChangeError::NoQuorum { running: 1, members: 2 }));
+        assert_eq!(members(&[]), Err(ChangeError::NoQuorum { running: 0, members: 0 }));
+        assert_eq!(members(&[0, 1, 3]), Err(ChangeError::Unknown(ReplicaId(3))));
+        assert_eq!(check(Change::Leader(ReplicaId(2))), Err(ChangeError::Down(ReplicaId(2))));
+        assert_eq!(check(Change::Compact { state_bytes: u64::MAX }), Err(ChangeError::TooLarge(u64::MAX)));
+    }
+}

@@ -1,0 +1,97 @@
+//! What an operator asks of a replica, by the library's own calls: joint consensus, transfer of the lead, snapshots.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use protocol_core::{Application, Change};
+use tokio::sync::Semaphore;
+
+use crate::environment::{Environment, Tasks};
+use crate::types::Raft;
+
+/// A learner that lacks no more entries than these has caught up.
+const CAUGHT_UP_ENTRIES: u64 = 1_000;
+/// After so long a wait for a learner is given up, as the operator may want other members by now.
+const LEARNING: Duration = Duration::from_millis(500);
+/// For a snapshot to be taken, and for the log before it to be dropped.
+const COMPACTING: Duration = Duration::from_secs(120);
+
+/// Carries out the changes of one life of a replica.
+#[derive(Clone)]
+pub(crate) struct Changes<E: Environment> {
+    raft: Raft<E>,
+    application: Application,
+    /// One change of members at a time, and one compaction, however often they are asked for.
+    turns: Arc<[Semaphore; 2]>,
+}
+
+impl<E: Environment> Changes<E> {
+    pub(crate) fn new(raft: Raft<E>, application: Application) -> Self {
+        Changes { raft, application, turns: Arc::new([Semaphore::new(1), Semaphore::new(1)]) }
+    }
+
+    /// Begins a change. The operator sees that one has failed, and asks again.
+    pub(crate) fn begin(&self, change: Change, tasks: &E::Tasks) {
+        self.application.prepare(&change);
+        let this = self.clone();
+        tasks.spawn(async move {
+            match change {
+                Change::Members(wanted) => {
+                    this.set_members(wanted.iter().map(|id| u64::from(id.0)).collect()).await
+                }
+                Change::Leader(next) => this.move_leader(u64::from(next.0)).await,
+                Change::Compact { .. } => this.compact().await,
+                _ => None,
+            };
+        });
+    }
+
+    async fn set_members(&self, wanted: BTreeSet<u64>) -> Option<()> {
+        let _turn = self.turns[0].try_acquire().ok()?;
+        let stored = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        let members = stored.membership();
+        if members.get_joint_config()[..] == [wanted.clone()] {
+            return Some(());
+        }
+        for &new in wanted.difference(&members.voter_ids().collect()) {
+            if members.get_node(&new).is_none() {
+                self.raft.add_learner(new, (), false).await.ok()?;
+            }
+            // The library's own wait takes a learner without any entry for caught up while the log is short.
+            let waiting = self.raft.wait(Some(LEARNING));
+            let caught_up = waiting.metrics(
+                |now| {
+                    let matched = now.replication.as_ref().and_then(|all| *all.get(&new)?);
+                    matched >= now.purged
+                        && matched.is_some_and(|matched| {
+                            Some(matched.index + CAUGHT_UP_ENTRIES) >= now.last_log_index
+                        })
+                },
+                "a learner has caught up",
+            );
+            caught_up.await.ok()?;
+        }
+        self.raft.change_membership(wanted, false).await.ok().map(drop)
+    }
+
+    async fn move_leader(&self, next: u64) -> Option<()> {
+        let now = self.raft.server_metrics().borrow_watched().clone();
+        now.membership_config.voter_ids().find(|&voter| voter == next && voter != now.id)?;
+        self.raft.trigger().transfer_leader(next).await.ok()
+    }
+
+    async fn compact(&self) -> Option<()> {
+        let _turn = self.turns[1].try_acquire().ok()?;
+        let applied = self.raft.data_metrics().borrow_watched().last_applied;
+        let waiting = self.raft.wait(Some(COMPACTING));
+        self.raft.trigger().snapshot().await.ok()?;
+        let taken =
+            waiting.metrics(|now| now.snapshot >= applied, "a snapshot is taken").await.ok()?.snapshot;
+        self.raft.trigger().purge_log(taken?.index).await.ok()?;
+        waiting.metrics(|now| now.purged >= taken, "the log is purged").await.ok()?;
+        self.application.note_compaction();
+        Some(())
+    }
+}
