@@ -1,8 +1,7 @@
-//! Members that change under load, and replicas that join or return with much data, in both clocks.
+//! Members that change under load, in both clocks.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench_suite::{REFERENCES, suite};
 
 fn main() -> std::process::ExitCode {
-    let scenarios = ["members", "virtual_members", "joining", "virtual_joining"];
-    consensus_bench::bench::scenarios_of(&scenarios, &REFERENCES, &consensus_bench_suite::suite())
+    consensus_bench::bench::scenarios_of(&["members", "virtual_members"], &REFERENCES, &suite())
 }

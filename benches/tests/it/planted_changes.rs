@@ -132,3 +132,10 @@ fn each_slip_is_found_by_a_schedule_that_the_adapter_survives() {
         assert_eq!(run(&RaftRs, &settings, &found).unwrap().violations, [], "{slip:?}");
     }
 }
+
+/// Its leader is gone while a follower's slow disk still saves a snapshot.
+#[test]
+fn raft_rs_does_not_stand_for_election_before_its_snapshot_is_saved() {
+    let schedule = Schedule::of(&RaftRs, &Settings::default(), &Plan::default(), 2_563);
+    assert_eq!(run(&RaftRs, &Settings::default(), &schedule).unwrap().violations, []);
+}

@@ -203,6 +203,7 @@ impl<E: Environment> Endpoint<E> {
             Question::TransferLeader(request) => {
                 Answer::TransferLeader(raft.handle_transfer_leader(request).await.ok()?)
             }
+            Question::Connect => Answer::Connected,
             Question::Snapshot { vote, meta, state } => {
                 let snapshot = Snapshot { meta, snapshot: state };
                 Answer::Snapshot(raft.install_full_snapshot(vote, snapshot).await.ok()?)
@@ -413,10 +414,16 @@ impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
         let saving = Duration::from_secs(state.len() as u64 / SLOW_DISK_BYTES_PER_S);
         let question = Question::Snapshot { vote, meta, state };
         let patience = option.soft_ttl() + transfer + saving;
+        let sending = async {
+            // The library sends snapshots to a follower that is down, and leaves it to its transport to fail at once.
+            self.ask(Question::Connect, RPCTypes::InstallSnapshot, self.endpoint.carriage.patience, Some)
+                .await?;
+            self.ask(question, RPCTypes::InstallSnapshot, patience, expected).await
+        };
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
-            answer = self.ask(question, RPCTypes::InstallSnapshot, patience, expected) => Ok(answer?),
+            answer = sending => Ok(answer?),
         }
     }
 

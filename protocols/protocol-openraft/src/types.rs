@@ -163,6 +163,8 @@ pub enum Question<E: Environment> {
     },
     /// A leader names its successor.
     TransferLeader(TransferLeaderRequest<TypeConfig<E>>),
+    /// Whether the follower is there, before it is sent a snapshot.
+    Connect,
 }
 
 /// Answers to [`Question`]s.
@@ -179,6 +181,8 @@ pub enum Answer<E: Environment> {
     Snapshot(SnapshotResponse<TypeConfig<E>>),
     /// To [`Question::TransferLeader`].
     TransferLeader(TransferLeaderResponse<TypeConfig<E>>),
+    /// To [`Question::Connect`].
+    Connected,
 }
 
 impl<E: Environment> Message for Rpc<E> {
@@ -186,8 +190,10 @@ impl<E: Environment> Message for Rpc<E> {
         match self {
             Rpc::Ask { question: Question::Heartbeat(_), .. }
             | Rpc::Answer { answer: Answer::Heartbeat(_), .. } => MessageKind::Heartbeat,
-            Rpc::Ask { question: Question::Snapshot { .. }, .. }
-            | Rpc::Answer { answer: Answer::Snapshot(_), .. } => MessageKind::StateTransfer,
+            Rpc::Ask { question: Question::Snapshot { .. } | Question::Connect, .. }
+            | Rpc::Answer { answer: Answer::Snapshot(_) | Answer::Connected, .. } => {
+                MessageKind::StateTransfer
+            }
             _ => MessageKind::Protocol,
         }
     }

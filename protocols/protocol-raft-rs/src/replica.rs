@@ -158,13 +158,19 @@ impl RaftReplica {
     }
 
     fn tick(&mut self) {
-        self.node.tick();
+        // The library panics when it stands for election before it counts a snapshot as applied.
+        if self.snapshot_sync.is_none() {
+            self.node.tick();
+        }
         for follower in self.transfers.tick() {
             self.node.report_snapshot(follower, SnapshotStatus::Failure);
         }
     }
 
     fn receive(&mut self, message: Message) {
+        if self.snapshot_sync.is_some() && message.msg_type == MessageType::MsgTimeoutNow {
+            return;
+        }
         if message.term == self.node.raft.term && self.transfers.received(&message) {
             self.node.report_snapshot(message.from, SnapshotStatus::Finish);
         }

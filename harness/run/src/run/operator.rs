@@ -125,6 +125,8 @@ impl<C: Operated> Operator<'_, C> {
         self.cluster.pass(Duration::from_secs_f64(self.script.before_s))?;
         let (leader, follower) = self.roles()?;
         let (before, cpu_before) = (self.cluster.observe()?, self.cluster.cpu_ns(leader));
+        // How long a process takes to start says nothing of the protocol.
+        away.map_or(Ok(()), |id| self.cluster.inject(Fault::Restart(id)))?;
         let began_ns = self.cluster.now_ns();
         let hit =
             away.unwrap_or(if self.script.procedure == Procedure::RemoveLeader { leader } else { follower });
@@ -163,7 +165,7 @@ impl<C: Operated> Operator<'_, C> {
                 self.members.remove(&hit);
                 return self.set_members();
             }
-            _ => self.cluster.inject(Fault::Restart(hit))?,
+            _ => {}
         }
         if procedure.needs_spare() {
             self.members.retain(|id| before.replicas[id.index()].live);

@@ -47,6 +47,12 @@ pub(super) fn run(
         result.faults.push(found);
     }
     result.metrics = fault_metrics_of_scenario(&result.faults);
+    let has = |ending: &str| result.metrics.iter().any(|metric| metric.name.ends_with(ending));
+    if result.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
+        result.disturbed.push(
+            "replicas share a thread, so all wait while one copies a state: add `--place processes`".into(),
+        );
+    }
     if !failed.is_empty() {
         result.outcome = Outcome::Failed { reason: failed.join("; ") };
     } else if interrupt::requested() {
