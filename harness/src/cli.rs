@@ -24,9 +24,11 @@ mod overrides;
 mod profile;
 mod prove;
 mod quorums;
+mod receipt;
 mod recommend;
 mod record;
 mod report;
+mod reproduce;
 mod run;
 mod settings;
 mod tune;
@@ -115,6 +117,12 @@ enum Subcommands {
         after_help = "Example: cargo consensus-bench export latest --format bencher --output numbers.json"
     )]
     Export(export::Export),
+    /// Writes one file with which others can check the numbers of a run
+    #[command(after_help = "Example: cargo consensus-bench receipt latest --output receipt.json")]
+    Receipt(receipt::WriteReceipt),
+    /// Runs a receipt again, and says which of its numbers hold here
+    #[command(after_help = "Example: cargo consensus-bench reproduce docs/studies/receipts/cost.json")]
+    Reproduce(reproduce::Reproduce),
     /// Shows what other tools measured, and checks histories of operations for safety
     #[command(after_help = "Example: cargo consensus-bench import history.edn")]
     Import(import::Import),
@@ -247,6 +255,8 @@ pub fn main(suite: &Suite) -> ExitCode {
         Subcommands::Baseline(command) => baseline::baseline(suite, command),
         Subcommands::History(command) => history::run(command),
         Subcommands::Export(export) => export.run(),
+        Subcommands::Receipt(receipt) => receipt.run(),
+        Subcommands::Reproduce(reproduce) => reproduce.run(suite),
         Subcommands::Import(import) => import.run(),
         Subcommands::Recommend(recommend) => recommend.run(suite),
         Subcommands::Explain(explain) => explain.run(),

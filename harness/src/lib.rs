@@ -33,8 +33,8 @@ pub use consensus_bench_records::{compare, export, history, import, profile, tab
 pub use consensus_bench_report::report;
 pub use consensus_bench_run::{
     analysis, behaviour, exit, expectation, files, histogram_log, hooks, host, interrupt, load, machine,
-    measure, output, progress, quantity, resources, results, run, safety, scenario, stats, store, suite,
-    threshold, topology,
+    measure, output, progress, quantity, receipt, resources, results, run, safety, scenario, stats, store,
+    suite, threshold, topology,
 };
 use consensus_bench_run::{caller, text};
 pub use consensus_bench_study::{calibration, explore, model, quorum_choice, trial, tune, validate};

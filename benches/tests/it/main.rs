@@ -19,6 +19,7 @@ mod processes;
 mod profile;
 mod quorum_choice;
 mod quorums;
+mod receipts;
 mod report;
 mod series;
 #[cfg(target_os = "linux")]

@@ -11,6 +11,7 @@ pub mod exit;
 pub mod files;
 pub mod machine;
 pub mod output;
+pub mod receipt;
 pub mod results;
 pub mod scenario;
 pub mod store;

@@ -23,7 +23,6 @@ use crate::place;
 use crate::progress::{Listed, Progress};
 use crate::results::{Outcome, ScenarioResult};
 use crate::run::{Limits, Pair, generators};
-use crate::scenario::{Measure, PhaseKind, Scenario};
 use crate::stats::order;
 use crate::suite::{Suite, SuiteError};
 
@@ -36,15 +35,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Whether these pairs of one scenario can take turns: several protocols, and a load that may pause. An overload may
 /// not, and neither may what follows it.
 pub fn can_take_turns(pairs: &[(String, Pair)]) -> bool {
-    let fits = |scenario: &Scenario| {
-        matches!(scenario.measure, Measure::Load | Measure::Latency)
-            && !scenario.phases.iter().any(|phase| matches!(phase.kind, PhaseKind::Stress | PhaseKind::Recovery))
-            && scenario.hooks.is_empty()
-            // Clusters that are there at the same time can't listen on the same ports.
-            && scenario.network.base_port.is_none()
-    };
     // Several generators have their own agreement on when to send.
-    generators().is_none() && pairs.len() > 1 && pairs.iter().all(|(_, pair)| fits(&pair.scenario))
+    generators().is_none() && pairs.len() > 1 && pairs.iter().all(|(_, pair)| pair.scenario.can_take_turns())
 }
 
 /// Runs pairs of one scenario in turns, and gives each result with its pair's place. Whatever becomes of a child is in

@@ -10,7 +10,7 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::interval_log::{
     IntervalLogIterator, IntervalLogWriterBuilder, LogEntry, Tag,
 };
-use hdrhistogram::serialization::{Deserializer, V2DeflateSerializer};
+use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer};
 
 use thiserror::Error;
 
@@ -73,6 +73,15 @@ pub fn read(path: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> 
         }
     }
     Ok(all)
+}
+
+/// The same as the text that a line of a log ends with.
+pub fn read_encoded(path: &Path, tag: &str) -> Result<Option<String>, LogError> {
+    let Some(histogram) = read(path, tag)? else { return Ok(None) };
+    let mut bytes = Vec::new();
+    let encoded = V2DeflateSerializer::new().serialize(&histogram, &mut bytes);
+    encoded.map_err(|error| LogError::Encoding { path: path.into(), reason: error.to_string() })?;
+    Ok(Some(STANDARD.encode(bytes)))
 }
 
 /// Writes one phase, whole or not at all. Times in the log are seconds since the run's start.

@@ -43,6 +43,7 @@ pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
         }
         Subcommands::Baseline(BaselineCommand::Exact { protocol }) => protocol,
         Subcommands::Recommend(recommend) => &mut recommend.protocol,
+        Subcommands::Reproduce(reproduce) => &mut reproduce.protocol,
         Subcommands::Explore(explore) => &mut explore.protocol,
         Subcommands::Calibrate(calibrate) => &mut calibrate.protocol,
         Subcommands::Validate(validate) => &mut validate.protocol,

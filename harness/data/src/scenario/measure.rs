@@ -79,7 +79,7 @@ impl Measure {
     }
 
     /// The same, to be changed.
-    pub(super) fn topologies_mut(&mut self) -> Vec<&mut String> {
+    pub fn topologies_mut(&mut self) -> Vec<&mut String> {
         match self {
             Measure::Exact(plan) => plan.topologies.iter_mut().collect(),
             Measure::VirtualFaultTolerance(plan) => vec![&mut plan.topology],

@@ -254,6 +254,15 @@ impl Scenario {
         position(PhaseKind::Steady).or_else(|| position(PhaseKind::Stress))
     }
 
+    /// Whether several protocols can run it in turns.
+    pub fn can_take_turns(&self) -> bool {
+        matches!(self.measure, Measure::Load | Measure::Latency)
+            && !self.phases.iter().any(|phase| matches!(phase.kind, PhaseKind::Stress | PhaseKind::Recovery))
+            && self.hooks.is_empty()
+            // Clusters that are there at the same time can't listen on the same ports.
+            && self.network.base_port.is_none()
+    }
+
     /// How messages move: in virtual time over neither channels nor sockets.
     pub fn network_name(&self) -> &'static str {
         if self.measure.is_virtual() { "virtual" } else { self.network.kind.name() }

@@ -53,12 +53,23 @@ impl Store {
 
 /// The commit of the working tree, with `+` when it was changed since; none outside git.
 pub fn git_commit() -> Option<String> {
-    let git = |arguments: &[&str]| {
-        let output = Command::new("git").args(arguments).output().ok()?;
-        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_string())
-    };
     let commit = git(&["rev-parse", "HEAD"])?;
     let changed =
         git(&["status", "--porcelain", "--untracked-files=no"]).is_some_and(|changes| !changes.is_empty());
     Some(if changed { format!("{commit}+") } else { commit })
+}
+
+/// Git's id of the `Cargo.lock` of a commit, beside this folder or above it; none of a changed working tree.
+pub fn lock_file_of(commit: &str) -> Option<String> {
+    let prefix = git(&["rev-parse", "--show-prefix"])
+        .filter(|_| commit.bytes().all(|byte| byte.is_ascii_hexdigit()))?;
+    let id_in = |folder: &Path| {
+        git(&["rev-parse", "--verify", &format!("{commit}:{}", folder.join("Cargo.lock").display())])
+    };
+    Path::new(&prefix).ancestors().find_map(id_in)
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_string())
 }

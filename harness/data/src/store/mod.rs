@@ -20,7 +20,7 @@ mod strip;
 pub use baselines::reason_not_to_compare;
 pub use baselines::{BaselineEntry, NotSaved, Place, SaveReport, check_name};
 pub use exact_values::{ExactValues, row_of};
-pub use made_by::{git_commit, note_program};
+pub use made_by::{git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped};
 pub use run_folder::RunFolder;
 

@@ -1,0 +1,42 @@
+//! A receipt is written in one folder, and run again in another one that has nothing else.
+
+use consensus_bench::receipt::Receipt;
+
+use crate::place::Place;
+
+const SCENARIOS: &str = r#"
+[[scenario]]
+name = "counted"
+seed = 7
+measure = { kind = "exact", topologies = ["map.toml"], replicas = [3], clients = [2], commits = 100 }
+
+[[scenario]]
+name = "timed"
+phase = [{ kind = "steady", duration_s = 0.3, rate_per_s = 200 }]
+"#;
+
+#[test]
+fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
+    let (there, here) = (Place::with("s.toml", SCENARIOS), Place::new());
+    std::fs::write(there.path().join("map.toml"), "name = 'ours'\nregions = ['a']\none_way_ms = [[2]]")
+        .unwrap();
+    there.says("run --file s.toml --protocol raft-rs --set skip_bcast_commit_flag=1");
+    there.says("receipt --output r.json");
+    let receipt = Receipt::read(&there.path().join("r.json")).unwrap();
+    assert!(receipt.program.is_some() && receipt.rows[1].histogram.as_ref().unwrap().starts_with("HIST"));
+    let expect = |alter: fn(&mut Receipt), code: i32, expected: &str| {
+        let mut altered = receipt.clone();
+        alter(&mut altered);
+        altered.write(&here.path().join("r.json")).unwrap();
+        let output = here.run("reproduce r.json");
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.code() == Some(code) && said.contains(expected), "{}: {said}", output.status);
+    };
+    expect(|_| {}, 0, "\nreproduced: ");
+    expect(|one| *one.rows[0].equal.values_mut().next().unwrap() += 0.001, 3, "not reproduced");
+    expect(|one| one.rows[0].settings.clear(), 3, "not reproduced");
+    expect(|one| one.rows[0].protocol = "theirs".into(), 2, "no protocol `theirs`");
+    expect(|one| one.manifest.topologies.clear(), 2, "lacks the topology");
+    expect(|one| one.rows[1].scenario.hooks.pre.push("touch ran".into()), 2, "it has hooks");
+    assert!(!here.path().join("ran").exists());
+}

@@ -1,0 +1,156 @@
+//! A receipt: what a stranger needs to run a result again, and which of its numbers should then hold.
+
+mod check;
+mod file;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+pub use check::{Checked, Expectation, Holds};
+pub use file::digest;
+
+use crate::results::{Class, Manifest, Metric, Outcome, RunResults, Safety, ScenarioResult};
+use crate::scenario::{Hooks, Scenario};
+
+/// Metrics whose ratio between protocols that ran in turns should hold elsewhere.
+const IN_RATIOS: [&str; 4] =
+    ["response_ns_p50", "cpu_ns_per_commit", "messages_per_commit", "bytes_per_commit"];
+/// The interval of a ratio is wider by this factor on either side: that of one run knows nothing of other runs.
+const BETWEEN_RUNS: f64 = 1.1;
+/// Significant digits of counts, and of what was timed.
+const EXACT_DIGITS: usize = 12;
+const TIMED_DIGITS: usize = 4;
+
+/// One run, as far as others can check it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Receipt {
+    /// The run's id, which is its time.
+    pub run_id: String,
+    /// Version, commit, machine and topologies. Of the command only the program's name: arguments may name private hosts.
+    pub manifest: Manifest,
+    /// Git's id of the commit's `Cargo.lock`; none where the working tree was changed, or is not in git.
+    pub lock_file: Option<String>,
+    /// [`digest`] of the program; none when it was built again since.
+    pub program: Option<String>,
+    /// One for each protocol and scenario.
+    pub rows: Vec<ReceiptRow>,
+}
+
+/// One protocol under one scenario.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReceiptRow {
+    /// Its name in the suite.
+    pub protocol: String,
+    /// Library or server, with its version.
+    pub implementation: String,
+    /// As it ran, with its seed and without hooks.
+    pub scenario: Scenario,
+    /// Those that differ from the defaults.
+    pub settings: BTreeMap<String, f64>,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// Why its times are not to be trusted.
+    pub disturbed: Vec<String>,
+    /// What the safety check saw.
+    pub safety: Safety,
+    /// Counts, which are equal on every machine.
+    pub equal: BTreeMap<String, f64>,
+    /// Ratios that should hold on another machine: by the protocol that they are to, and by metric.
+    pub ratios: BTreeMap<String, BTreeMap<String, Bounded>>,
+    /// Times and rates, which are this machine's own.
+    pub own: BTreeMap<String, Bounded>,
+    /// Response times of the measured phase in nanoseconds, encoded as in an HdrHistogram log.
+    pub histogram: Option<String>,
+}
+
+/// A value, and the lower and upper end of its interval. Without an interval all three are the same.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Bounded(pub f64, pub f64, pub f64);
+
+impl Receipt {
+    /// What the results say; lock file, program and histograms are for those to add who know the run's folder.
+    pub fn of(run: &RunResults) -> Receipt {
+        let mut manifest = run.manifest.clone();
+        manifest.command.truncate(1);
+        let rows = run.results.iter().map(|result| ReceiptRow::of(result, &run.results)).collect();
+        Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows }
+    }
+}
+
+impl ReceiptRow {
+    fn of(result: &ScenarioResult, all: &[ScenarioResult]) -> ReceiptRow {
+        let checked = result.metrics.iter().filter(|_| result.safety.checked);
+        let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
+            checked.partition(|metric| metric.class == Class::Exact);
+        // Each ratio is to the first of those that promise the same.
+        let peers = all
+            .iter()
+            .filter(|other| other.scenario.name == result.scenario.name && other.promise == result.promise);
+        let base = peers
+            .take(1)
+            .filter(|base| base.protocol != result.protocol && takes_turns(base) && takes_turns(result));
+        let ratios_to = |base: &ScenarioResult| {
+            let ratio = |name: &&str| {
+                Some((name.to_string(), Bounded::ratio(result.headline(name)?, base.headline(name)?)?))
+            };
+            (base.protocol.clone(), IN_RATIOS.iter().filter_map(ratio).collect())
+        };
+        ReceiptRow {
+            protocol: result.protocol.clone(),
+            implementation: result.implementation.clone(),
+            scenario: Scenario { hooks: Hooks::default(), ..result.scenario.clone() },
+            settings: result.settings.clone(),
+            outcome: result.outcome.clone(),
+            disturbed: result.disturbed.clone(),
+            safety: result.safety.clone(),
+            equal: exact
+                .iter()
+                .map(|metric| (metric.name.clone(), rounded(metric.value, EXACT_DIGITS)))
+                .collect(),
+            ratios: base.map(ratios_to).collect(),
+            own: timed.iter().map(|metric| (metric.name.clone(), Bounded::of(metric))).collect(),
+            histogram: None,
+        }
+    }
+
+    /// `scenario/protocol`.
+    pub fn id(&self) -> String {
+        format!("{}/{}", self.scenario.name, self.protocol)
+    }
+}
+
+/// Whether it ran in turns with others, at a fixed rate: a rising one ends where the machine does.
+fn takes_turns(result: &ScenarioResult) -> bool {
+    let scenario = &result.scenario;
+    result.safety.checked
+        && scenario.can_take_turns()
+        && scenario.phases.iter().all(|phase| phase.ramp.is_none())
+}
+
+impl Bounded {
+    fn new(numbers: [f64; 3]) -> Bounded {
+        let [value, lower, upper] = numbers.map(|number| rounded(number, TIMED_DIGITS));
+        Bounded(value, lower.min(value), upper.max(value))
+    }
+
+    fn of(&Metric { value, lower, upper, .. }: &Metric) -> Bounded {
+        Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)])
+    }
+
+    /// What the intervals of both leave possible.
+    fn ratio(above: &Metric, below: &Metric) -> Option<Bounded> {
+        let (Bounded(value, lower, upper), Bounded(base, least, most)) =
+            (Bounded::of(above), Bounded::of(below));
+        (least > 0.0)
+            .then(|| Bounded::new([value / base, lower / most / BETWEEN_RUNS, upper / least * BETWEEN_RUNS]))
+    }
+}
+
+fn rounded(value: f64, digits: usize) -> f64 {
+    format!("{value:.*e}", digits - 1).parse().unwrap_or(value)
+}

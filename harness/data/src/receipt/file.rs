@@ -1,0 +1,65 @@
+//! A receipt on disk: JSON with a digest of its content, whatever its layout. The digest shows accidents and edits. It is
+//! not a signature: anyone can compute another one, and only running it again shows that a receipt is true.
+
+use std::path::Path;
+
+use serde_json::Value;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::Receipt;
+use crate::files::{Document, FileError, write_atomically};
+
+const RECEIPT: Document = Document { what: "receipt", version: 1 };
+const DIGEST: &str = "digest";
+
+/// XXH3 of 128 bits, as `xxh128sum` prints it.
+pub fn digest(bytes: &[u8]) -> String {
+    format!("{:032x}", xxh3_128(bytes))
+}
+
+impl Receipt {
+    /// Writes it, whole or not at all.
+    pub fn write(&self, path: &Path) -> Result<(), FileError> {
+        let mut content =
+            serde_json::to_value(self).map_err(|error| RECEIPT.wrong(path, error.to_string()))?;
+        content["schema_version"] = RECEIPT.version.into();
+        content[DIGEST] = digest_of(content.clone()).into();
+        write_atomically(path, format!("{content}\n").as_bytes())
+    }
+
+    /// Reads one that is as it was written.
+    pub fn read(path: &Path) -> Result<Receipt, FileError> {
+        Receipt::of_content(path, RECEIPT.read(path)?)
+    }
+
+    pub(super) fn of_content(path: &Path, mut content: Value) -> Result<Receipt, FileError> {
+        let written = content.as_object_mut().and_then(|fields| fields.remove(DIGEST));
+        let written = written
+            .ok_or_else(|| RECEIPT.wrong(path, "it has no digest; `receipt RUN` makes one of a run"))?;
+        if written != digest_of(content.clone()) {
+            return Err(RECEIPT.wrong(path, "it was changed after it was written; ask for the original"));
+        }
+        serde_json::from_value(content).map_err(|error| RECEIPT.wrong(path, error.to_string()))
+    }
+}
+
+fn digest_of(mut content: Value) -> String {
+    content.sort_all_objects();
+    drop_points(&mut content);
+    digest(content.to_string().as_bytes())
+}
+
+/// Tools that lay JSON out write `1` for `1.0`.
+fn drop_points(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(drop_points),
+        Value::Object(fields) => fields.values_mut().for_each(drop_points),
+        _ => {
+            if let Some(whole) =
+                value.as_f64().filter(|&number| value.is_f64() && number as i64 as f64 == number)
+            {
+                *value = (whole as i64).into();
+            }
+        }
+    }
+}

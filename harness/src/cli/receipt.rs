@@ -1,0 +1,70 @@
+//! `consensus-bench receipt`: one file with which others can check a run.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use super::failure::Failure;
+use super::store;
+use crate::exit::EXIT_OK;
+use crate::files::file_name;
+use crate::histogram_log::{TAGS, read_encoded};
+use crate::receipt::{Receipt, digest};
+use crate::results::ScenarioResult;
+use crate::store::lock_file_of;
+
+#[derive(Args)]
+pub(super) struct WriteReceipt {
+    /// A run's id, `latest` (the newest run: one target of a `cargo bench`), or a path
+    #[arg(default_value = "latest")]
+    run: String,
+    /// The receipt, `-` for standard output; by default named after the run
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
+}
+
+impl WriteReceipt {
+    pub(super) fn run(&self) -> Result<u8, Failure> {
+        let store = store();
+        let (recorded, folder) = store.locate(&self.run).map_err(Failure::no_run)?;
+        let [run] = &recorded.runs[..] else {
+            return Err(Failure::usage(format!(
+                "`{}` is a baseline, and a receipt is of one run: name that",
+                self.run
+            )));
+        };
+        if !run.complete || run.results.is_empty() {
+            return Err(Failure::usage(format!("`{}` did not run to its end: run it again", self.run)));
+        }
+        let mut receipt = Receipt::of(run);
+        receipt.lock_file = run.manifest.commit.as_deref().and_then(lock_file_of);
+        receipt.program =
+            store.program_of_run(run).ok().and_then(|path| Some(digest(&std::fs::read(path).ok()?)));
+        let folder = folder.or_else(|| store.folder_of(run));
+        for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
+            row.histogram = histogram(result, folder.as_deref());
+            if !result.scenario.hooks.is_empty() {
+                eprintln!("{}: its hooks are left out", row.id());
+            }
+        }
+        if receipt.lock_file.is_none() {
+            eprintln!(
+                "the run is not of a commit of this repository as it was committed, so others can't build the same program"
+            );
+        }
+        let path = self
+            .output
+            .clone()
+            .unwrap_or_else(|| file_name(&format!("{}.receipt", run.run_id), "json").into());
+        receipt.write(&path)?;
+        eprintln!("receipt: {}", path.display());
+        Ok(EXIT_OK)
+    }
+}
+
+/// The response times of the measured phase, where it has one.
+fn histogram(result: &ScenarioResult, folder: Option<&Path>) -> Option<String> {
+    let file = result.phases.get(result.scenario.measured_phase()?)?.histograms.get(TAGS[0])?;
+    let read = read_encoded(&folder.unwrap_or(Path::new("")).join(file), TAGS[0]);
+    read.inspect_err(|error| eprintln!("a histogram is left out: {error}")).ok()?
+}

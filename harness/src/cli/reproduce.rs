@@ -1,0 +1,181 @@
+//! `consensus-bench reproduce`: runs a receipt again, and says which of its numbers hold.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use clap::builder::StringValueParser;
+
+use super::failure::Failure;
+use super::names::Trimmed;
+use crate::calibration::check_costs;
+use crate::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
+use crate::files::write_atomically;
+use crate::output::{printable, say};
+use crate::receipt::{Bounded, Checked, Expectation, Holds, Receipt, ReceiptRow};
+use crate::run::{Limits, Pair};
+use crate::session::{Session, SessionOptions};
+use crate::store::lock_file_of;
+use crate::suite::Suite;
+use crate::table::quantity::{NOTHING, count};
+use crate::table::{empty_table, lines_of};
+use crate::{interrupt, topology};
+
+const KINDS: [(Expectation, &str); 3] = [
+    (Expectation::Equal, "counts and safety, must be equal"),
+    (Expectation::Ratio, "ratios, should hold"),
+    (Expectation::Own, "times and rates, may differ"),
+];
+const VERDICTS: [(Holds, &str); 4] = [
+    (Holds::Equal, "equal"),
+    (Holds::Within, "within interval"),
+    (Holds::Differs, "differs"),
+    (Holds::Missing, "missing"),
+];
+
+#[derive(Args)]
+pub(super) struct Reproduce {
+    /// What `receipt` wrote
+    file: PathBuf,
+    /// Protocols to run, by name; by default all of the receipt
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    pub(super) protocol: Vec<String>,
+    /// Prints every number, not only ratios and counts that differ
+    #[arg(long, short)]
+    verbose: bool,
+}
+
+impl Reproduce {
+    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let claimed = self.chosen()?;
+        let folder =
+            tempfile::tempdir().map_err(|error| Failure::tool(format!("a temporary folder: {error}")))?;
+        let pairs = claimed.rows.iter().map(|row| self.pair(&claimed, row, suite, folder.path()));
+        let pairs = pairs.collect::<Result<Vec<Pair>, _>>()?;
+        check_costs(&pairs)?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose results: {error}");
+        }
+        let mut session = Session::start("reproduce", SessionOptions::default())?;
+        session.run_compared(&pairs.into_iter().map(|pair| (pair.id(), pair)).collect::<Vec<_>>());
+        let mut found = Receipt::of(session.results());
+        let ended = session.finish();
+        if interrupt::requested() {
+            return Ok(ended);
+        }
+        found.lock_file = found.manifest.commit.as_deref().and_then(lock_file_of);
+        let checked = claimed.check(&found);
+        self.print(&checked);
+        claimed.differences(&found).iter().for_each(|line| say!("{}", printable(line)));
+        let fails = |kind| {
+            checked
+                .iter()
+                .any(|one| one.expectation == kind && matches!(one.holds(), Holds::Differs | Holds::Missing))
+        };
+        let (verdict, code) = match (fails(Expectation::Equal), fails(Expectation::Ratio)) {
+            (true, _) => ("not reproduced: counts or safety differ", EXIT_REGRESSION),
+            (false, true) => {
+                ("inconclusive: counts and safety are equal, but not all ratios hold", EXIT_INCONCLUSIVE)
+            }
+            (false, false) => ("reproduced: all holds that should on another machine", EXIT_OK),
+        };
+        say!("{verdict}");
+        Ok(if ended == EXIT_OK { code } else { ended })
+    }
+
+    /// The receipt, with the rows that were asked for.
+    fn chosen(&self) -> Result<Receipt, Failure> {
+        let mut receipt = Receipt::read(&self.file).map_err(|error| Failure::usage(error.to_string()))?;
+        let known: std::collections::BTreeSet<&str> =
+            receipt.rows.iter().map(|row| row.protocol.as_str()).collect();
+        if let Some(name) = self.protocol.iter().find(|name| !known.contains(name.as_str())) {
+            return Err(
+                self.refused(&format!("no protocol `{name}`; it has {}", Vec::from_iter(known).join(", ")))
+            );
+        }
+        if known.is_empty() {
+            return Err(self.refused("it has no results; ask for the original"));
+        }
+        if !self.protocol.is_empty() {
+            receipt.keep(&self.protocol);
+        }
+        Ok(receipt)
+    }
+
+    /// What a row ran. A receipt is a stranger's file: it runs no command and names no file of this machine.
+    fn pair(
+        &self,
+        receipt: &Receipt,
+        row: &ReceiptRow,
+        suite: &Suite,
+        folder: &Path,
+    ) -> Result<Pair, Failure> {
+        let mut scenario = row.scenario.clone();
+        if !scenario.hooks.is_empty() {
+            return Err(self.refused("it has hooks, which `receipt` never writes; ask for the original"));
+        }
+        for name in
+            scenario.measure.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err())
+        {
+            let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
+            let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
+            let (index, text) = kept
+                .ok_or_else(|| self.refused(&format!("it lacks the topology `{name}`; ask for a new one")))?;
+            let path = folder.join(format!("{index}.toml"));
+            write_atomically(&path, text.as_bytes())?;
+            *name = path.display().to_string();
+        }
+        scenario.check(&self.file.display().to_string())?;
+        let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
+            self.refused(&format!(
+                "{error}. It is of `{}`: run that, or choose with --protocol",
+                receipt.manifest.command.join(" ")
+            ))
+        })?;
+        let pair = one.with_settings(&row.settings)?.pairs(&[scenario], Limits::default())?.remove(0);
+        Ok(Pair { settings: row.settings.clone(), ..pair })
+    }
+
+    fn refused(&self, why: &str) -> Failure {
+        Failure::usage(printable(&format!("{}: {why}", self.file.display())))
+    }
+
+    fn print(&self, checked: &[Checked]) {
+        let is_shown = |one: &&Checked| match one.expectation {
+            Expectation::Equal => self.verbose || one.holds() != Holds::Equal,
+            Expectation::Ratio => true,
+            Expectation::Own => self.verbose,
+        };
+        let mut numbers = empty_table(&["row", "number", "receipt", "here", "verdict"], false);
+        for one in checked.iter().filter(is_shown) {
+            let verdict =
+                VERDICTS.iter().find(|(holds, _)| *holds == one.holds()).map_or("", |(_, word)| word);
+            numbers.add_row(
+                [&one.row, &one.name, &shown(one.claimed), &one.found.map_or(NOTHING.into(), shown), verdict]
+                    .map(printable),
+            );
+        }
+        if !numbers.is_empty() {
+            say!("\n{}", lines_of(&numbers));
+        }
+        let mut sums = empty_table(&[&["numbers"][..], &VERDICTS.map(|(_, word)| word)].concat(), false);
+        for (kind, name) in KINDS {
+            let sum = |(holds, _)| {
+                checked
+                    .iter()
+                    .filter(|one| one.expectation == kind && one.holds() == holds)
+                    .count()
+                    .to_string()
+            };
+            sums.add_row([name.to_string()].into_iter().chain(VERDICTS.map(sum)));
+        }
+        say!("\n{}", lines_of(&sums));
+    }
+}
+
+fn shown(Bounded(value, lower, upper): Bounded) -> String {
+    if lower == upper {
+        value.to_string()
+    } else {
+        format!("{} ({}–{})", count(value), count(lower), count(upper))
+    }
+}
