@@ -15,7 +15,7 @@ concurrency: comparison
 jobs:
   measure:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 360
     environment:
       name: github-pages
       url: ${{ steps.page.outputs.page_url }}
@@ -29,7 +29,33 @@ jobs:
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends \
             etcd-server zookeeper nats-server rabbitmq-server erlang-dev redis-server serf strace
-      - run: cargo run --release -p consensus-bench-comparison
+      - uses: erlef/setup-beam@v1
+        with:
+          otp-version: "27"
+      - name: The makers' newest releases; ZooKeeper and Serf stay the distribution's
+        env:
+          GH_TOKEN: ${{ github.token }}
+        working-directory: ${{ runner.temp }}
+        run: |
+          newest() {
+            gh release download --repo "$2" "$3" "$4" --output "$1.archive"
+            mkdir "$1"
+            tar xf "$1.archive" -C "$1" --strip-components 1
+          }
+          newest etcd etcd-io/etcd --pattern '*-linux-amd64.tar.gz'
+          newest nats nats-io/nats-server --pattern '*-linux-amd64.tar.gz'
+          newest rabbitmq rabbitmq/rabbitmq-server --pattern 'rabbitmq-server-generic-unix-[0-9]*.tar.xz'
+          newest redis redis/redis --archive tar.gz
+          newest valkey valkey-io/valkey --archive tar.gz
+          make -j4 -C redis/src
+          make -j4 -C valkey/src
+      - run: >-
+          cargo run --release -p consensus-bench-comparison --
+          --program "etcd=$RUNNER_TEMP/etcd/etcd"
+          --program "nats=$RUNNER_TEMP/nats/nats-server"
+          --program "rabbitmq=$RUNNER_TEMP/rabbitmq/sbin/rabbitmq-server"
+          --program "redis=$RUNNER_TEMP/redis/src/redis-server"
+          --program "redis-valkey=$RUNNER_TEMP/valkey/src/valkey-server"
       - uses: actions/upload-artifact@v7
         with:
           name: comparison

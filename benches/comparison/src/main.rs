@@ -3,11 +3,13 @@
 //! Every number comes from a command that anyone can call, and the page names it.
 
 mod chart;
+mod content;
+mod document;
 mod measured;
-mod page;
 mod parts;
 mod shapes;
 mod tables;
+mod versions;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -17,7 +19,7 @@ use clap::builder::PossibleValuesParser;
 use consensus_bench::files::write_atomically;
 
 use measured::Measured;
-use parts::PARTS;
+use parts::{PARTS, RECEIPTS};
 
 /// Where measurements are. The commands of some parts name it too.
 const DATA: &str = "target/comparison";
@@ -25,7 +27,7 @@ const DATA: &str = "target/comparison";
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure again; by default everything, which takes 40 minutes
+    /// What to measure again; by default everything, which takes three hours for the disks of servers and one for the rest
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,
     /// Only writes the page, from what was measured before
@@ -34,7 +36,7 @@ struct Arguments {
     /// A server's program, where it is not the one that is installed
     #[arg(long, value_name = "NAME=FILE")]
     program: Vec<String>,
-    /// The page
+    /// The page; the same in Markdown and the receipts are written beside it
     #[arg(long, value_name = "FILE", default_value = "docs/studies/index.html")]
     output: PathBuf,
 }
@@ -51,13 +53,21 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<(), String> {
     let data = Path::new(DATA);
-    std::fs::create_dir_all(data).map_err(|error| format!("{DATA}: {error}"))?;
+    std::fs::create_dir_all(data.join(RECEIPTS)).map_err(|error| format!("{DATA}: {error}"))?;
     for part in PARTS.iter().filter(|part| is_wanted(part.name, arguments)) {
-        eprintln!("{}: cargo {}", part.name, part.command());
         part.measure(data, &arguments.program)?;
     }
-    let page = page::page(&Measured::read(data)?);
-    write(&arguments.output, &page)?;
+    let content = content::content(&Measured::read(data)?);
+    // Only now, as a run in a changed working tree is not of a commit.
+    for receipt in
+        PARTS.iter().filter_map(|part| part.receipt()).filter(|receipt| data.join(receipt).exists())
+    {
+        let text = std::fs::read_to_string(data.join(&receipt))
+            .map_err(|error| format!("{DATA}/{receipt}: {error}"))?;
+        write(&arguments.output.with_file_name(receipt), &text)?;
+    }
+    write(&arguments.output.with_extension("md"), &document::markdown(&content))?;
+    write(&arguments.output, &document::page(&content))?;
     println!("{}", arguments.output.display());
     Ok(())
 }

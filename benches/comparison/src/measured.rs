@@ -7,7 +7,7 @@ use consensus_bench::results::{Manifest, RunResults, ScenarioResult};
 use consensus_bench::table::missing_numbers;
 use consensus_bench::validate::Validation;
 
-use crate::parts::{COSTS, PARTS};
+use crate::parts::{COSTS, PARTS, Part};
 
 /// The part that has no results of a run, but a validation.
 const ACCURACY: &str = "accuracy";
@@ -15,7 +15,7 @@ const ACCURACY: &str = "accuracy";
 /// All results. A part that was not measured has none.
 #[derive(Default)]
 pub struct Measured {
-    parts: Vec<(&'static str, RunResults)>,
+    parts: Vec<(&'static Part, RunResults)>,
     /// How far virtual time was off.
     pub accuracy: Option<Validation>,
 }
@@ -25,14 +25,15 @@ impl Measured {
     pub fn read(data: &Path) -> Result<Measured, String> {
         let mut measured = Measured::default();
         // Those of the machine's costs are read by the program that needs them.
-        for name in PARTS.iter().map(|part| part.name).filter(|name| *name != COSTS.name) {
+        for part in PARTS.iter().filter(|part| part.name != COSTS.name) {
+            let name = part.name;
             let path = data.join(format!("{name}.json"));
             if !path.exists() {
                 eprintln!("{name} was not measured, and is not on the page");
             } else if name == ACCURACY {
                 measured.accuracy = Some(accuracy(&path)?);
             } else {
-                measured.parts.push((name, read_results(&path).map_err(|error| error.to_string())?));
+                measured.parts.push((part, read_results(&path).map_err(|error| error.to_string())?));
             }
         }
         if measured.parts.is_empty() {
@@ -46,16 +47,17 @@ impl Measured {
         self.parts.first().map(|(_, run)| (&run.manifest, run.run_id.as_str()))
     }
 
+    /// A part and those of servers that go with it, as far as they were measured.
+    pub fn parts(&self, name: &str) -> Vec<&(&'static Part, RunResults)> {
+        self.parts.iter().filter(|(part, _)| part.name.split('-').next() == Some(name)).collect()
+    }
+
     /// The rows of a part, and of that of the servers, where a library that runs beside them is left out.
     pub fn rows(&self, part: &str) -> Vec<&ScenarioResult> {
         let mut rows: Vec<&ScenarioResult> = Vec::new();
-        let servers = format!("{part}-servers");
-        for name in [part, &servers] {
-            for row in self.parts.iter().filter(|(known, _)| *known == name).flat_map(|(_, run)| &run.results)
-            {
-                if rows.iter().all(|known| known.protocol != row.protocol) {
-                    rows.push(row);
-                }
+        for row in self.parts(part).into_iter().flat_map(|(_, run)| &run.results) {
+            if rows.iter().all(|known| known.protocol != row.protocol) {
+                rows.push(row);
             }
         }
         rows

@@ -18,17 +18,26 @@ pub struct Part {
     protocols: &'static str,
 }
 
+/// The folder of receipts.
+pub const RECEIPTS: &str = "receipts";
+
 const LIBRARIES: &str = "consensus-bench";
 const SERVERS: &str = "consensus-bench-servers";
 /// Servers with one order of commands, whose leader can be killed.
-const LED_SERVERS: &str = "etcd,zookeeper,nats,rabbitmq,redis";
+const LED_SERVERS: &str = "etcd,zookeeper,nats,rabbitmq,redis,redis-valkey";
 const LED_LIBRARIES: &str = "raft-rs,openraft,omnipaxos,pbft,pbft-signed,tendermint-mac,tendermint";
 
 const LATENCY: &str = "run --profile servers --scenario low_load";
 const RATE: &str = "run --profile servers --scenario throughput";
 const KILLED: &str = "run --file benches/comparison/leader_killed.toml";
 const DISKS: &str = "run --scenario disks --network tcp --cycles 3";
-const DISKS_OF_SERVERS: &str = "run --scenario disks --settings benches/comparison/flushed.toml";
+const DISKS_OF_SERVER: &str = "run --scenario disks --cycles 10";
+/// Servers that flush a command only when they are told to: one that does not flush notices nothing of its disk.
+const DISKS_OF_NATS: &str = "run --scenario disks --cycles 10 --set sync_interval_ms=0";
+const DISKS_OF_REDIS: &str = "run --scenario disks --cycles 10 --set appendfsync_always_flag=1";
+const RAFT_LIBRARIES: &str = "raft-rs,openraft";
+/// Measured only where its program is named.
+const VALKEY: &str = "redis-valkey";
 const DURABLE_LIBRARIES: &str = "raft-rs,openraft,omnipaxos,pbft,tendermint-mac";
 
 /// Costs of this machine, for the part `accuracy`.
@@ -36,17 +45,46 @@ pub const COSTS: Part = Part {
     name: "costs",
     program: LIBRARIES,
     arguments: "calibrate --output target/comparison/costs-of-machine.json",
-    protocols: "raft-rs,openraft",
+    protocols: RAFT_LIBRARIES,
 };
 
 /// In the order in which they are measured.
-pub static PARTS: [Part; 14] = [
+pub static PARTS: &[Part] = &[
     Part { name: "latency", program: LIBRARIES, arguments: LATENCY, protocols: "all" },
     Part { name: "latency-servers", program: SERVERS, arguments: LATENCY, protocols: "all" },
     Part { name: "killed", program: LIBRARIES, arguments: KILLED, protocols: LED_LIBRARIES },
     Part { name: "killed-servers", program: SERVERS, arguments: KILLED, protocols: LED_SERVERS },
     Part { name: "disks", program: LIBRARIES, arguments: DISKS, protocols: DURABLE_LIBRARIES },
-    Part { name: "disks-servers", program: SERVERS, arguments: DISKS_OF_SERVERS, protocols: LED_SERVERS },
+    Part { name: "disks-etcd", program: SERVERS, arguments: DISKS_OF_SERVER, protocols: "etcd" },
+    Part { name: "disks-zookeeper", program: SERVERS, arguments: DISKS_OF_SERVER, protocols: "zookeeper" },
+    Part { name: "disks-nats", program: SERVERS, arguments: DISKS_OF_NATS, protocols: "nats" },
+    Part { name: "disks-rabbitmq", program: SERVERS, arguments: DISKS_OF_SERVER, protocols: "rabbitmq" },
+    Part { name: "disks-redis", program: SERVERS, arguments: DISKS_OF_REDIS, protocols: "redis" },
+    Part { name: "disks-valkey", program: SERVERS, arguments: DISKS_OF_REDIS, protocols: VALKEY },
+    Part {
+        name: "reads",
+        program: LIBRARIES,
+        arguments: "run --scenario low_load --reads 50",
+        protocols: "raft-rs,openraft,omnipaxos,pbft,abd",
+    },
+    Part {
+        name: "members",
+        program: LIBRARIES,
+        arguments: "run --scenario virtual_members",
+        protocols: RAFT_LIBRARIES,
+    },
+    Part {
+        name: "joining",
+        program: LIBRARIES,
+        arguments: "run --scenario joining --place processes",
+        protocols: RAFT_LIBRARIES,
+    },
+    Part {
+        name: "groups",
+        program: LIBRARIES,
+        arguments: "run --scenario groups",
+        protocols: RAFT_LIBRARIES,
+    },
     Part { name: "rate", program: LIBRARIES, arguments: RATE, protocols: "all" },
     Part { name: "rate-servers", program: SERVERS, arguments: RATE, protocols: LED_SERVERS },
     Part { name: "sizes", program: LIBRARIES, arguments: "run --scenario scalability", protocols: "raft-rs" },
@@ -68,14 +106,19 @@ pub static PARTS: [Part; 14] = [
         name: "accuracy",
         program: LIBRARIES,
         arguments: "validate --blocks 3 --block-s 0.5 --costs target/comparison/costs-of-machine.json",
-        protocols: "raft-rs,openraft",
+        protocols: RAFT_LIBRARIES,
     },
 ];
 
 impl Part {
-    /// The command after `cargo`.
-    pub fn command(&self) -> String {
-        format!("{} {} --protocol {}", self.program, self.arguments, self.protocols)
+    /// Whether it gives the results of a run.
+    pub fn is_run(&self) -> bool {
+        self.arguments.starts_with("run")
+    }
+
+    /// Its receipt, from the folder of the page.
+    pub fn receipt(&self) -> Option<String> {
+        self.is_run().then(|| format!("{RECEIPTS}/{}.json", self.name))
     }
 
     /// The command that repeats one row.
@@ -83,11 +126,22 @@ impl Part {
         format!("cargo {} {} --protocol ROW", self.program, self.arguments)
     }
 
-    /// Runs it, and keeps what it prints. Programs of servers are `NAME=FILE`.
+    /// Runs it, and keeps what it prints and its receipt. Programs of servers are `NAME=FILE`.
     pub fn measure(&self, data: &Path, programs: &[String]) -> Result<(), String> {
+        let is_there =
+            |name: &&str| *name != VALKEY || programs.iter().any(|program| program.starts_with(VALKEY));
+        let protocols = Vec::from_iter(self.protocols.split(',').filter(is_there)).join(",");
+        if protocols.is_empty() {
+            eprintln!("{}: left out without --program {VALKEY}=FILE", self.name);
+            return Ok(());
+        }
+        let arguments = format!("{} {} --protocol {protocols}", self.program, self.arguments);
+        eprintln!("{}: cargo {arguments}", self.name);
+        let (results, receipt) =
+            (data.join(format!("{}.json", self.name)), self.receipt().map(|file| data.join(file)));
         let mut command = Command::new("cargo");
-        command.args(self.command().split(' ')).args(["--format", "json"]);
-        if self.arguments.starts_with("run") {
+        command.args(arguments.split(' ')).args(["--format", "json"]);
+        if self.is_run() {
             command.args(["--no-history", "--quiet"]);
         }
         if self.program == SERVERS {
@@ -100,12 +154,18 @@ impl Part {
         if !is_result || output.stdout.is_empty() {
             return Err(format!("{}: {}: its command says why", self.name, output.status));
         }
-        write_atomically(&data.join(format!("{}.json", self.name)), &output.stdout)
-            .map_err(|error| error.to_string())
+        write_atomically(&results, &output.stdout).map_err(|error| error.to_string())?;
+        let Some(receipt) = receipt else { return Ok(()) };
+        let written = Command::new("cargo")
+            .args([self.program, "receipt"])
+            .arg(results)
+            .arg("--output")
+            .arg(receipt)
+            .status();
+        if written.is_ok_and(|status| status.success()) {
+            Ok(())
+        } else {
+            Err(format!("{}: its receipt was not written", self.name))
+        }
     }
-}
-
-/// The part of this name.
-pub fn part(name: &str) -> Option<&'static Part> {
-    PARTS.iter().find(|part| part.name == name)
 }

@@ -4,11 +4,12 @@ use consensus_bench::quantity::{count, in_unit};
 use consensus_bench::results::{
     ExactCell, FaultResult, KneeLimit, Metric, ScenarioResult, guarantee_in_words,
 };
-use consensus_bench::table::DiskSights;
+use consensus_bench::table::{DiskSights, sheet_of};
 use consensus_bench::validate::{Quantity, Validation};
-use maud::{Markup, html};
 
+use crate::document::Grid;
 use crate::measured::{Measured, withheld};
+use crate::versions::with_version;
 
 const NOTHING: &str = "–";
 
@@ -23,8 +24,7 @@ const FAULTS: [(&str, &str); 6] = [
 ];
 
 /// Faults of disks, and what they are called.
-const DISKS: [(&str, &str); 5] = [
-    ("control_leader", "no fault"),
+const DISKS: [(&str, &str); 4] = [
     ("disk_stall_leader", "the leader's disk stands still"),
     ("flush_error_once_leader", "one flush of the leader fails"),
     ("flush_error_leader", "all flushes of the leader fail"),
@@ -32,60 +32,78 @@ const DISKS: [(&str, &str); 5] = [
 ];
 
 /// Everything that ran on this machine, by what an acknowledgement promises.
-pub fn same_load(measured: &Measured) -> Markup {
-    let mut promises: Vec<&str> = Vec::new();
-    for row in measured.rows("latency") {
-        if !promises.contains(&row.promise.as_str()) {
-            promises.push(&row.promise);
-        }
+pub fn same_load(measured: &Measured) -> Grid {
+    let mut all = measured.rows("latency");
+    let promises: Vec<&str> = all.iter().map(|row| row.promise.as_str()).collect();
+    all.sort_by_key(|row| promises.iter().position(|first| *first == row.promise));
+    let mut rows = Vec::new();
+    for group in all.chunk_by(|a, b| a.promise == b.promise) {
+        rows.push(vec![guarantee_in_words(&group[0].promise)]);
+        rows.extend(group.iter().map(|row| system(measured, row)));
     }
-    html! {
-        table {
-            thead { tr {
-                th scope="col" { "system" }
-                th scope="col" { "median" }
-                th scope="col" { "p99" }
-                th scope="col" { "CPU time" }
-                th scope="col" { "highest rate" }
-                th scope="col" { "outage (longest)" }
-                th scope="col" { "messages (÷ floor)" }
-            } }
-            @for promise in promises {
-                tbody {
-                    tr { th.promise colspan="7" scope="rowgroup" { (guarantee_in_words(promise)) } }
-                    @for row in measured.rows("latency").into_iter().filter(|row| row.promise == promise) {
-                        (system(measured, row))
-                    }
-                }
-            }
-        }
+    Grid {
+        heads: vec![
+            "system",
+            "median",
+            "p99",
+            "CPU time",
+            "highest rate",
+            "outage (longest)",
+            "messages (÷ floor)",
+        ],
+        rows,
     }
 }
 
-/// What a row measured: `3.4.23` of etcd, and the library's name too where it is another.
-fn version(row: &ScenarioResult) -> Option<&str> {
-    let words = row.implementation.split([',', ':', '(']).next()?.trim_end();
-    let (name, version) = words.split_once(' ')?;
-    let has_version = version.starts_with(|letter: char| letter.is_ascii_digit());
-    has_version.then_some(if row.protocol.starts_with(name) { version } else { words })
+fn shown(row: &ScenarioResult, name: &str) -> String {
+    withheld(row).unwrap_or_else(|| {
+        row.metric(name).map_or(NOTHING.into(), |metric| in_unit(metric.value, &metric.unit))
+    })
 }
 
-fn system(measured: &Measured, row: &ScenarioResult) -> Markup {
-    let time = |name: &str| match withheld(row) {
-        Some(why) => why,
-        None => row.metric(name).map_or(NOTHING.into(), |metric| in_unit(metric.value, "ns")),
+fn system(measured: &Measured, row: &ScenarioResult) -> Vec<String> {
+    vec![
+        with_version(&row.protocol, &row.implementation),
+        shown(row, "response_ns_p50"),
+        shown(row, "response_ns_p99"),
+        shown(row, "cpu_ns_per_commit"),
+        highest_rate(measured.row("rate", &row.protocol)),
+        outage(measured.row("killed", &row.protocol)),
+        messages(measured.row("cost", &row.protocol)),
+    ]
+}
+
+/// Each way of reading, timed and counted.
+pub fn reads(measured: &Measured) -> Grid {
+    let line = |row: &ScenarioResult| {
+        let (protocol, way) = row.protocol.split_once(':').unwrap_or((&row.protocol, NOTHING));
+        let counted = |name: &str| {
+            let cell = measured.row("cost", protocol).and_then(smallest);
+            cell.and_then(|cell| cell.metric(&format!("{way}_{name}")))
+                .map_or(NOTHING.into(), |metric| count(metric.value))
+        };
+        vec![
+            protocol.into(),
+            way.into(),
+            shown(row, "read_response_ns_p50"),
+            shown(row, "write_response_ns_p50"),
+            counted("messages_per_read"),
+            counted("rounds_per_read"),
+        ]
     };
-    html! {
-        tr {
-            th scope="row" title=(row.implementation) { (row.protocol) @if let Some(version) = version(row) { " " small { (version) } } }
-            td { (time("response_ns_p50")) }
-            td { (time("response_ns_p99")) }
-            td { (time("cpu_ns_per_commit")) }
-            td { (highest_rate(measured.row("rate", &row.protocol))) }
-            td { (outage(measured.row("killed", &row.protocol))) }
-            td { (messages(measured.row("cost", &row.protocol))) }
-        }
-    }
+    let heads = vec!["protocol", "reads by", "read", "write", "messages", "one-way delays"];
+    Grid { heads, rows: measured.rows("reads").into_iter().map(line).collect() }
+}
+
+/// All that a part with a built-in series found, as reports show it, and the legend.
+pub fn sheet(measured: &Measured, part: &str) -> Option<(Grid, String)> {
+    let rows = measured.rows(part);
+    let sheet = sheet_of(&rows.first()?.scenario)?;
+    let (heads, lines) = sheet.fill(&rows);
+    let rows = lines
+        .into_iter()
+        .map(|line| [vec![line.name.replace('_', " "), line.result.protocol.clone()], line.cells].concat());
+    Some((Grid { heads, rows: rows.collect() }, sheet.legend.replace('\n', " ")))
 }
 
 /// The highest rate that held the target.
@@ -140,61 +158,52 @@ fn messages(row: Option<&ScenarioResult>) -> String {
 }
 
 /// What a fault of its disk does to a replica and to the cluster.
-pub fn disks(measured: &Measured) -> Markup {
-    let cell = |row: &ScenarioResult, name: &str| {
-        let fault = row.faults.iter().find(|fault| fault.fault == name);
-        let Some(fault) = fault.filter(|fault| fault.not_measured.is_none()) else {
-            return html! { (NOTHING) };
-        };
+pub fn disks(measured: &Measured) -> Grid {
+    let name = |row: &ScenarioResult| {
+        let settings = row.settings.iter().map(|(name, value)| format!("\n{name}={value}"));
+        with_version(&row.protocol, &row.implementation) + &settings.collect::<String>()
+    };
+    by_fault(measured.rows("disks"), &DISKS, name, |fault| {
         let seen = DiskSights::of(fault);
         let leads = seen.another_leads.map(|when| match when.as_str() {
             "never" => "never replaced".into(),
-            _ => format!("another leads after {when}"),
+            _ => format!("replaced after {when}"),
         });
-        html! { (seen.unavailable.unwrap_or(NOTHING.into())) @for what in leads.into_iter().chain([seen.replica]) { br; small { (what) } } }
-    };
-    let settings = |row: &ScenarioResult| {
-        let settings = row.settings.iter().map(|(name, value)| format!("{name} = {value}"));
-        settings.collect::<Vec<_>>().join(", ")
-    };
-    html! {
-        table {
-            thead { tr { th scope="col" { "system" } @for (_, name) in DISKS { th scope="col" { (name) } } } }
-            tbody { @for row in measured.rows("disks") {
-                tr {
-                    th scope="row" {
-                        (row.protocol) @if let Some(version) = version(row) { " " small { (version) } }
-                        @if !row.settings.is_empty() { br; small { (settings(row)) } }
-                    }
-                    @for (name, _) in DISKS { td { (cell(row, name)) } }
-                }
-            } }
-        }
-    }
+        Some(Vec::from_iter([seen.unavailable, leads, Some(seen.replica)].into_iter().flatten()).join("\n"))
+    })
 }
 
 /// Outages in virtual time.
-pub fn outages(measured: &Measured) -> Markup {
-    let cell = |row: &ScenarioResult, name: &str| {
-        let fault = row.faults.iter().find(|fault| fault.fault == name);
-        fault.and_then(unavailability).map_or(NOTHING.into(), |ns| in_unit(ns, "ns"))
+pub fn outages(measured: &Measured) -> Grid {
+    by_fault(
+        measured.rows("faults"),
+        &FAULTS,
+        |row| row.protocol.clone(),
+        |fault| Some(in_unit(unavailability(fault)?, "ns")),
+    )
+}
+
+/// A column for each fault, of the rows that were given any.
+fn by_fault(
+    rows: Vec<&ScenarioResult>,
+    faults: &[(&str, &'static str)],
+    name: fn(&ScenarioResult) -> String,
+    cell: fn(&FaultResult) -> Option<String>,
+) -> Grid {
+    let line = |row: &ScenarioResult| {
+        let measured = || row.faults.iter().filter(|fault| fault.not_measured.is_none());
+        let cells =
+            faults.iter().map(|(wanted, _)| measured().find(|fault| fault.fault == *wanted).and_then(cell));
+        measured().next().map(|_| {
+            [name(row)].into_iter().chain(cells.map(|cell| cell.unwrap_or(NOTHING.into()))).collect()
+        })
     };
-    let rows = measured
-        .rows("faults")
-        .into_iter()
-        .filter(|row| row.faults.iter().any(|fault| !fault.metrics.is_empty()));
-    html! {
-        table {
-            thead { tr { th scope="col" { "protocol" } @for (_, name) in FAULTS { th scope="col" { (name) } } } }
-            tbody { @for row in rows {
-                tr { th scope="row" { (row.protocol) } @for (name, _) in FAULTS { td { (cell(row, name)) } } }
-            } }
-        }
-    }
+    let heads = ["system"].into_iter().chain(faults.iter().map(|(_, head)| *head)).collect();
+    Grid { heads, rows: rows.into_iter().filter_map(line).collect() }
 }
 
 /// Real against virtual time, load by load.
-pub fn accuracy(validation: &Validation) -> Markup {
+pub fn accuracy(validation: &Validation) -> Grid {
     let shown = |value: f64, quantity: Quantity| match quantity {
         Quantity::Throughput | Quantity::PerCpuSecond => format!("{}/s", count(value)),
         _ => in_unit(value, "ns"),
@@ -206,21 +215,17 @@ pub fn accuracy(validation: &Validation) -> Markup {
         Quantity::P99 => "p99",
         Quantity::Recovery => "after a leader's death",
     };
-    html! {
-        table {
-            thead { tr { @for head in ["protocol", "load", "", "real", "virtual", "error"] { th scope="col" { (head) } } } }
-            tbody { @for one in &validation.comparisons {
-                tr {
-                    th scope="row" { (one.protocol) }
-                    td.word { (one.load.replace('_', " ")) }
-                    td.word { (name(one.quantity)) }
-                    td { (shown(one.real, one.quantity)) }
-                    td { (shown(one.simulated, one.quantity)) }
-                    td { (format!("{:+.0} %", one.error * 100.0)) }
-                }
-            } }
-        }
-    }
+    let rows = validation.comparisons.iter().map(|one| {
+        vec![
+            one.protocol.clone(),
+            one.load.replace('_', " "),
+            name(one.quantity).into(),
+            shown(one.real, one.quantity),
+            shown(one.simulated, one.quantity),
+            format!("{:+.0} %", one.error * 100.0),
+        ]
+    });
+    Grid { heads: vec!["protocol", "load", "quantity", "real", "virtual", "error"], rows: rows.collect() }
 }
 
 /// A metric of every size of the cluster, with one client.

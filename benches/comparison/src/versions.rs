@@ -1,0 +1,50 @@
+//! What a row measured, and whether people still run that.
+
+/// Series of releases that have a successor, with the year in which each began.
+const SUPERSEDED: [(&str, &str, u32); 9] = [
+    ("etcd", "3.4.", 2019),
+    ("etcd", "3.5.", 2021),
+    ("zookeeper", "3.8.", 2022),
+    ("nats", "2.9.", 2022),
+    ("nats", "2.10.", 2023),
+    ("rabbitmq", "3.10.", 2022),
+    ("rabbitmq", "3.12.", 2023),
+    ("redis", "7.0.", 2022),
+    ("serf", "0.9.", 2020),
+];
+
+/// A protocol with its version on a second line, and the library's name too where it is another.
+pub fn with_version(protocol: &str, implementation: &str) -> String {
+    let words = implementation.split([',', ':', '(']).next().unwrap_or_default().trim_end();
+    let is_version =
+        |(_, version): &(&str, &str)| version.starts_with(|letter: char| letter.is_ascii_digit());
+    let Some((name, version)) = words.split_once(' ').filter(is_version) else { return protocol.into() };
+    let old = SUPERSEDED
+        .iter()
+        .find(|(product, series, _)| protocol.starts_with(product) && version.starts_with(series));
+    let remark = match old {
+        Some((.., year)) => format!(", old ({year})"),
+        None if ["-alpha", "-beta", "-rc"].iter().any(|mark| version.contains(mark)) => {
+            ", pre-release".into()
+        }
+        None => String::new(),
+    };
+    format!("{protocol}\n{}{remark}", if protocol.starts_with(name) { version } else { words })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_versions_and_pre_releases_say_so() {
+        assert_eq!(with_version("nats", "nats 2.9.10"), "nats\n2.9.10, old (2022)");
+        assert_eq!(with_version("nats", "nats 2.90.1"), "nats\n2.90.1");
+        assert_eq!(
+            with_version("openraft", "openraft 0.10.0-alpha.37"),
+            "openraft\n0.10.0-alpha.37, pre-release"
+        );
+        assert_eq!(with_version("swim", "foca 2.0.0 (SWIM)"), "swim\nfoca 2.0.0");
+        assert_eq!(with_version("pbft", "this repository"), "pbft");
+    }
+}
