@@ -10,7 +10,8 @@ const SUPERSEDED: [(&str, &str, u32); 9] = [
     ("rabbitmq", "3.10.", 2022),
     ("rabbitmq", "3.12.", 2023),
     ("redis", "7.0.", 2022),
-    ("serf", "0.9.", 2020),
+    // Debian's 0.9.4 says that it is 0.8.2.
+    ("serf", "0.8.", 2020),
 ];
 
 /// A protocol with its version on a second line, and the library's name too where it is another.

@@ -30,6 +30,7 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
                 table.add_row(row(result, fault));
             }
             notes.extend(note(result, fault));
+            notes.extend(restart(result, fault));
             notes.extend(worst(result, fault));
         }
     }
@@ -103,6 +104,17 @@ pub(super) fn note(result: &ScenarioResult, fault: &FaultResult) -> Option<Strin
         _ => "SAFETY: acknowledged commands with too many replicas faulty",
     };
     Some(format!("! {about}: more than is tolerated: {became}"))
+}
+
+/// How long it took to recover from the log.
+fn restart(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
+    let took = fault.metrics.iter().find(|metric| metric.name == "restart_ns")?;
+    Some(format!(
+        "{}, {}: the restart took {}",
+        fault.fault,
+        result.protocol,
+        quantity::in_unit(took.value, "ns")
+    ))
 }
 
 /// How bad it can get, where a fault was given often.

@@ -104,7 +104,13 @@ impl<'a> Groups<'a> {
         let known = loops.len();
         for cluster in &clusters[known..] {
             let (runtime, payload) = (host.runtime().clone(), pair.scenario.payload_bytes);
-            loops.push(Arc::new(ClosedLoop::new(cluster.clone(), runtime, payload, LONGEST, None)));
+            loops.push(Arc::new(ClosedLoop::new(
+                cluster.clone(),
+                runtime,
+                payload,
+                LONGEST,
+                pair.registers()?,
+            )));
         }
         host.call("first commands", LONGEST, one_by_one(loops[known..].to_vec()))??;
         Ok(())
@@ -154,7 +160,11 @@ impl<'a> Groups<'a> {
                 }
                 checked
             };
-            safety.include(self.host.call("safety check", limits.settle + limits.grace, check)?);
+            let mut checked = self.host.call("safety check", limits.settle + limits.grace, check)?;
+            if let Some(registers) = clients.registers() {
+                registers.judge(&mut checked);
+            }
+            safety.include(checked);
         }
         Ok(())
     }
