@@ -49,7 +49,9 @@ pub fn describe() -> Machine {
 pub fn free_memory_bytes() -> u64 {
     let parts = RefreshKind::nothing().with_memory(MemoryRefreshKind::nothing().with_ram());
     let system = System::new_with_specifics(parts);
-    let of_group = system.cgroup_limits().map_or(u64::MAX, |limits| limits.free_memory);
+    // What a group counts as used includes cached files, which give way.
+    let of_group =
+        system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory.saturating_sub(limits.rss));
     system.available_memory().min(of_group)
 }
 

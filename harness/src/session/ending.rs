@@ -112,7 +112,7 @@ impl Session {
             .results
             .results
             .iter()
-            .filter(|one| !one.scenario.measure.is_virtual())
+            .filter(|one| !one.scenario.measure.is_virtual() && one.scenario.series().is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
             .collect();

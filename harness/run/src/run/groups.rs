@@ -41,18 +41,17 @@ pub(super) fn run(
     result: &mut ScenarioResult,
 ) -> Result<(), RunError> {
     let scenario = &pair.scenario;
-    if is_server(&*pair.protocol)
-        || scenario.network != NetworkConfig::default()
-        || scenario.storage != StorageConfig::Memory
-    {
-        return Err(RunError::Failed(
-            "groups are those of a library in one process: leave out place, network and storage".into(),
-        ));
-    }
-    if pair.protocol.descriptor().order == Order::Set {
+    let is_plain = scenario.network == NetworkConfig::default() && scenario.storage == StorageConfig::Memory;
+    let left_out = if pair.protocol.descriptor().order == Order::Set {
+        Some("gossip is not run in groups")
+    } else {
+        (is_server(&*pair.protocol) || !is_plain)
+            .then_some("groups are those of a library, in one process without sockets and disks")
+    };
+    if let Some(why) = left_out {
         // Nothing runs, and so nothing goes wrong.
         result.safety.checked = true;
-        result.disturbed.push("not measured: gossip is not run in groups".into());
+        result.disturbed.push(format!("not measured: {why}"));
         return Ok(());
     }
     for &count in counts {

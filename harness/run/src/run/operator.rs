@@ -236,17 +236,20 @@ impl<C: Operated> Operator<'_, C> {
 
     /// Gives a replica its state, and waits until saving that holds nothing up any more.
     fn compact(&mut self, id: ReplicaId, state_bytes: u64) -> Result<(), RunError> {
+        // It may be saving a snapshot of the one before.
+        self.keep_up(id)?;
         self.cluster.change(id, Change::Compact { state_bytes })?.map_err(refused)?;
-        let mut now =
-            self.wait("no snapshot was taken", |cluster, _| Ok(cluster.standing(id)?.compactions > 0))?;
-        // The first commands may have been flushed before the snapshot.
-        for _ in 0..3 {
-            let most = most_delivered(&now);
-            now = self.wait("nothing was committed after a snapshot", |_, now| {
-                Ok(now.replicas[id.index()].delivered > most)
-            })?;
-        }
-        Ok(())
+        self.wait("no snapshot was taken", |cluster, _| Ok(cluster.standing(id)?.compactions > 0))?;
+        self.keep_up(id)
+    }
+
+    /// Until a replica has applied new commands several times: the first may have been flushed long ago.
+    fn keep_up(&mut self, id: ReplicaId) -> Result<(), RunError> {
+        (0..3).try_for_each(|_| {
+            let most = most_delivered(&self.cluster.observe()?);
+            self.wait("a member applied nothing new", |_, now| Ok(now.replicas[id.index()].delivered > most))
+                .map(drop)
+        })
     }
 
     /// Until every member has applied what any of them has now.
