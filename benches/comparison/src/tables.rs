@@ -56,8 +56,13 @@ pub fn same_load(measured: &Measured) -> Grid {
 }
 
 fn shown(row: &ScenarioResult, name: &str) -> String {
-    withheld(row).unwrap_or_else(|| {
-        row.metric(name).map_or(NOTHING.into(), |metric| in_unit(metric.value, &metric.unit))
+    withheld(row).unwrap_or_else(|| match row.metric(name) {
+        None => NOTHING.into(),
+        // Requests that fail count with the time-out.
+        Some(metric) if name.contains("response_ns") && metric.value >= row.scenario.timeout_ms * 1e6 => {
+            "timed out".into()
+        }
+        Some(metric) => in_unit(metric.value, &metric.unit),
     })
 }
 

@@ -64,10 +64,9 @@ pub(super) fn with_interval(metric: &Metric) -> String {
 
 /// What the safety check found wrong after a fault.
 pub(super) fn violation(fault: &FaultResult) -> Option<String> {
-    let count = |count: u64| quantity::count(count as f64);
     match (fault.lost, fault.applied_twice) {
         (0, 0) => (fault.metrics.is_empty() && !fault.cycles.is_empty()).then(|| "safety violation".into()),
-        (0, twice) => Some(format!("{} commands twice", count(twice))),
-        (lost, _) => Some(format!("{} commands missing", count(lost))),
+        (0, twice) => Some(format!("{twice} commands twice")),
+        (lost, _) => Some(format!("{lost} commands missing")),
     }
 }
