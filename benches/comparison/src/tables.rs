@@ -124,7 +124,11 @@ fn highest_rate(row: Option<&ScenarioResult>) -> String {
             let is_more = row.throughput.as_ref().is_some_and(|found| found.knee.limit != KneeLimit::Target);
             format!("{}{}/s", if is_more { "over " } else { "" }, count(rate))
         }
-        (None, None) => "none held".into(),
+        // The search gives up after so many steps down.
+        (None, None) => {
+            let lowest = row.throughput.as_ref().and_then(|found| found.knee.broke_at_per_s);
+            lowest.map_or(NOTHING.into(), |rate| format!("below {}/s", count(rate)))
+        }
     }
 }
 
