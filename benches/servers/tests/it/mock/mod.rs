@@ -110,7 +110,7 @@ impl Service for Mock {
         connection.set_nodelay(true).unwrap();
         Ok(Box::new(Connection {
             slip: self.0,
-            stream: Mutex::new(BufStream::new(connection)),
+            stream: Arc::new(Mutex::new(BufStream::new(connection))),
             is_open: AtomicBool::new(true),
         }))
     }
@@ -118,7 +118,7 @@ impl Service for Mock {
 
 struct Connection {
     slip: Slip,
-    stream: Mutex<BufStream<TcpStream>>,
+    stream: Arc<Mutex<BufStream<TcpStream>>>,
     is_open: AtomicBool,
 }
 
@@ -128,8 +128,8 @@ impl Connection {
     }
 
     async fn ask(&self, request: String) -> Result<String, Failure> {
-        let mut stream = self.stream.lock().await;
-        let answered = async {
+        let mut stream = self.stream.clone().lock_owned().await;
+        let answered = async move {
             stream.write_all(request.as_bytes()).await?;
             stream.write_all(b"\n").await?;
             stream.flush().await?;
@@ -139,7 +139,8 @@ impl Connection {
                 _ => Ok(answer.trim_end().to_string()),
             }
         };
-        let answer: io::Result<String> = answered.await;
+        // In a task of its own: a caller that gives up would leave its answer to be taken for that of the next request.
+        let answer: io::Result<String> = tokio::spawn(answered).await.unwrap();
         match answer {
             Ok(refused) if refused == "refused" => Err(Failure::Refused(refused)),
             Ok(answer) => Ok(answer),
