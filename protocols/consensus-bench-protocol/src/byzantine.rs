@@ -5,6 +5,7 @@
 //! same way at once.
 
 use std::collections::VecDeque;
+use std::task::Waker;
 use std::time::Duration;
 
 use crate::behaviour::Behaviour;
@@ -145,6 +146,10 @@ impl<R: Corruptible> Replica for Byzantine<R> {
 
     fn read(&mut self, now: Time, reads: Vec<Command>, effects: &mut Effects<Self>) -> Vec<Command> {
         self.core.read(now, reads, effects)
+    }
+
+    fn wake_with(&mut self, waker: Waker) {
+        self.core.wake_with(waker);
     }
 
     fn change(&mut self, now: Time, change: Change, effects: &mut Effects<Self>) {

@@ -62,6 +62,7 @@
 pub const EXAMPLE: &str = include_str!("../example.rs");
 
 mod applied;
+mod batch;
 mod behaviour;
 mod byzantine;
 mod causes;
@@ -80,11 +81,13 @@ mod id_set;
 mod ideal;
 mod launch_error;
 mod launch_spec;
+mod mempool;
 mod network;
 mod on_store;
 mod operation;
 mod patience;
 mod phases;
+mod poller;
 mod pool;
 mod protocol;
 mod quorums;
@@ -105,6 +108,7 @@ mod tunable;
 mod wire;
 
 pub use applied::{Application, Applied, AppliedLog, Order};
+pub use batch::Batch;
 pub use behaviour::Behaviour;
 pub use byzantine::{Byzantine, Corruptible};
 pub use causes::{Caused, caused, ignore_causes, watch_causes};
@@ -127,6 +131,7 @@ pub use id_set::IdSet;
 pub use ideal::IdealKey;
 pub use launch_error::LaunchError;
 pub use launch_spec::LaunchSpec;
+pub use mempool::Mempool;
 pub use network::{
     Degradation, FRAME_HEADER_BYTES, Fate, Inbox, LinkSpec, LinkState, Network, NetworkKind, NetworkSpec,
 };
@@ -134,6 +139,7 @@ pub use on_store::OnStore;
 pub use operation::{Mix, Operation};
 pub use patience::patient;
 pub use phases::{Flush, Milestones, Phases};
+pub use poller::Poller;
 pub use pool::{Places, Pool};
 pub use protocol::Protocol;
 pub use quorums::{Quorums, no_quorums};

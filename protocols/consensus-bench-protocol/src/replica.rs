@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Add;
+use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -168,6 +169,10 @@ pub trait Replica: Send + Sized + 'static {
     /// Begins a change that the protocol [supports](crate::Protocol::supports). One that is under way, or that this
     /// replica can't make now, is ignored.
     fn change(&mut self, _now: Time, _change: Change, _effects: &mut Effects<Self>) {}
+
+    /// For libraries with their own threads or timers: waking this, from any thread, leads to a [`flush`](Replica::flush),
+    /// in which the replica collects what they did. Given before the start, and in real time only.
+    fn wake_with(&mut self, _waker: Waker) {}
 
     /// Ends a round of inputs.
     fn flush(&mut self, _now: Time, _effects: &mut Effects<Self>) {}

@@ -223,7 +223,8 @@ impl<R: Replica> ReplicaCluster<R> {
         let application =
             Application::started(self.options.order, now).with_registers(self.mix, self.options.clients);
         let boot = Boot { id, replicas: self.nodes.len(), application: application.clone(), records };
-        let replica = (self.factory)(boot)?;
+        let mut replica = (self.factory)(boot)?;
+        replica.wake_with(node.clone().into());
         let mut events = node
             .events
             .clone()

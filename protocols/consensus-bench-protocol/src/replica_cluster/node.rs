@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Wake;
 
 use tokio::sync::mpsc;
 
@@ -122,6 +123,12 @@ impl<R: Replica> Node<R> {
             misbehaviour: held(&self.misbehaviour).clone(),
             failure: held(&self.failure).clone(),
         }
+    }
+}
+
+impl<R: Replica> Wake for Node<R> {
+    fn wake(self: Arc<Self>) {
+        self.post(Event::Wake).ok();
     }
 }
 

@@ -1,0 +1,119 @@
+//! The way of a sealed command through a replica whose library orders blocks.
+
+use crate::batch::Batch;
+use crate::command::{Command, CommandId};
+use crate::id_set::IdSet;
+use crate::pool::{Places, Pool};
+use crate::replica::{EffectQueues, Slot};
+use crate::role::Role;
+use crate::tunable::Tunable;
+
+/// A batch ends with the command that takes it beyond this size.
+const BATCH_BYTES: usize = 4 << 20;
+
+type Check = dyn Fn(&[u8], &[u8]) -> bool + Send;
+
+/// Checks clients' [seals](crate::Seal), makes and checks batches, delivers each command once, and answers clients that
+/// ask late. For [`ClientRule::Everyone`](crate::ClientRule::Everyone).
+pub struct Mempool {
+    waiting: Pool,
+    executed: IdSet,
+    places: Places,
+    seal_bytes: usize,
+    holds: Box<Check>,
+}
+
+impl Mempool {
+    /// The setting for [`batch`](Mempool::batch).
+    pub const LARGEST_BATCH: Tunable =
+        Tunable::logarithmic("largest_batch_commands", (1.0, 65_536.0), 1_024.0)
+            .about("commands in one block")
+            .role(Role::BatchSize);
+
+    /// `holds` is given an encoded command and its seal, and says whether a client made it.
+    pub fn new(seal_bytes: usize, holds: impl Fn(&[u8], &[u8]) -> bool + Send + 'static) -> Self {
+        let (waiting, executed, places) = Default::default();
+        Mempool { waiting, executed, places, seal_bytes, holds: Box::new(holds) }
+    }
+
+    /// Takes what clients sent.
+    pub fn take_in<M: Clone, R>(&mut self, commands: Vec<Command>, effects: &mut EffectQueues<M, R>) {
+        for command in commands {
+            let id = command.id();
+            if let Some(slot) = self.places.of(id) {
+                effects.reply(id, slot, 0);
+            } else if !self.executed.contains(id) && self.is_sealed(&command) {
+                self.waiting.insert(id, command);
+            }
+        }
+    }
+
+    /// The oldest commands that wait, without those that are `under_way` in the blocks before this one.
+    pub fn batch(&self, most: usize, under_way: impl Fn(CommandId) -> bool) -> Batch {
+        let mut bytes = 0;
+        let fits = |command: &&Command| {
+            let before = bytes;
+            bytes += command.encoded().len();
+            before < BATCH_BYTES
+        };
+        let fresh = self.waiting.iter().filter(|&(id, _)| !under_way(id)).map(|(_, command)| command);
+        Batch(fresh.take(most).take_while(fits).cloned().collect())
+    }
+
+    /// Whether clients sealed all of a batch. Commands that wait here are not checked again.
+    pub fn accepts(&self, batch: &Batch) -> bool {
+        batch.0.iter().all(|command| self.is_sealed(command))
+    }
+
+    /// Delivers the next committed batch, without seals and without commands that an earlier one had.
+    pub fn execute<M: Clone, R>(&mut self, batch: &Batch, effects: &mut EffectQueues<M, R>) {
+        for (command, _) in batch.0.iter().flat_map(|command| command.unsealed(self.seal_bytes)) {
+            self.waiting.remove(command.id());
+            if self.executed.insert(command.id()) {
+                let slot = Slot(self.executed.len());
+                self.places.remember(command.id(), slot);
+                effects.deliver(slot, command);
+            }
+        }
+    }
+
+    /// Whether no command waits for its commit.
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    fn is_sealed(&self, command: &Command) -> bool {
+        self.waiting.get(command.id()) == Some(command)
+            || command.unsealed(self.seal_bytes).is_ok_and(|(bare, seal)| (self.holds)(bare.encoded(), &seal))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn command(id: u64, seal: &[u8]) -> Command {
+        Command::new(CommandId(id), b"payload").sealed(seal)
+    }
+
+    #[test]
+    fn sealed_commands_are_proposed_and_delivered_once() {
+        let (mut mempool, mut effects) =
+            (Mempool::new(1, |_, seal| seal == b"y"), EffectQueues::<(), ()>::default());
+        mempool.take_in(
+            vec![command(0, b"y"), command(1, b"n"), command(2, b"y"), command(3, b"y")],
+            &mut effects,
+        );
+        let batch = mempool.batch(1, |id| id.0 == 0);
+        assert_eq!(batch.0, [command(2, b"y")]);
+        assert!(mempool.accepts(&batch));
+        assert!(!mempool.accepts(&Batch(vec![command(2, b"n")])), "the id of one that waits is no proof");
+
+        mempool.execute(&batch, &mut effects);
+        mempool.execute(&batch, &mut effects);
+        assert_eq!(Vec::from_iter(effects.delivered()), [(Slot(1), &Command::new(CommandId(2), b"payload"))]);
+        mempool.take_in(batch.0, &mut effects);
+        assert_eq!(effects.replies, [(CommandId(2), Slot(1), 0)]);
+        assert_eq!(mempool.batch(9, |_| false).0, [command(0, b"y"), command(3, b"y")]);
+    }
+}
