@@ -10,8 +10,7 @@
 //! | [`crash_tolerant_log`] | one order of all commands, while replicas crash |
 //! | [`byzantine_log`] | one order of all commands, while replicas lie |
 //! | [`registers`] | reads and writes of registers, without an order |
-//!
-//! Protocols that spread updates in no order call the checks of [`dissemination`] from tests of their own.
+//! | [`broadcast`] | updates that reach all replicas, in no order |
 
 pub mod conformance;
 #[allow(missing_docs, clippy::unwrap_used, reason = "its functions are tests, and fail by panicking")]

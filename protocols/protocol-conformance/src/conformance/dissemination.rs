@@ -10,6 +10,7 @@ use protocol_core::{
     Simulation, SimulationSpec, SubmitError, Time, submit_and_wait,
 };
 
+use crate::conformance::bench::Bench;
 use crate::conformance::has_virtual_time;
 
 pub const MILLISECOND: u64 = 1_000_000;
@@ -105,6 +106,30 @@ pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
     assert_eq!((observation.replicas[2].live, observation.replicas[2].restarts), (true, 1));
     assert_eq!(cluster.audit()[2].1.delivered(), 0);
     cluster.stop().await;
+}
+
+/// In real time, for libraries that have no other: connections are made anew after each kind of fault.
+pub async fn updates_reach_all_again_after_faults(protocol: &dyn Protocol) {
+    let bench = Bench::launch(protocol, LaunchSpec::in_memory(5)).await;
+    let victim = ReplicaId(2);
+    let others = ReplicaId::all(5).filter(|&peer| peer != victim);
+    let deaf = others.map(|from| Fault::Cut { from, to: victim }).chain([Fault::Heal]).collect();
+    for faults in [vec![], vec![Fault::Crash(victim), Fault::Restart(victim)], deaf] {
+        for &fault in &faults {
+            bench.inject(fault).await;
+        }
+        let mut tries = 0..MENDED_AFTER / SECOND;
+        // One from each replica.
+        while bench
+            .outcomes(bench.submit_for(5, Duration::from_secs(1)))
+            .await
+            .iter()
+            .any(|(_, end)| end.is_err())
+        {
+            assert!(tries.next().is_some(), "updates do not reach all replicas after {faults:?}");
+        }
+    }
+    bench.stop().await;
 }
 
 /// Gives a cluster updates all at once; those that reached all replicas.

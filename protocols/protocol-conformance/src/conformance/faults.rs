@@ -17,8 +17,8 @@ pub async fn degraded_links_of_a_follower_hold_no_one_up(protocol: &dyn Protocol
         bench.inject(Fault::Degrade { from: follower, to: peer, extra_delay, loss }).await;
         bench.inject(Fault::Degrade { from: peer, to: follower, extra_delay, loss }).await;
     }
-    for _ in 0..30 {
-        bench.commit(20).await;
+    for _ in 0..10 {
+        bench.commit(60).await;
     }
     bench.inject(Fault::Heal).await;
     bench.commit(100).await;

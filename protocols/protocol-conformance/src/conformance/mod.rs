@@ -326,6 +326,45 @@ macro_rules! byzantine_log {
 }
 pub use byzantine_log;
 
+/// The suite of a protocol that spreads updates in no order. One that does not promise that all of a burst arrive says
+/// how many do, as in `arriving: 10 of 30`.
+#[macro_export]
+macro_rules! broadcast {
+    ($protocol:expr) => {
+        $crate::broadcast!($protocol, arriving: 500 of 500);
+    };
+    ($protocol:expr, arriving: $least:literal of $sent:literal) => {
+        #[test]
+        fn every_replica_gets_updates() {
+            $crate::conformance::block_on($crate::dissemination::every_replica_gets_updates(&$protocol, $sent, $least));
+        }
+
+        $crate::broadcast! {
+            $protocol;
+            real { a_replica_comes_back_empty, updates_reach_all_again_after_faults }
+            virtually {
+                the_same_seed_gives_the_same_run, a_replica_that_came_back_gets_what_is_new,
+                a_replica_cut_off_is_waited_for_in_vain, bad_links_leave_no_split,
+                an_origin_that_dies_leaves_one_update_or_none
+            }
+        }
+    };
+    ($protocol:expr; real { $($check:ident),+ } virtually { $($virtual_check:ident),+ }) => {
+        $(
+            #[test]
+            fn $check() {
+                $crate::conformance::block_on($crate::dissemination::$check(&$protocol));
+            }
+        )+
+        $(
+            #[test]
+            fn $virtual_check() {
+                $crate::dissemination::$virtual_check(&$protocol);
+            }
+        )+
+    };
+}
+
 /// The suite of a protocol of registers, which has no leader and whose logs show nothing. Whether a log is
 /// waited for is not in it: the phases of an ABD write don't tell.
 #[macro_export]
