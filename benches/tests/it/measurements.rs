@@ -299,9 +299,18 @@ fn updates_without_an_order_are_measured_too() {
 }
 
 #[test]
-fn faults_of_leaders_and_majorities_are_not_given_to_those_who_have_none() {
-    let scenario = built_in("fault_tolerance");
+fn gossip_is_given_the_faults_of_one_replica_and_not_those_of_a_majority() {
+    let mut scenario = built_in("fault_tolerance");
+    let Measure::FaultTolerance(plan) = &mut scenario.measure else { panic!() };
+    (plan.cycles, plan.rate_per_s) = (1, 20.0);
+    plan.faults.retain(|fault| ["crash_follower", "crash_majority"].contains(&fault.name().as_str()));
     for result in results_of(Order::Set, &scenario) {
-        assert!(result.faults.iter().all(|fault| fault.not_measured.is_some()), "{}", result.protocol);
+        let cycles = Vec::from_iter(result.faults.iter().map(|fault| fault.cycles.len()));
+        assert!(
+            cycles == [1, 0] && result.safety.acknowledged > 0,
+            "{}: {:?}",
+            result.protocol,
+            result.faults
+        );
     }
 }

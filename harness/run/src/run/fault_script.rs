@@ -100,8 +100,15 @@ impl FaultScript {
         if loses_something && !self.bears_faults {
             return Some("it tolerates no fault in a cluster of any size");
         }
-        self.spreads
-            .then_some("it has no leader and needs no majority; `cost` and `wan` measure how it comes back")
+        let hits_one = matches!(self.fault.target(), FaultTarget::Leader | FaultTarget::Follower);
+        (self.spreads && !(hits_one && self.listed().is_some()))
+            .then_some("it has no log and needs no majority")
+    }
+
+    /// The same in virtual time, where other scenarios are about the recovery of gossip.
+    pub(super) fn means_nothing_virtually(&self) -> Option<&'static str> {
+        let gossip = "it has no leader and needs no majority; `cost` and `wan` measure how it comes back";
+        self.spreads.then_some(gossip).or(self.means_nothing())
     }
 
     /// Whether there is no leader: then the first replica counts as the leader, as all coordinate alike, each

@@ -45,7 +45,7 @@ pub(crate) fn run(
             break;
         }
         let episode = Episode::of(pair, plan, fault)?;
-        if let Some(why) = episode.script.means_nothing() {
+        if let Some(why) = episode.script.means_nothing_virtually() {
             result.faults.push(episode.not_measured(why));
             // Nothing ran, and so nothing went wrong.
             result.safety.checked = true;
