@@ -31,12 +31,13 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for OnDisk {
     }
 }
 
-#[tokio::test]
+// The suite sleeps for seconds.
+#[tokio::test(start_paused = true)]
 async fn the_librarys_suite_passes_in_memory() {
     Suite::test_all(InMemory).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_librarys_suite_passes_on_disk() {
     Suite::test_all(OnDisk).await.unwrap();
 }

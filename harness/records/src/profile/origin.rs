@@ -7,7 +7,7 @@ use super::Frame;
 const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 
 /// Packages whose folder is not called as they are, by the end of its path.
-const FOLDERS: [(&str, &str); 16] = [
+const FOLDERS: [(&str, &str); 17] = [
     ("/harness", "consensus-bench"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),
@@ -21,6 +21,7 @@ const FOLDERS: [(&str, &str); 16] = [
     ("/harness/study", "consensus-bench-study"),
     ("/benches", "consensus-bench-suite"),
     ("/benches/comparison", "consensus-bench-comparison"),
+    ("/benches/extra", "consensus-bench-extra"),
     ("/benches/instructions", "consensus-bench-instructions"),
     ("/benches/protocols", "consensus-bench-protocols"),
     ("/benches/servers", "consensus-bench-servers"),

@@ -153,6 +153,7 @@ const RULES: &[Rule] = &[
 
     // Protocols, last: what is left of their crates.
     crates(Kind::ProtocolLogic, &[
+        "commonware-*", "hotstuff*", "libp2p-*",
         "arc-malachitebft-*", "foca", "informalsystems-malachitebft-*", "iroh-gossip", "malachitebft-*",
         "omnipaxos", "omnipaxos_*", "openraft", "openraft-macros", "protocol-*", "quorum-set", "raft",
     ]),

@@ -1,0 +1,68 @@
+//! The suite as its users meet it.
+#![allow(clippy::unwrap_used)]
+
+use std::process::Command;
+
+use consensus_bench::files::read_results;
+use consensus_bench::results::ScenarioResult;
+use tempfile::TempDir;
+
+const SCENARIOS: &str = r#"
+[[scenario]]
+name = "crash"
+storage = "wal"
+timeout_ms = 8000
+[scenario.measure]
+kind = "fault_tolerance"
+rate_per_s = 50
+before_s = 0.3
+for_s = 0.5
+after_s = 0.3
+cycles = 1
+fault = [{ kind = "crash", target = "leader" }]
+
+[[scenario]]
+name = "counted"
+measure = { kind = "exact", topologies = ["lan"], replicas = [4], clients = [1], commits = 50 }
+"#;
+
+/// Runs the program, which has to succeed, and leaves what it printed in the file `printed`.
+fn call(arguments: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("s.toml"), SCENARIOS).unwrap();
+    let mut program = Command::new(env!("CARGO_BIN_EXE_consensus-bench-extra"));
+    program.args(arguments.split(' ')).current_dir(&folder).env("CONSENSUS_BENCH_HOME", folder.path());
+    let output = program.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    std::fs::write(folder.path().join("printed"), output.stdout).unwrap();
+    folder
+}
+
+fn results(arguments: &str) -> Vec<ScenarioResult> {
+    let folder = call(&format!("run --file s.toml --format json {arguments}"));
+    read_results(&folder.path().join("printed")).unwrap().results
+}
+
+#[test]
+fn each_outlasts_a_crash_with_a_verdict() {
+    let results = results("--scenario crash --protocol simplex,hotstuff,gossipsub");
+    assert_eq!(results.len(), 3);
+    for ScenarioResult { protocol, safety, faults, .. } in results {
+        assert!(
+            safety.checked && safety.acknowledged > 0 && faults[0].cycles.len() == 1,
+            "{protocol}: {faults:?}"
+        );
+    }
+}
+
+#[test]
+fn simplex_sends_its_floor_and_both_certificates_from_all_to_all() {
+    let exact = results("--scenario counted --protocol simplex").remove(0).exact.unwrap();
+    assert_eq!(exact.cells[0].metric("messages_per_commit").unwrap().value.round(), 27.0 + 2.0 * 12.0);
+}
+
+#[test]
+fn simplex_keeps_its_promises_beside_a_byzantine_replica() {
+    let folder = call("explore --protocol simplex --liars 1 --seeds 4 --commands 30 --horizon-ms 2000");
+    assert!(std::fs::read_to_string(folder.path().join("printed")).unwrap().contains("no violations"));
+}

@@ -1,0 +1,3 @@
+//! The library keeps the contract.
+
+protocol_conformance::broadcast!(protocol_gossipsub::Gossipsub);

@@ -1,0 +1,138 @@
+//! The blocks whose digests the library orders: made, checked, executed, and served to replicas that lack them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{Buf, BufMut, Bytes};
+use commonware_cryptography::Hasher;
+use commonware_cryptography::blake3::{Blake3, Digest};
+use protocol_core::{Batch, Command, Mempool, Wire};
+
+use crate::messages::{Packet, Queues, Record};
+
+pub(crate) const GENESIS: Digest = Digest([0; 32]);
+/// An answer ends with the block that takes it beyond this size.
+const FETCHED_BYTES: usize = 1 << 20;
+
+/// Where in the chain a block is proposed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) view: u64,
+    pub(crate) parent: Digest,
+}
+
+struct Block {
+    place: Place,
+    batch: Batch,
+    encoded: Bytes,
+}
+
+impl Block {
+    fn decode(encoded: Bytes) -> Option<Block> {
+        let (mut rest, mut parent) = (encoded.clone(), GENESIS);
+        let view = rest.try_get_u64_le().ok()?;
+        rest.try_copy_to_slice(&mut parent.0).ok()?;
+        Some(Block { place: Place { view, parent }, batch: Batch::decode(rest).ok()?, encoded })
+    }
+}
+
+pub(crate) struct Chain {
+    pub(crate) mempool: Mempool,
+    largest_batch: usize,
+    blocks: BTreeMap<Digest, Block>,
+    /// View and digest of the last block that was executed, and of the last that is known to be final.
+    executed: (u64, Digest),
+    finalized: (u64, Digest),
+}
+
+impl Chain {
+    pub(crate) fn new(mempool: Mempool, largest_batch: usize) -> Self {
+        Chain {
+            mempool,
+            largest_batch,
+            blocks: BTreeMap::new(),
+            executed: (0, GENESIS),
+            finalized: (0, GENESIS),
+        }
+    }
+
+    /// Keeps a block. It reaches the disk with the vote for it, which the library syncs to the same log.
+    pub(crate) fn keep(&mut self, encoded: Bytes, effects: &mut Queues) -> Digest {
+        let digest = Blake3::hash(&[&encoded]);
+        if let Some(block) = Block::decode(encoded.clone())
+            && self.blocks.insert(digest, block).is_none()
+        {
+            effects.persist(Record::Block(encoded));
+        }
+        digest
+    }
+
+    /// Makes a block of the commands that no block before it has.
+    pub(crate) fn propose(
+        &mut self,
+        place: Place,
+        may_be_empty: bool,
+        effects: &mut Queues,
+    ) -> Option<Digest> {
+        let before = ancestry(&self.blocks, place.parent, self.executed.0);
+        let under_way: BTreeSet<_> = before.flat_map(|block| &block.batch.0).map(Command::id).collect();
+        let batch = self.mempool.batch(self.largest_batch, |id| under_way.contains(&id));
+        if !batch.0.is_empty() {
+            effects.proposed_batch(batch.0.len() as u64);
+        } else if !may_be_empty {
+            return None;
+        }
+        let mut encoded = Vec::new();
+        encoded.put_u64_le(place.view);
+        encoded.put_slice(&place.parent);
+        batch.encode(&mut encoded);
+        Some(self.keep(encoded.into(), effects))
+    }
+
+    /// Whether a block may be voted for; none until it is here.
+    pub(crate) fn verdict(&self, place: Place, digest: Digest) -> Option<bool> {
+        self.blocks.get(&digest).map(|block| block.place == place && self.mempool.accepts(&block.batch))
+    }
+
+    pub(crate) fn encoded(&self, digest: Digest) -> Option<Bytes> {
+        self.blocks.get(&digest).map(|block| block.encoded.clone())
+    }
+
+    pub(crate) fn finalize(&mut self, view: u64, digest: Digest) {
+        self.finalized = self.finalized.max((view, digest));
+    }
+
+    /// Executes what is final, or gives the request for a block that is missing.
+    pub(crate) fn execute(&mut self, effects: &mut Queues) -> Option<Packet> {
+        let blocks = Vec::from_iter(ancestry(&self.blocks, self.finalized.1, self.executed.0));
+        let before = blocks.last().map_or(self.finalized.1, |oldest| oldest.place.parent);
+        if before != self.executed.1 {
+            assert!(
+                !self.blocks.contains_key(&before),
+                "a final block does not follow the one that was executed"
+            );
+            return Some(Packet::Fetch { digest: before.0, above: self.executed.0 });
+        }
+        blocks.iter().rev().for_each(|block| self.mempool.execute(&block.batch, effects));
+        self.executed = self.finalized;
+        None
+    }
+
+    /// The answer to a request, if the block is here.
+    pub(crate) fn serve(&self, digest: Digest, above: u64) -> Option<Packet> {
+        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        for block in ancestry(&self.blocks, digest, above) {
+            blocks.push(block.encoded.clone());
+            bytes += block.encoded.len();
+            if bytes > FETCHED_BYTES {
+                break;
+            }
+        }
+        (!blocks.is_empty()).then_some(Packet::Fetched(blocks))
+    }
+}
+
+/// A block and those before it, as far as they are here and of views above this one.
+fn ancestry(blocks: &BTreeMap<Digest, Block>, newest: Digest, above: u64) -> impl Iterator<Item = &Block> {
+    std::iter::successors(blocks.get(&newest), |block| blocks.get(&block.place.parent))
+        .take_while(move |block| block.place.view > above)
+}

@@ -1,0 +1,86 @@
+//! What replicas send each other, and what they write to their logs.
+
+use bytes::Bytes;
+use postcard::ser_flavors::Size;
+use protocol_core::{EffectQueues, Message, MessageKind, Wire, WireError};
+use serde::{Deserialize, Serialize};
+
+pub(crate) type Queues = EffectQueues<Packet, Record>;
+
+/// The library has a network for each of these.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Channel {
+    Votes,
+    Certificates,
+    Resolver,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Packet {
+    /// A message of the library, which knows blocks by their digests only.
+    Library(Channel, Bytes),
+    /// A leader's new block.
+    Block(Bytes),
+    /// Asks for a block, and for those before it whose views are above this one.
+    Fetch {
+        digest: [u8; 32],
+        above: u64,
+    },
+    Fetched(Vec<Bytes>),
+}
+
+impl Message for Packet {
+    fn kind(&self) -> MessageKind {
+        match self {
+            Packet::Library(Channel::Votes | Channel::Certificates, _) | Packet::Block(_) => {
+                MessageKind::Protocol
+            }
+            _ => MessageKind::StateTransfer,
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Record {
+    Block(Bytes),
+    /// A change to one of the library's files.
+    File(Path, Edit),
+}
+
+/// Partition and name.
+pub(crate) type Path = (String, Vec<u8>);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Edit {
+    Write {
+        offset: usize,
+        bytes: Bytes,
+    },
+    /// Also creates the file.
+    Resize(usize),
+    Remove,
+}
+
+macro_rules! wire {
+    ($type:ty, $what:literal) => {
+        impl Wire for $type {
+            fn encode(&self, buffer: &mut Vec<u8>) {
+                let written = postcard::to_io(self, buffer).map(drop);
+                assert!(written.is_ok(), "a vector takes every write: {written:?}");
+            }
+
+            fn decode(bytes: Bytes) -> Result<Self, WireError> {
+                let malformed =
+                    |error: postcard::Error| WireError::Malformed { what: $what, reason: error.to_string() };
+                postcard::from_bytes(&bytes).map_err(malformed)
+            }
+
+            fn encoded_len(&self) -> usize {
+                postcard::serialize_with_flavor(self, Size::default()).unwrap_or_default()
+            }
+        }
+    };
+}
+
+wire!(Packet, "message");
+wire!(Record, "record");

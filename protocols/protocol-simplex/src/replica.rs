@@ -1,0 +1,207 @@
+//! One engine as a [`Replica`]: inputs go to its channels, its tasks run, and their calls become effects.
+
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use commonware_cryptography::blake3::Digest;
+use commonware_cryptography::certificate::Scheme;
+use commonware_utils::channel::oneshot;
+use protocol_core::{
+    Boot, ClusterSpec, Input, Mempool, Misbehaviour, Replica, ReplicaId, Time, TimerId, View,
+};
+
+use crate::calls::{Call, Calls};
+use crate::chain::{Chain, Place};
+use crate::engine::{self, Inboxes};
+use crate::keys::Keyring;
+use crate::messages::{Packet, Queues, Record};
+use crate::runtime::Runtime;
+use crate::storage::Files;
+
+/// A sleep of the library ends, or a leader's wait for commands.
+const CLOCK: TimerId = TimerId(0);
+/// A request for blocks had no answer.
+const FETCH: TimerId = TimerId(1);
+
+pub(crate) struct Node {
+    id: ReplicaId,
+    replicas: usize,
+    heartbeat: Duration,
+    pub(crate) keys: Keyring,
+    runtime: Runtime,
+    files: Files,
+    inboxes: Inboxes,
+    calls: Receiver<Call>,
+    chain: Chain,
+    view: u64,
+    /// The block that the engine waits for, and from when on it may be empty.
+    proposing: Option<(Place, Time, oneshot::Sender<Digest>)>,
+    /// Verdicts that it waits for.
+    verifying: Vec<(Place, Digest, oneshot::Sender<bool>)>,
+    /// Who is asked for blocks, as a distance from this replica.
+    source: usize,
+    /// The block that was asked for.
+    fetching: Option<Digest>,
+    /// What [`CLOCK`] is set to.
+    due: Option<Time>,
+}
+
+impl Node {
+    pub(crate) fn new(boot: Boot<Record>, spec: &ClusterSpec, keys: Keyring) -> Self {
+        let files = Files::default();
+        let runtime = Runtime::new(boot.now(), spec.seed ^ (u64::from(boot.id.0) << 32), files.clone());
+        let mut chain = Chain::new(keys.mempool(), spec.settings.get(&Mempool::LARGEST_BATCH) as usize);
+        for record in boot.records {
+            match record {
+                Record::File(path, edit) => files.apply(&path, &edit),
+                Record::Block(block) => _ = chain.keep(block, &mut Queues::default()),
+            }
+        }
+        let (caller, calls) = channel();
+        Node {
+            id: boot.id,
+            replicas: boot.replicas,
+            heartbeat: spec.timing.heartbeat,
+            inboxes: engine::start(runtime.context.clone(), boot.id, &keys, &Calls(caller), spec.timing),
+            keys,
+            runtime,
+            files,
+            calls,
+            chain,
+            view: 0,
+            proposing: None,
+            verifying: Vec::new(),
+            source: 1,
+            fetching: None,
+            due: None,
+        }
+    }
+
+    fn receive(&mut self, from: ReplicaId, packet: Packet, effects: &mut Queues) {
+        match packet {
+            Packet::Library(channel, bytes) => {
+                let sent = self.inboxes[channel as usize]
+                    .send((self.keys.participants()[from.index()].clone(), bytes.into()));
+                assert!(sent.is_ok(), "the engine of replica {} has stopped", self.id);
+            }
+            Packet::Block(block) => _ = self.chain.keep(block, effects),
+            Packet::Fetch { digest, above } => {
+                if let Some(answer) = self.chain.serve(Digest(digest), above) {
+                    effects.send(from, answer);
+                }
+            }
+            Packet::Fetched(blocks) => {
+                blocks.into_iter().for_each(|block| _ = self.chain.keep(block, effects));
+            }
+        }
+    }
+
+    fn take_call(&mut self, now: Time, call: Call, effects: &mut Queues) {
+        match call {
+            Call::Send(to, packet) => {
+                to.iter()
+                    .filter_map(|key| self.keys.id_of(key))
+                    .for_each(|to| effects.send(to, packet.clone()));
+            }
+            Call::Propose(place, answer) => self.proposing = Some((place, now + self.heartbeat, answer)),
+            Call::Verify(place, digest, answer) => self.verifying.push((place, digest, answer)),
+            Call::Relay(digest) => {
+                if let Some(block) = self.chain.encoded(digest) {
+                    effects.broadcast(self.id, self.replicas, &Packet::Block(block));
+                }
+            }
+            Call::Ended(view) => self.enter(view + 1, effects),
+            Call::Finalized(view, digest) => {
+                self.chain.finalize(view, digest);
+                self.enter(view + 1, effects);
+            }
+            Call::Accuse(key) => {
+                if let Some(replica) = self.keys.id_of(&key) {
+                    effects.misbehaviour(Misbehaviour {
+                        replica,
+                        what: "an invalid or conflicting message".into(),
+                    });
+                }
+            }
+        }
+    }
+
+    fn enter(&mut self, view: u64, effects: &mut Queues) {
+        if view > self.view {
+            self.view = view;
+            effects.new_view(View(view), Some(ReplicaId((view % self.replicas as u64) as u32)));
+        }
+    }
+
+    /// Gives the engine the answers that can be given by now; whether there were any.
+    fn answer(&mut self, now: Time, effects: &mut Queues) -> bool {
+        let mut answered = false;
+        if let Some((place, idle, answer)) = self.proposing.take().filter(|(.., answer)| !answer.is_closed())
+        {
+            match self.chain.propose(place, now >= idle, effects) {
+                Some(digest) => answered |= answer.send(digest).is_ok(),
+                None => self.proposing = Some((place, idle, answer)),
+            }
+        }
+        for (place, digest, answer) in std::mem::take(&mut self.verifying) {
+            match self.chain.verdict(place, digest) {
+                Some(verdict) => answered |= answer.send(verdict).is_ok(),
+                None if answer.is_closed() => {}
+                None => self.verifying.push((place, digest, answer)),
+            }
+        }
+        answered
+    }
+
+    fn execute(&mut self, effects: &mut Queues) {
+        if self.fetching.is_some_and(|digest| self.chain.encoded(digest).is_none()) {
+            return;
+        }
+        self.fetching = None;
+        if let Some(request @ Packet::Fetch { digest, .. }) = self.chain.execute(effects) {
+            self.fetching = Some(Digest(digest));
+            effects.send(ReplicaId(((self.id.index() + self.source) % self.replicas) as u32), request);
+            effects.set_timer(FETCH, self.heartbeat);
+        }
+    }
+}
+
+impl Replica for Node {
+    type Message = Packet;
+    type Record = Record;
+
+    fn step(&mut self, _: Time, input: Input<Packet>, effects: &mut Queues) {
+        match input {
+            Input::Start => self.enter(1, effects),
+            Input::Message { from, message } => self.receive(from, message, effects),
+            Input::Requests(commands) => self.chain.mempool.take_in(commands, effects),
+            Input::Synced(token) => self.files.synced(token),
+            Input::Timer(CLOCK) => self.due = None,
+            Input::Timer(_) if self.fetching.take().is_some() => {
+                self.source = self.source % (self.replicas - 1) + 1
+            }
+            Input::Timer(_) | Input::Link { .. } | Input::Corrupt(_) | Input::Tune { .. } => {}
+        }
+    }
+
+    fn flush(&mut self, now: Time, effects: &mut Queues) {
+        loop {
+            self.runtime.run(now);
+            while let Ok(call) = self.calls.try_recv() {
+                self.take_call(now, call, effects);
+            }
+            if !self.answer(now, effects) {
+                break;
+            }
+        }
+        self.execute(effects);
+        self.files.write_out(effects);
+        self.keys.count(effects);
+        let next =
+            self.runtime.due().into_iter().chain(self.proposing.as_ref().map(|&(_, idle, _)| idle)).min();
+        if let Some(next) = next.filter(|&next| self.due.is_none_or(|due| next < due)) {
+            self.due = Some(next);
+            effects.set_timer(CLOCK, Duration::from_nanos(next.0.saturating_sub(now.0)));
+        }
+    }
+}

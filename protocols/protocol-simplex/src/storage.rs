@@ -1,0 +1,133 @@
+//! The files of the library's journal. They are in memory; each change is a record of the replica's log, and syncing a
+//! file flushes that log.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use commonware_runtime::{Blob, Error, Handle, IoBufMut, IoBufs, IoBufsMut, ReadOptions, WriteOptions};
+use commonware_utils::channel::oneshot;
+use commonware_utils::sync::Mutex;
+use protocol_core::SyncToken;
+
+use crate::messages::{Edit, Path, Queues, Record};
+
+#[derive(Clone, Default)]
+pub(crate) struct Files(Arc<Mutex<Disk>>);
+
+#[derive(Default)]
+struct Disk {
+    contents: BTreeMap<Path, Vec<u8>>,
+    unwritten: Vec<Record>,
+    /// Syncs that the driver was asked for.
+    syncs: u64,
+    /// Who waits for which of them.
+    waiting: VecDeque<(u64, oneshot::Sender<Result<(), Error>>)>,
+}
+
+impl Files {
+    /// Makes a change in memory only.
+    pub(crate) fn apply(&self, path: &Path, edit: &Edit) {
+        let contents = &mut self.0.lock().contents;
+        match edit {
+            Edit::Resize(length) => contents.entry(path.clone()).or_default().resize(*length, 0),
+            Edit::Remove => drop(contents.remove(path)),
+            Edit::Write { offset, bytes } => {
+                let Some(content) = contents.get_mut(path) else { return };
+                let end = offset + bytes.len();
+                content.resize(content.len().max(end), 0);
+                content[*offset..end].copy_from_slice(bytes);
+            }
+        }
+    }
+
+    /// Passes changes and syncs on to the driver.
+    pub(crate) fn write_out(&self, effects: &mut Queues) {
+        let mut disk = self.0.lock();
+        disk.unwritten.drain(..).for_each(|record| effects.persist(record));
+        if disk.waiting.back().is_some_and(|&(sync, _)| sync > disk.syncs) {
+            disk.syncs += 1;
+            effects.sync(SyncToken(disk.syncs));
+        }
+    }
+
+    pub(crate) fn synced(&self, token: SyncToken) {
+        let mut disk = self.0.lock();
+        while let Some((_, waiter)) = disk.waiting.pop_front_if(|(sync, _)| *sync <= token.0) {
+            waiter.send(Ok(())).ok();
+        }
+    }
+
+    /// The file, made if need be, and its length.
+    pub(crate) fn open(&self, path: Path) -> (File, u64) {
+        let length = self.0.lock().contents.get(&path).map(Vec::len);
+        if length.is_none() {
+            self.edit(path.clone(), Edit::Resize(0));
+        }
+        (File { files: self.clone(), path }, length.unwrap_or(0) as u64)
+    }
+
+    pub(crate) fn remove(&self, path: Path) {
+        self.edit(path, Edit::Remove);
+    }
+
+    pub(crate) fn names(&self, partition: &str) -> Vec<Vec<u8>> {
+        self.0.lock().contents.keys().filter(|path| path.0 == partition).map(|path| path.1.clone()).collect()
+    }
+
+    fn edit(&self, path: Path, edit: Edit) {
+        self.apply(&path, &edit);
+        self.0.lock().unwritten.push(Record::File(path, edit));
+    }
+}
+
+pub(crate) struct File {
+    files: Files,
+    path: Path,
+}
+
+impl Blob for File {
+    /// With a new buffer: the given one could only be filled by unsafe code, and the journal goes on with what is returned.
+    async fn read_at_buf(
+        &self,
+        offset: u64,
+        length: usize,
+        _: impl Into<IoBufsMut> + Send,
+        options: ReadOptions,
+    ) -> Result<IoBufsMut, Error> {
+        self.read_at(offset, length, options).await
+    }
+
+    async fn read_at(&self, offset: u64, length: usize, _: ReadOptions) -> Result<IoBufsMut, Error> {
+        let disk = self.files.0.lock();
+        let part =
+            disk.contents.get(&self.path).and_then(|content| content.get(offset as usize..)?.get(..length));
+        Ok(IoBufMut::from(part.ok_or(Error::BlobInsufficientLength)?).into())
+    }
+
+    async fn write_at(
+        &self,
+        offset: u64,
+        bytes: impl Into<IoBufs> + Send,
+        options: WriteOptions,
+    ) -> Result<(), Error> {
+        let edit = Edit::Write { offset: offset as usize, bytes: bytes.into().coalesce().into() };
+        self.files.edit(self.path.clone(), edit);
+        if options.contains(WriteOptions::SYNC) { self.sync().await } else { Ok(()) }
+    }
+
+    async fn resize(&self, length: u64) -> Result<(), Error> {
+        self.files.edit(self.path.clone(), Edit::Resize(length as usize));
+        Ok(())
+    }
+
+    async fn sync(&self) -> Result<(), Error> {
+        self.start_sync().await.await
+    }
+
+    async fn start_sync(&self) -> Handle<()> {
+        let ((waiter, synced), mut disk) = (oneshot::channel(), self.files.0.lock());
+        let next = disk.syncs + 1;
+        disk.waiting.push_back((next, waiter));
+        Handle::from_receiver(synced)
+    }
+}
