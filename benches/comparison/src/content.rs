@@ -1,13 +1,14 @@
-//! What the comparison says, section by section. One whose part was not measured is left out.
+//! What the comparison says, section by section.
 
-use consensus_bench::results::Manifest;
+use consensus_bench::receipt::Receipt;
 
 use crate::chart::{Line, chart};
 use crate::document::Block::{self, Folded, Heading, List, Picture, Sources, Table, Text};
+use crate::document::Grid;
 use crate::measured::Measured;
-use crate::parts::PARTS;
+use crate::parts::{PARTS, Part};
 use crate::shapes::{Shape, shapes};
-use crate::tables::{accuracy, by_size, disks, outages, reads, same_load, sheet};
+use crate::tables::{accuracy, by_size, disks, outages, reads, same_load, sheet, verdicts};
 
 /// Protocols of the chart: one of each family, as others of a family have the same messages.
 const DRAWN: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
@@ -15,36 +16,47 @@ const DRAWN: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
 /// As many as make a commit's name unique.
 const COMMIT_LETTERS: usize = 9;
 
-/// The whole comparison.
-pub fn content(measured: &Measured) -> Vec<Block> {
-    let sections = [
-        about(measured),
-        on_this_machine(measured),
-        reading(measured),
-        broken_disks(measured),
-        series(
-            measured,
-            "members",
-            "When members change",
-            "Three members on a local network, in virtual time under 1,000 requests/s.",
-        ),
-        series(
-            measured,
-            "joining",
-            "When a replica needs the whole state",
-            "A process for each replica, logs on disk, links of 1 Gbit/s, 500 requests/s.",
-        ),
-        series(
-            measured,
-            "groups",
-            "Many groups in one process",
-            "Three replicas in each group, a heartbeat every second.",
-        ),
-        everywhere(measured),
-        known_shapes(measured),
-        virtual_time(measured),
-    ];
-    sections.into_iter().flatten().flatten().collect()
+/// What stands under one heading.
+pub struct Section {
+    pub heading: &'static str,
+    /// The parts that it shows, each with those whose names go on after a hyphen.
+    parts: &'static [&'static str],
+    body: fn(&Measured) -> Option<Vec<Block>>,
+}
+
+/// In the order of the page.
+pub static SECTIONS: &[Section] = &[
+    Section { heading: "The same load on this machine", parts: &SAME_LOAD, body: on_this_machine },
+    Section { heading: "Simplex, HotStuff and gossipsub", parts: &EXTRA, body: extra },
+    Section { heading: "Safety under faults", parts: &["safety"], body: safety },
+    Section { heading: "Linearizable reads", parts: &["reads", "cost"], body: reading },
+    Section { heading: "When a disk fails", parts: &["disks"], body: broken_disks },
+    Section { heading: "When members change", parts: &["members"], body: members },
+    Section { heading: "When a replica needs the whole state", parts: &["joining"], body: joining },
+    Section { heading: "Many groups in one process", parts: &["groups"], body: groups },
+    Section { heading: "The protocols themselves", parts: &["growth", "faults"], body: everywhere },
+    Section {
+        heading: "What is known from elsewhere",
+        parts: &["sizes", "growth", "faults", "rate"],
+        body: known_shapes,
+    },
+    Section { heading: "How far virtual time was off", parts: &["costs", "accuracy"], body: virtual_time },
+];
+
+const SAME_LOAD: [&str; 4] = ["latency", "rate", "killed", "cost"];
+const EXTRA: [&str; 4] = ["extra_latency", "extra_rate", "extra_killed", "extra_cost"];
+
+impl Section {
+    /// All that it would show.
+    pub fn parts(&self) -> impl Iterator<Item = &'static Part> {
+        self.parts.iter().flat_map(|&name| PARTS.iter().filter(move |part| part.is_of(name)))
+    }
+
+    /// With heading and sources; none without the measurements.
+    pub fn blocks(&self, measured: &Measured) -> Option<Vec<Block>> {
+        let sources = Sources(self.parts().filter(|part| measured.has(part)).collect());
+        Some([Heading(self.heading)].into_iter().chain((self.body)(measured)?).chain([sources]).collect())
+    }
 }
 
 fn text(text: &str) -> Block {
@@ -55,9 +67,9 @@ fn list(items: &[(&str, &str)]) -> Block {
     List(items.iter().map(|&(term, text)| (term.into(), text.into())).collect())
 }
 
-fn about(measured: &Measured) -> Option<Vec<Block>> {
-    let (manifest, run) = measured.manifest()?;
-    Some(vec![
+/// What stands above the sections, from the receipts of their parts.
+pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
+    vec![
         text(
             "Libraries and servers under the same loads, each checked for safety while it ran; one that broke a promise has no \
              numbers. Only systems under the same heading promise the same.",
@@ -75,30 +87,29 @@ fn about(measured: &Measured) -> Option<Vec<Block>> {
                 "below each table. The subcommand reproduce runs one again, and says which numbers hold",
             ),
         ]),
-        Text(machine(manifest, run)),
-    ])
+        Table(sittings(receipts)),
+    ]
 }
 
-/// What ran where. The run is called by the time when it started, as in `20261222T195622.123Z-run`.
-fn machine(manifest: &Manifest, run: &str) -> String {
-    let day = [0..4, 4..6, 6..8].map(|part| run.get(part).unwrap_or_default()).join("-");
-    let machine = &manifest.machine;
-    let commit = manifest.commit.as_deref().and_then(|commit| commit.get(..COMMIT_LETTERS));
-    let commit = commit.map(|commit| format!(", commit {commit}")).unwrap_or_default();
-    format!(
-        "Measured on {day} with consensus-bench {}{commit}, on {} with {} cores, {}.",
-        manifest.harness_version, machine.cpu_model, machine.cores, machine.os
-    )
-}
-
-fn sources(measured: &Measured, parts: &[&str]) -> Block {
-    Sources(parts.iter().flat_map(|name| measured.parts(name)).map(|(part, _)| *part).collect())
+/// What ran when and where. A run is called by the time when it started, as in `20261222T195622.123Z-run`.
+fn sittings(receipts: &[(&str, Receipt)]) -> Grid {
+    let mut rows: Vec<Vec<String>> = Vec::new();
+    for (part, Receipt { run_id, manifest, .. }) in receipts {
+        let day = [0..4, 4..6, 6..8].map(|part| run_id.get(part).unwrap_or_default()).join("-");
+        let commit = manifest.commit.as_deref().and_then(|commit| commit.get(..COMMIT_LETTERS));
+        let machine = format!("{}, {} cores", manifest.machine.cpu_model, manifest.machine.cores);
+        let row = vec![part.to_string(), day, commit.unwrap_or("unknown").into(), machine];
+        match rows.iter_mut().find(|known| known[1..] == row[1..]) {
+            Some(known) => known[0] += &format!(", {part}"),
+            None => rows.push(row),
+        }
+    }
+    Grid { heads: vec!["receipts", "measured on", "commit", "machine"], rows }
 }
 
 fn on_this_machine(measured: &Measured) -> Option<Vec<Block>> {
     measured.rows("latency").first()?;
     Some(vec![
-        Heading("The same load on this machine"),
         text(
             "Three replicas, four for Byzantine protocols, connected by TCP, with their logs on disk where they keep any; the \
              headings say what an acknowledgement is worth. Replicas of a library are tasks of one process, and share a core; a \
@@ -114,28 +125,47 @@ fn on_this_machine(measured: &Measured) -> Option<Vec<Block>> {
                 "between replicas for a command alone, and how many times the least that is possible",
             ),
         ]),
-        Table(same_load(measured)),
-        sources(measured, &["latency", "rate", "killed", "cost"]),
+        Table(same_load(measured, SAME_LOAD)),
+    ])
+}
+
+fn extra(measured: &Measured) -> Option<Vec<Block>> {
+    measured.rows(EXTRA[0]).first()?;
+    Some(vec![
+        text(
+            "The same loads in a program of their own, so compare them with tendermint and plumtree of this table. HotStuff has \
+             five replicas, threads of its own, and time-outs of whole seconds. Messages are counted in virtual \
+             time, which HotStuff and gossipsub do not have.",
+        ),
+        Table(same_load(measured, EXTRA)),
+    ])
+}
+
+fn safety(measured: &Measured) -> Option<Vec<Block>> {
+    measured.rows("safety").first()?;
+    Some(vec![
+        text(
+            "Every system in the scenario fault_tolerance, in real time: crashes, pauses, cuts and slow links under load, each \
+             once. One run can show that a system loses writes, not that it never does.",
+        ),
+        Table(verdicts(measured)),
     ])
 }
 
 fn reading(measured: &Measured) -> Option<Vec<Block>> {
     measured.rows("reads").first()?;
     Some(vec![
-        Heading("Linearizable reads"),
         text(
             "Median response times in memory when half of the commands read, and what a read alone costs. A lease is only as \
              safe as the leader's clock.",
         ),
         Table(reads(measured)),
-        sources(measured, &["reads", "cost"]),
     ])
 }
 
 fn broken_disks(measured: &Measured) -> Option<Vec<Block>> {
     let (all, legend) = sheet(measured, "disks")?;
     Some(vec![
-        Heading("When a disk fails"),
         text(
             "The disk of one replica stands still or fails under a constant load: ten times for ten seconds at servers, three \
              times for 1.2 s at libraries, which elect sooner. A cell has the outage with its 95 % interval, whether the leader was \
@@ -145,13 +175,28 @@ fn broken_disks(measured: &Measured) -> Option<Vec<Block>> {
         Table(disks(measured)),
         Text(legend),
         Folded("All faults, and the control", all),
-        sources(measured, &["disks"]),
     ])
 }
 
-fn series(measured: &Measured, part: &str, heading: &'static str, set_up: &str) -> Option<Vec<Block>> {
+fn members(measured: &Measured) -> Option<Vec<Block>> {
+    series(measured, "members", "Three members on a local network, in virtual time under 1,000 requests/s.")
+}
+
+fn joining(measured: &Measured) -> Option<Vec<Block>> {
+    series(
+        measured,
+        "joining",
+        "A process for each replica, logs on disk, links of 1 Gbit/s, 500 requests/s.",
+    )
+}
+
+fn groups(measured: &Measured) -> Option<Vec<Block>> {
+    series(measured, "groups", "Three replicas in each group, a heartbeat every second.")
+}
+
+fn series(measured: &Measured, part: &str, set_up: &str) -> Option<Vec<Block>> {
     let (grid, legend) = sheet(measured, part)?;
-    Some(vec![Heading(heading), Text(format!("{set_up} {legend}")), Table(grid), sources(measured, &[part])])
+    Some(vec![Text(format!("{set_up} {legend}")), Table(grid)])
 }
 
 fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
@@ -161,7 +206,7 @@ fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
         (!points.is_empty()).then(|| Line { name: name.to_string(), points })
     };
     let lines: Vec<Line> = DRAWN.iter().filter_map(line).collect();
-    let mut blocks = vec![Heading("The protocols themselves")];
+    let mut blocks = Vec::new();
     if !lines.is_empty() {
         blocks.push(Picture(
             "Messages between replicas for each commit, by the size of the cluster. Both axes are logarithmic.",
@@ -172,7 +217,6 @@ fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
         text("Outages after a fault, in virtual time on a local network: the median of five seeds. Replicas look for another \
              leader after 300 to 600 ms of silence."),
         Table(outages(measured)),
-        sources(measured, &["growth", "faults"]),
     ]);
     Some(blocks)
 }
@@ -184,7 +228,7 @@ fn known_shapes(measured: &Measured) -> Option<Vec<Block>> {
     };
     let items: Vec<_> = shapes(measured).into_iter().map(item).collect();
     items.first()?;
-    Some(vec![Heading("What is known from elsewhere"), List(items), sources(measured, &["sizes"])])
+    Some(vec![List(items)])
 }
 
 fn virtual_time(measured: &Measured) -> Option<Vec<Block>> {
@@ -192,35 +236,10 @@ fn virtual_time(measured: &Measured) -> Option<Vec<Block>> {
     let aims: Vec<bool> = validation.comparisons.iter().filter_map(|one| one.is_met()).collect();
     let (met, all) = (aims.iter().filter(|met| **met).count(), aims.len());
     Some(vec![
-        Heading("How far virtual time was off"),
         Text(format!(
             "Two libraries in real time and in virtual time with this machine's costs: {met} of {all} numbers are within 10 % \
              (medians), 20 % (rates) or 25 % (p99)."
         )),
         Folded("All numbers", accuracy(validation)),
-        Sources(PARTS.iter().filter(|part| !part.is_run()).collect()),
     ])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::document::{markdown, page};
-
-    #[test]
-    fn a_page_has_every_row_that_was_measured_and_nothing_else() {
-        let data = tempfile::tempdir().unwrap();
-        assert!(Measured::read(data.path()).err().unwrap().contains("nothing was measured yet"));
-        let sample = String::from_utf8(consensus_bench::files::SAMPLE.to_vec()).unwrap();
-        std::fs::write(data.path().join("latency.json"), sample.replace("raft-rs", "<i>raft|")).unwrap();
-        let content = content(&Measured::read(data.path()).unwrap());
-        let (page, markdown) = (page(&content), markdown(&content));
-        assert!(
-            markdown.contains(r"| \<i>raft\|<br>") && markdown.contains("receipts/latency.json"),
-            "{markdown}"
-        );
-        assert!(page.contains("&lt;i&gt;raft") && !page.contains("<i>"), "{page}");
-        assert!(page.contains("openraft") && !page.contains("How far virtual time was off"));
-        assert!(!page.contains("Seen"), "shapes need numbers");
-    }
 }

@@ -28,8 +28,45 @@ pub struct Grid {
     pub rows: Vec<Vec<String>>,
 }
 
+/// Some blocks in both forms, each block after a line break.
+#[derive(Default)]
+pub struct Document {
+    pub html: String,
+    pub markdown: String,
+}
+
+impl Document {
+    pub fn of(blocks: &[Block]) -> Self {
+        Document {
+            html: blocks.iter().map(|block| format!("\n{}", block.html().into_string())).collect(),
+            markdown: blocks.iter().filter_map(Block::markdown).map(|block| format!("\n{block}\n")).collect(),
+        }
+    }
+
+    /// A heading and all up to the next one.
+    pub fn section(&self, heading: &'static str) -> Option<Document> {
+        let cut = |whole: &str, start: &str, ends: &[&str]| {
+            let (_, rest) = whole.split_once(start)?;
+            let end = ends.iter().find_map(|end| rest.find(end)).unwrap_or(rest.len());
+            Some(format!("{start}{}", &rest[..end]))
+        };
+        let start = Document::of(&[Block::Heading(heading)]);
+        Some(Document {
+            html: cut(&self.html, &start.html, &["\n<h2>", "</body>"])?,
+            markdown: cut(&self.markdown, &start.markdown, &["\n## "])?,
+        })
+    }
+
+    /// The two files that consist of these pieces.
+    pub fn whole(pieces: &[Document]) -> Self {
+        let (html, markdown): (String, String) =
+            pieces.iter().map(|piece| (&*piece.html, &*piece.markdown)).unzip();
+        Document { html: page(&html), markdown: format!("# {TITLE}\n{markdown}") }
+    }
+}
+
 /// One small file that loads nothing.
-pub fn page(blocks: &[Block]) -> String {
+fn page(body: &str) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -40,16 +77,10 @@ pub fn page(blocks: &[Block]) -> String {
                 title { (TITLE) }
                 style { (PreEscaped(STYLE)) }
             }
-            body { h1 { (TITLE) } @for block in blocks { "\n" (block.html()) } }
+            body { h1 { (TITLE) } (PreEscaped(body)) }
         }
     };
     page.into_string() + "\n"
-}
-
-/// The same as GitHub shows it.
-pub fn markdown(blocks: &[Block]) -> String {
-    let blocks: Vec<String> = blocks.iter().filter_map(Block::markdown).collect();
-    format!("# {TITLE}\n\n{}\n", blocks.join("\n\n"))
 }
 
 impl Block {

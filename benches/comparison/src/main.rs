@@ -7,6 +7,7 @@ mod content;
 mod document;
 mod measured;
 mod parts;
+mod publish;
 mod shapes;
 mod tables;
 mod versions;
@@ -16,9 +17,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use consensus_bench::files::write_atomically;
 
-use measured::Measured;
 use parts::{PARTS, RECEIPTS};
 
 /// Where measurements are. The commands of some parts name it too.
@@ -27,7 +26,8 @@ const DATA: &str = "target/comparison";
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure again; by default everything, which takes three hours for the disks of servers and one for the rest
+    /// What to measure again; by default everything, which takes three hours for the disks of servers and two for the rest.
+    /// Sections whose parts were not all measured stay as the page has them
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,
     /// Only writes the page, from what was measured before
@@ -57,28 +57,11 @@ fn run(arguments: &Arguments) -> Result<(), String> {
     for part in PARTS.iter().filter(|part| is_wanted(part.name, arguments)) {
         part.measure(data, &arguments.program)?;
     }
-    let content = content::content(&Measured::read(data)?);
-    // Only now, as a run in a changed working tree is not of a commit.
-    for receipt in
-        PARTS.iter().filter_map(|part| part.receipt()).filter(|receipt| data.join(receipt).exists())
-    {
-        let text = std::fs::read_to_string(data.join(&receipt))
-            .map_err(|error| format!("{DATA}/{receipt}: {error}"))?;
-        write(&arguments.output.with_file_name(receipt), &text)?;
-    }
-    write(&arguments.output.with_extension("md"), &document::markdown(&content))?;
-    write(&arguments.output, &document::page(&content))?;
+    publish::publish(data, &arguments.output)?;
     println!("{}", arguments.output.display());
     Ok(())
 }
 
 fn is_wanted(part: &str, arguments: &Arguments) -> bool {
     !arguments.page && (arguments.parts.is_empty() || arguments.parts.iter().any(|name| name == part))
-}
-
-fn write(path: &Path, page: &str) -> Result<(), String> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-    }
-    write_atomically(path, page.as_bytes()).map_err(|error| error.to_string())
 }

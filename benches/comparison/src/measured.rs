@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use consensus_bench::files::read_results;
-use consensus_bench::results::{Manifest, RunResults, ScenarioResult};
+use consensus_bench::results::{RunResults, ScenarioResult};
 use consensus_bench::table::missing_numbers;
 use consensus_bench::validate::Validation;
 
@@ -29,33 +29,33 @@ impl Measured {
             let name = part.name;
             let path = data.join(format!("{name}.json"));
             if !path.exists() {
-                eprintln!("{name} was not measured, and is not on the page");
-            } else if name == ACCURACY {
+                continue;
+            }
+            if name == ACCURACY {
                 measured.accuracy = Some(accuracy(&path)?);
             } else {
                 measured.parts.push((part, read_results(&path).map_err(|error| error.to_string())?));
             }
         }
-        if measured.parts.is_empty() {
+        if measured.parts.is_empty() && measured.accuracy.is_none() {
             return Err(format!("{}: nothing was measured yet: call this without --page", data.display()));
         }
         Ok(measured)
     }
 
-    /// The machine and program of the first part, and its run's name.
-    pub fn manifest(&self) -> Option<(&Manifest, &str)> {
-        self.parts.first().map(|(_, run)| (&run.manifest, run.run_id.as_str()))
-    }
-
-    /// A part and those of servers that go with it, as far as they were measured.
-    pub fn parts(&self, name: &str) -> Vec<&(&'static Part, RunResults)> {
-        self.parts.iter().filter(|(part, _)| part.name.split('-').next() == Some(name)).collect()
+    /// Whether a part was measured.
+    pub fn has(&self, part: &Part) -> bool {
+        match part.is_run() {
+            true => self.parts.iter().any(|(known, _)| known.name == part.name),
+            false => self.accuracy.is_some(),
+        }
     }
 
     /// The rows of a part, and of that of the servers, where a library that runs beside them is left out.
     pub fn rows(&self, part: &str) -> Vec<&ScenarioResult> {
         let mut rows: Vec<&ScenarioResult> = Vec::new();
-        for row in self.parts(part).into_iter().flat_map(|(_, run)| &run.results) {
+        for row in self.parts.iter().filter(|(known, _)| known.is_of(part)).flat_map(|(_, run)| &run.results)
+        {
             if rows.iter().all(|known| known.protocol != row.protocol) {
                 rows.push(row);
             }

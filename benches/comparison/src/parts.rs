@@ -22,6 +22,7 @@ pub struct Part {
 pub const RECEIPTS: &str = "receipts";
 
 const LIBRARIES: &str = "consensus-bench";
+const EXTRA: &str = "consensus-bench-extra";
 const SERVERS: &str = "consensus-bench-servers";
 /// Servers with one order of commands, whose leader can be killed.
 const LED_SERVERS: &str = "etcd,zookeeper,nats,rabbitmq,redis,redis-valkey";
@@ -30,6 +31,7 @@ const LED_LIBRARIES: &str = "raft-rs,openraft,omnipaxos,pbft,pbft-signed,tenderm
 const LATENCY: &str = "run --profile servers --scenario low_load";
 const RATE: &str = "run --profile servers --scenario throughput";
 const KILLED: &str = "run --file benches/comparison/leader_killed.toml";
+const SAFETY: &str = "run --scenario fault_tolerance --cycles 1";
 const DISKS: &str = "run --scenario disks --network tcp --cycles 3";
 const DISKS_OF_SERVER: &str = "run --scenario disks --cycles 10";
 /// Servers that flush a command only when they are told to: one that does not flush notices nothing of its disk.
@@ -54,6 +56,23 @@ pub static PARTS: &[Part] = &[
     Part { name: "latency-servers", program: SERVERS, arguments: LATENCY, protocols: "all" },
     Part { name: "killed", program: LIBRARIES, arguments: KILLED, protocols: LED_LIBRARIES },
     Part { name: "killed-servers", program: SERVERS, arguments: KILLED, protocols: LED_SERVERS },
+    Part { name: "extra_latency", program: EXTRA, arguments: LATENCY, protocols: "all" },
+    Part {
+        name: "extra_killed",
+        program: EXTRA,
+        arguments: KILLED,
+        protocols: "tendermint,simplex,hotstuff",
+    },
+    Part { name: "extra_rate", program: EXTRA, arguments: RATE, protocols: "all" },
+    Part {
+        name: "extra_cost",
+        program: EXTRA,
+        arguments: "run --scenario cost",
+        protocols: "tendermint,simplex,plumtree",
+    },
+    Part { name: "safety", program: LIBRARIES, arguments: SAFETY, protocols: "all" },
+    Part { name: "safety-extra", program: EXTRA, arguments: SAFETY, protocols: "simplex,hotstuff,gossipsub" },
+    Part { name: "safety-servers", program: SERVERS, arguments: SAFETY, protocols: "all" },
     Part { name: "disks", program: LIBRARIES, arguments: DISKS, protocols: DURABLE_LIBRARIES },
     Part { name: "disks-etcd", program: SERVERS, arguments: DISKS_OF_SERVER, protocols: "etcd" },
     Part { name: "disks-zookeeper", program: SERVERS, arguments: DISKS_OF_SERVER, protocols: "zookeeper" },
@@ -111,6 +130,16 @@ pub static PARTS: &[Part] = &[
 ];
 
 impl Part {
+    /// Whether it is this part, or the same of other systems.
+    pub fn is_of(&self, name: &str) -> bool {
+        self.name.split('-').next() == Some(name)
+    }
+
+    /// Whether it needs no program that has to be named.
+    pub fn is_required(&self) -> bool {
+        self.protocols != VALKEY
+    }
+
     /// Whether it gives the results of a run.
     pub fn is_run(&self) -> bool {
         self.arguments.starts_with("run")

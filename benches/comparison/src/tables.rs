@@ -31,15 +31,17 @@ const DISKS: [(&str, &str); 4] = [
     ("flush_error_once_follower", "one flush of a follower fails"),
 ];
 
-/// Everything that ran on this machine, by what an acknowledgement promises.
-pub fn same_load(measured: &Measured) -> Grid {
-    let mut all = measured.rows("latency");
+/// The parts of latency, rate, outage and cost, by what an acknowledgement promises.
+pub fn same_load(measured: &Measured, [latency, others @ ..]: [&str; 4]) -> Grid {
+    let mut all = measured.rows(latency);
     let promises: Vec<&str> = all.iter().map(|row| row.promise.as_str()).collect();
     all.sort_by_key(|row| promises.iter().position(|first| *first == row.promise));
     let mut rows = Vec::new();
     for group in all.chunk_by(|a, b| a.promise == b.promise) {
         rows.push(vec![guarantee_in_words(&group[0].promise)]);
-        rows.extend(group.iter().map(|row| system(measured, row)));
+        rows.extend(
+            group.iter().map(|row| system(row, others.map(|part| measured.row(part, &row.protocol)))),
+        );
     }
     Grid {
         heads: vec![
@@ -66,16 +68,35 @@ fn shown(row: &ScenarioResult, name: &str) -> String {
     })
 }
 
-fn system(measured: &Measured, row: &ScenarioResult) -> Vec<String> {
+fn system(row: &ScenarioResult, [rate, killed, cost]: [Option<&ScenarioResult>; 3]) -> Vec<String> {
     vec![
         with_version(&row.protocol, &row.implementation),
         shown(row, "response_ns_p50"),
         shown(row, "response_ns_p99"),
         shown(row, "cpu_ns_per_commit"),
-        highest_rate(measured.row("rate", &row.protocol)),
-        outage(measured.row("killed", &row.protocol)),
-        messages(measured.row("cost", &row.protocol)),
+        highest_rate(rate),
+        outage(killed),
+        messages(cost),
     ]
+}
+
+/// What the safety check said of each system.
+pub fn verdicts(measured: &Measured) -> Grid {
+    let line = |row: &ScenarioResult| {
+        let faults = row.faults.iter().filter(|fault| fault.not_measured.is_none());
+        let culprits = Vec::from_iter(row.safety.violations.iter().filter_map(|what| what.split(':').next()));
+        let broken = faults.clone().filter(|fault| culprits.contains(&fault.fault.as_str()));
+        let broken: String = broken.map(|fault| format!("\n{}", fault.fault.replace('_', " "))).collect();
+        vec![
+            with_version(&row.protocol, &row.implementation),
+            faults.count().to_string(),
+            row.safety.acknowledged.to_string(),
+            row.safety.lost.to_string(),
+            withheld(row).unwrap_or_else(|| "safe".into()) + &broken,
+        ]
+    };
+    let heads = vec!["system", "faults", "acknowledged", "lost", "verdict"];
+    Grid { heads, rows: measured.rows("safety").into_iter().map(line).collect() }
 }
 
 /// Each way of reading, timed and counted.
