@@ -23,7 +23,7 @@ fault = [{ kind = "crash", target = "leader" }]
 
 [[scenario]]
 name = "counted"
-measure = { kind = "exact", topologies = ["lan"], replicas = [4], clients = [1], commits = 50 }
+measure = { kind = "exact", topologies = ["lan"], replicas = [4], clients = [1], warm_up_commits = 10, commits = 100, recovery = false }
 "#;
 
 /// Runs the program, which has to succeed, and leaves what it printed in the file `printed`.
