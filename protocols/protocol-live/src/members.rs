@@ -202,7 +202,11 @@ impl Members {
             let client = member.clients().first().cloned().flatten();
             let client = client
                 .ok_or_else(|| Failure::Refused(format!("node {} takes no connections", member.node.id)))?;
-            match client.prepare().await {
+            // A cluster that is still forming may drop the request, and has to be asked again.
+            let answer = timeout(self.service.product().slowest_start / 3, client.prepare()).await;
+            match answer
+                .unwrap_or_else(|_| Err(Failure::Unknown("it does not create what commands go to".into())))
+            {
                 Err(failure @ Failure::Refused(_)) => return Err(failure),
                 outcome => prepared = prepared.and(outcome),
             }

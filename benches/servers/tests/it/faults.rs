@@ -43,6 +43,11 @@ fn a_server_that_does_right_is_measured() {
 }
 
 #[test]
+fn a_server_that_drops_a_request_at_its_start_is_asked_again() {
+    assert_eq!(run(Mock::ordering(Slip::IgnoresAtStart), &load(100, 0.3)).outcome, Outcome::Completed);
+}
+
+#[test]
 fn one_lost_command_in_ten_thousand_is_found() {
     let result = run(Mock::ordering(Slip::LosesOneIn10000), &load(4_000, 3.0));
     assert_eq!(result.outcome, Outcome::Unsafe);

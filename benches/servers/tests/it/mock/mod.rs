@@ -28,6 +28,8 @@ pub enum Slip {
     None,
     /// Each node ends before it listens.
     EndsAtStart,
+    /// The first request to prepare it has no answer.
+    IgnoresAtStart,
     /// The leader ends after 100 commands.
     EndsOnTheWay,
     /// It has no room for more than 100 commands.
@@ -156,6 +158,14 @@ impl Connection {
 impl Client for Connection {
     fn is_open(&self) -> bool {
         self.is_open.load(Relaxed)
+    }
+
+    async fn prepare(&self) -> Result<(), Failure> {
+        static ASKED: AtomicBool = AtomicBool::new(false);
+        if self.slip == Slip::IgnoresAtStart && !ASKED.swap(true, Relaxed) {
+            std::future::pending::<()>().await;
+        }
+        Ok(())
     }
 
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
