@@ -87,7 +87,7 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
                 "below each table. The subcommand reproduce runs one again, and says which numbers hold",
             ),
         ]),
-        Table(sittings(receipts)),
+        Folded("Dates, commits and machines", sittings(receipts)),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use consensus_bench::quantity::{count, in_unit};
 use consensus_bench::results::{
-    ExactCell, FaultResult, KneeLimit, Metric, ScenarioResult, guarantee_in_words,
+    ExactCell, FaultResult, KneeLimit, Metric, Outcome, ScenarioResult, guarantee_in_words,
 };
 use consensus_bench::table::{DiskSights, sheet_of};
 use consensus_bench::validate::{Quantity, Validation};
@@ -84,19 +84,29 @@ fn system(row: &ScenarioResult, [rate, killed, cost]: [Option<&ScenarioResult>; 
 pub fn verdicts(measured: &Measured) -> Grid {
     let line = |row: &ScenarioResult| {
         let faults = row.faults.iter().filter(|fault| fault.not_measured.is_none());
-        let culprits = Vec::from_iter(row.safety.violations.iter().filter_map(|what| what.split(':').next()));
-        let broken = faults.clone().filter(|fault| culprits.contains(&fault.fault.as_str()));
-        let broken: String = broken.map(|fault| format!("\n{}", fault.fault.replace('_', " "))).collect();
         vec![
             with_version(&row.protocol, &row.implementation),
             faults.count().to_string(),
             row.safety.acknowledged.to_string(),
-            row.safety.lost.to_string(),
-            withheld(row).unwrap_or_else(|| "safe".into()) + &broken,
+            if row.safety.registers.is_some() { NOTHING.into() } else { row.safety.lost.to_string() },
+            verdict(row),
         ]
     };
     let heads = vec!["system", "faults", "acknowledged", "lost", "verdict"];
     Grid { heads, rows: measured.rows("safety").into_iter().map(line).collect() }
+}
+
+/// With the faults under which it was unsafe, or the stale reads that it does not promise to avoid.
+fn verdict(row: &ScenarioResult) -> String {
+    let mut culprits = Vec::from_iter(row.safety.violations.iter().filter_map(|what| what.split(':').next()));
+    culprits.dedup();
+    let stale = row.safety.registers.as_ref().map_or(0, |registers| registers.stale_reads);
+    match (&row.outcome, row.safety.checked, stale) {
+        _ if !culprits.is_empty() => format!("unsafe\n{}", culprits.join(", ").replace('_', " ")),
+        (Outcome::Completed, true, 0) => "safe".into(),
+        (Outcome::Completed, true, _) => format!("safe\nstale reads, which it allows: {stale}"),
+        _ => "no verdict".into(),
+    }
 }
 
 /// Each way of reading, timed and counted.
@@ -263,4 +273,23 @@ pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
     let cells = row.exact.iter().flat_map(|exact| &exact.cells).filter(|cell| cell.clients == 1);
     let value = |metric: &Metric| metric.value;
     cells.filter_map(|cell| Some((cell.replicas as f64, cell.metric(name).map(value)?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench::files::SAMPLE;
+    use consensus_bench::results::RunResults;
+
+    use super::*;
+
+    #[test]
+    fn only_a_whole_run_without_violations_is_safe() {
+        let mut row = serde_json::from_slice::<RunResults>(SAMPLE).unwrap().results.remove(0);
+        assert_eq!(verdict(&row), "safe");
+        row.outcome = Outcome::Interrupted;
+        assert_eq!(verdict(&row), "no verdict");
+        row.safety.violations =
+            vec!["cut_leader: replica 0 lacks 7".into(), "cut_leader: replica 1 too".into()];
+        assert_eq!(verdict(&row), "unsafe\ncut leader");
+    }
 }
