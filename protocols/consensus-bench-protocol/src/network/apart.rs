@@ -5,13 +5,11 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::net::TcpListener;
 
-use super::Inbox;
-use super::frames::{greet, greeted, read_frames, write};
+use super::codec::{Inboxes, Outbox};
+use super::frames::{connect, greeted, read_frames, write};
 use crate::replica::ReplicaId;
-use crate::wire::Message;
 
 /// Between two attempts to reach a peer that does not listen.
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
@@ -77,23 +75,23 @@ impl Peers {
 }
 
 /// Reads from every peer that connects.
-pub(super) async fn accept<M: Message>(
+pub(super) async fn accept(
     listener: TcpListener,
     to: ReplicaId,
-    inboxes: Arc<Vec<Inbox<M>>>,
+    inboxes: Arc<dyn Inboxes>,
     peers: Arc<Peers>,
 ) {
     let mut readers = tokio::task::JoinSet::new();
     while let Ok((mut stream, _)) = listener.accept().await {
         let (inboxes, peers) = (inboxes.clone(), peers.clone());
         readers.spawn(async move {
-            let from = match greeted(&mut stream, inboxes.len()).await {
+            let from = match greeted(&mut stream, inboxes.replicas()).await {
                 Ok(from) => from,
                 Err(error) => return eprintln!("replica {to}: {error}"),
             };
             peers.count(from, Direction::From, true);
             // A peer whose process ends may reset its connections.
-            if let Err(error) = read_frames(stream, from, &inboxes[to.index()]).await
+            if let Err(error) = read_frames(stream, from, to, &*inboxes).await
                 && error.kind() == std::io::ErrorKind::Other
             {
                 eprintln!("replica {to}: connection from replica {from} lost: {error}");
@@ -104,32 +102,26 @@ pub(super) async fn accept<M: Message>(
 }
 
 /// Sends to a peer, whenever it listens. What is sent while it does not is lost.
-pub(super) async fn send<M: Message>(
+pub(super) async fn send(
     from: ReplicaId,
     to: ReplicaId,
     address: SocketAddr,
-    mut messages: UnboundedReceiver<M>,
+    mut outbox: Box<dyn Outbox>,
     peers: Arc<Peers>,
 ) {
-    while !messages.is_closed() {
+    while !outbox.is_closed() {
         let Ok(stream) = connect(from, address).await else {
             tokio::time::sleep(AGAIN_AFTER).await;
-            while messages.try_recv().is_ok() {}
+            outbox.clear();
             continue;
         };
         let (mut answers, stream) = stream.into_split();
         peers.count(to, Direction::To, true);
         tokio::select! {
-            () = write(stream, &mut messages) => {}
+            () = write(stream, &mut *outbox) => {}
             // Nothing is ever sent this way, so it only ends.
             _ = answers.read_u8() => {}
         }
         peers.count(to, Direction::To, false);
     }
-}
-
-async fn connect(from: ReplicaId, to: SocketAddr) -> std::io::Result<TcpStream> {
-    let mut stream = TcpStream::connect(to).await?;
-    greet(&mut stream, from).await?;
-    Ok(stream)
 }

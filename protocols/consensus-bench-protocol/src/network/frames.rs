@@ -1,26 +1,26 @@
 //! Messages on a connection: who connects, and frames with their length before them.
 
+use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 
 use futures::StreamExt;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
-use super::{FRAME_HEADER_BYTES, Inbox};
+use super::codec::{Inboxes, Outbox};
 use crate::replica::ReplicaId;
-use crate::wire::Message;
 
 /// Room for the largest snapshot.
 const LARGEST_FRAME: usize = i32::MAX as usize;
-/// Messages encoded into one write, at most.
-const WRITE_BATCH: usize = 256;
 
-/// Says who connects.
-pub(super) async fn greet(stream: &mut TcpStream, from: ReplicaId) -> io::Result<()> {
+/// Connects, and says who does.
+pub(super) async fn connect(from: ReplicaId, to: SocketAddr) -> io::Result<TcpStream> {
+    let mut stream = TcpStream::connect(to).await?;
     stream.set_nodelay(true)?;
-    stream.write_u32(from.0).await
+    stream.write_u32(from.0).await?;
+    Ok(stream)
 }
 
 /// Who connected.
@@ -33,33 +33,24 @@ pub(super) async fn greeted(stream: &mut TcpStream, replicas: usize) -> io::Resu
     Ok(from)
 }
 
-pub(super) async fn read_frames<M: Message>(
+pub(super) async fn read_frames(
     stream: TcpStream,
     from: ReplicaId,
-    inbox: &Inbox<M>,
+    to: ReplicaId,
+    inboxes: &dyn Inboxes,
 ) -> io::Result<()> {
     let codec = LengthDelimitedCodec::builder().max_frame_length(LARGEST_FRAME).new_codec();
     let mut frames = FramedRead::new(stream, codec);
     while let Some(frame) = frames.next().await {
-        inbox(from, M::decode(frame?.freeze()).map_err(io::Error::other)?);
+        inboxes.deliver(from, to, frame?.freeze()).map_err(io::Error::other)?;
     }
     Ok(())
 }
 
 /// Writes messages until the connection breaks, or no more can come.
-pub(super) async fn write<M: Message>(
-    mut stream: impl AsyncWrite + Unpin,
-    messages: &mut mpsc::UnboundedReceiver<M>,
-) {
-    let (mut batch, mut buffer) = (Vec::with_capacity(WRITE_BATCH), Vec::new());
-    while messages.recv_many(&mut batch, WRITE_BATCH).await > 0 {
-        for message in batch.drain(..) {
-            let start = buffer.len();
-            buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
-            message.encode(&mut buffer);
-            let length = (buffer.len() - start - FRAME_HEADER_BYTES) as u32;
-            buffer[start..start + FRAME_HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
-        }
+pub(super) async fn write(mut stream: impl AsyncWrite + Unpin, outbox: &mut dyn Outbox) {
+    let mut buffer = Vec::new();
+    while poll_fn(|context| outbox.poll_frames(context, &mut buffer)).await {
         // The peer is gone: what it misses, it learns again when it comes back.
         if stream.write_all(&buffer).await.is_err() {
             return;

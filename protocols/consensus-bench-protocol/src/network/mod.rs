@@ -5,6 +5,7 @@
 //! it counts what is sent. Adapters never write fault code.
 
 mod apart;
+mod codec;
 mod delay_line;
 mod frames;
 mod link;
@@ -27,6 +28,7 @@ use crate::replica::ReplicaId;
 use crate::seat::Seat;
 use crate::wire::Message;
 use apart::Peers;
+use codec::Senders;
 use links::Links;
 use tcp::TcpLinks;
 
@@ -85,14 +87,14 @@ pub type Inbox<M> = Box<dyn Fn(ReplicaId, M) + Send + Sync>;
 
 enum Carrier<M> {
     Channel(Vec<Inbox<M>>),
-    Tcp(TcpLinks<M>),
+    Tcp(Senders<M>, TcpLinks),
 }
 
 impl<M: Message> Carrier<M> {
     fn carry(&self, from: ReplicaId, to: ReplicaId, message: M) {
         match self {
             Carrier::Channel(inboxes) => inboxes[to.index()](from, message),
-            Carrier::Tcp(links) => links.carry(from, to, message),
+            Carrier::Tcp(senders, _) => senders.send(from, to, message),
         }
     }
 }
@@ -142,10 +144,14 @@ impl<M: Message> Network<M> {
         assert_eq!(replicas, counters.len(), "one counter cell per inbox");
         let peers = Arc::new(Peers::new(replicas));
         let carrier = match (Seat::current(), spec.kind) {
-            (Some(seat), _) => Carrier::Tcp(TcpLinks::of_seat(&seat, inboxes, peers.clone())?),
+            (Some(seat), _) => {
+                let (senders, ends) = Senders::new(inboxes, Some(seat.replica()));
+                Carrier::Tcp(senders, TcpLinks::of_seat(&seat, ends, peers.clone())?)
+            }
             (None, NetworkKind::Channel) => Carrier::Channel(inboxes),
             (None, NetworkKind::Tcp { address, base_port }) => {
-                Carrier::Tcp(TcpLinks::open(address, base_port, inboxes).await?)
+                let (senders, ends) = Senders::new(inboxes, None);
+                Carrier::Tcp(senders, TcpLinks::open(address, base_port, ends).await?)
             }
         };
         let network = Network {
@@ -258,7 +264,7 @@ impl<M: Message> Network<M> {
 
     /// Ends the network's tasks and frees its ports.
     pub fn close(&self) {
-        if let Carrier::Tcp(links) = &*self.shared.carrier {
+        if let Carrier::Tcp(_, links) = &*self.shared.carrier {
             links.close();
         }
     }

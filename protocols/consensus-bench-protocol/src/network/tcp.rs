@@ -4,38 +4,38 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinHandle};
 
-use super::Inbox;
 use super::apart::{self, Peers};
-use super::frames::{greet, greeted, read_frames, write};
+use super::codec::{Ends, Inboxes};
+use super::frames::{connect, greeted, read_frames, write};
 use crate::launch_error::LaunchError;
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
-use crate::wire::Message;
 
 /// All connections of a cluster.
-pub(super) struct TcpLinks<M> {
-    replicas: usize,
-    /// By `from * replicas + to`; none on the diagonal.
-    writers: Vec<Option<mpsc::UnboundedSender<M>>>,
+#[derive(Default)]
+pub(super) struct TcpLinks {
     tasks: Vec<AbortHandle>,
 }
 
-impl<M: Message> TcpLinks<M> {
-    /// Listens for every replica and connects every pair.
-    pub(super) async fn open(
+impl TcpLinks {
+    /// Listens for every replica and connects every pair. In a box, or the future would be compiled with every caller.
+    pub(super) fn open(
         address: IpAddr,
         base_port: Option<u16>,
-        inboxes: Vec<Inbox<M>>,
-    ) -> Result<Self, LaunchError> {
-        let replicas = inboxes.len();
-        let inboxes = Arc::new(inboxes);
-        let mut links = TcpLinks { replicas, writers: Vec::new(), tasks: Vec::new() };
+        ends: Ends,
+    ) -> BoxFuture<'static, Result<Self, LaunchError>> {
+        Box::pin(TcpLinks::connect_all(address, base_port, ends))
+    }
+
+    async fn connect_all(address: IpAddr, base_port: Option<u16>, ends: Ends) -> Result<Self, LaunchError> {
+        let Ends { inboxes, outboxes } = ends;
+        let mut links = TcpLinks::default();
         let mut addresses = Vec::new();
-        for to in ReplicaId::all(replicas) {
+        for to in ReplicaId::all(inboxes.replicas()) {
             let port = match base_port {
                 Some(base) => base.checked_add(to.0 as u16).ok_or_else(|| {
                     refused(SocketAddr::new(address, base), io::Error::other("ports beyond 65535"))
@@ -47,23 +47,17 @@ impl<M: Message> TcpLinks<M> {
             addresses.push(listener.local_addr().map_err(|source| refused(wanted, source))?);
             links.keep(tokio::spawn(accept(listener, to, inboxes.clone())));
         }
-        for from in ReplicaId::all(replicas) {
-            for to in ReplicaId::all(replicas) {
-                let writer =
-                    if from == to { None } else { Some(links.connect(from, addresses[to.index()]).await?) };
-                links.writers.push(writer);
-            }
+        for (from, to, mut outbox) in outboxes {
+            let to = addresses[to.index()];
+            let stream = connect(from, to).await.map_err(|source| refused(to, source))?;
+            links.keep(tokio::spawn(async move { write(stream, &mut *outbox).await }));
         }
         Ok(links)
     }
 
     /// Listens for the replica of this process, and connects it to the others as they come and go.
-    pub(super) fn of_seat(
-        seat: &Seat,
-        inboxes: Vec<Inbox<M>>,
-        peers: Arc<Peers>,
-    ) -> Result<Self, LaunchError> {
-        let (replicas, own) = (inboxes.len(), seat.replica());
+    pub(super) fn of_seat(seat: &Seat, ends: Ends, peers: Arc<Peers>) -> Result<Self, LaunchError> {
+        let own = seat.replica();
         let address = seat.addresses()[own.index()];
         let listener = seat.take_listener().ok_or_else(|| io::Error::other("a seat is for one launch"));
         let listener = listener.and_then(|listener| {
@@ -71,22 +65,13 @@ impl<M: Message> TcpLinks<M> {
             TcpListener::from_std(listener)
         });
         let listener = listener.map_err(|source| refused(address, source))?;
-        let mut links = TcpLinks { replicas, writers: Vec::new(), tasks: Vec::new() };
-        links.writers.resize_with(replicas * replicas, || None);
-        links.keep(tokio::spawn(apart::accept(listener, own, Arc::new(inboxes), peers.clone())));
-        for (to, &address) in ReplicaId::all(replicas).zip(seat.addresses()).filter(|&(to, _)| to != own) {
-            let (writer, messages) = mpsc::unbounded_channel();
-            links.writers[own.index() * replicas + to.index()] = Some(writer);
-            links.keep(tokio::spawn(apart::send(own, to, address, messages, peers.clone())));
+        let mut links = TcpLinks::default();
+        links.keep(tokio::spawn(apart::accept(listener, own, ends.inboxes, peers.clone())));
+        for (from, to, outbox) in ends.outboxes {
+            let address = seat.addresses()[to.index()];
+            links.keep(tokio::spawn(apart::send(from, to, address, outbox, peers.clone())));
         }
         Ok(links)
-    }
-
-    /// Hands a message to the connection's writer.
-    pub(super) fn carry(&self, from: ReplicaId, to: ReplicaId, message: M) {
-        if let Some(Some(writer)) = self.writers.get(from.index() * self.replicas + to.index()) {
-            writer.send(message).ok();
-        }
     }
 
     /// Ends all tasks, which closes listeners and connections.
@@ -94,26 +79,14 @@ impl<M: Message> TcpLinks<M> {
         self.tasks.iter().for_each(AbortHandle::abort);
     }
 
-    async fn connect(
-        &mut self,
-        from: ReplicaId,
-        to: SocketAddr,
-    ) -> Result<mpsc::UnboundedSender<M>, LaunchError> {
-        let mut stream = TcpStream::connect(to).await.map_err(|source| refused(to, source))?;
-        greet(&mut stream, from).await.map_err(|source| refused(to, source))?;
-        let (writer, mut messages) = mpsc::unbounded_channel();
-        self.keep(tokio::spawn(async move { write(stream, &mut messages).await }));
-        Ok(writer)
-    }
-
     fn keep(&mut self, task: JoinHandle<()>) {
         self.tasks.push(task.abort_handle());
     }
 }
 
-impl<M> Drop for TcpLinks<M> {
+impl Drop for TcpLinks {
     fn drop(&mut self) {
-        self.tasks.iter().for_each(AbortHandle::abort);
+        self.close();
     }
 }
 
@@ -122,19 +95,19 @@ fn refused(address: SocketAddr, source: io::Error) -> LaunchError {
 }
 
 /// Reads from every peer that connects; its readers end with it.
-async fn accept<M: Message>(listener: TcpListener, to: ReplicaId, inboxes: Arc<Vec<Inbox<M>>>) {
+async fn accept(listener: TcpListener, to: ReplicaId, inboxes: Arc<dyn Inboxes>) {
     let mut readers = tokio::task::JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         let inboxes = inboxes.clone();
         readers.spawn(async move {
-            if let Err(error) = read(stream, &inboxes[to.index()], inboxes.len()).await {
+            if let Err(error) = read(stream, to, &*inboxes).await {
                 eprintln!("replica {to}: connection lost: {error}");
             }
         });
     }
 }
 
-async fn read<M: Message>(mut stream: TcpStream, inbox: &Inbox<M>, replicas: usize) -> io::Result<()> {
-    let from = greeted(&mut stream, replicas).await?;
-    read_frames(stream, from, inbox).await
+async fn read(mut stream: TcpStream, to: ReplicaId, inboxes: &dyn Inboxes) -> io::Result<()> {
+    let from = greeted(&mut stream, inboxes.replicas()).await?;
+    read_frames(stream, from, to, inboxes).await
 }
