@@ -284,6 +284,11 @@ pub struct Application {
 }
 
 impl Application {
+    /// For an audit.
+    pub(crate) fn copy_of_log(&self) -> AppliedLog {
+        self.log().clone()
+    }
+
     /// An empty application of a protocol with this order.
     pub fn new(order: Order) -> Self {
         Self::started(order, Time::default())

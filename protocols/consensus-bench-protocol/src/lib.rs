@@ -61,6 +61,7 @@
 /// The source of the complete protocol above, for those who start from it.
 pub const EXAMPLE: &str = include_str!("../example.rs");
 
+mod accusations;
 mod applied;
 mod batch;
 mod behaviour;

@@ -30,3 +30,35 @@ impl Settings {
         &self.values
     }
 }
+
+/// Tunables that were changed since the launch, which a replica is told again after a restart.
+#[derive(Default)]
+pub(crate) struct Tuned(Vec<(&'static str, f64)>);
+
+impl Tuned {
+    pub(crate) fn insert(&mut self, name: &'static str, value: f64) {
+        match self.0.binary_search_by_key(&name, |&(name, _)| name) {
+            Ok(at) => self.0[at].1 = value,
+            Err(at) => self.0.insert(at, (name, value)),
+        }
+    }
+
+    /// In the order of their names.
+    pub(crate) fn all(&self) -> &[(&'static str, f64)] {
+        &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_value_of_each_tunable_is_kept() {
+        let mut tuned = Tuned::default();
+        for (name, value) in [("window", 1.0), ("batch", 2.0), ("window", 3.0)] {
+            tuned.insert(name, value);
+        }
+        assert_eq!(tuned.all(), [("batch", 2.0), ("window", 3.0)]);
+    }
+}

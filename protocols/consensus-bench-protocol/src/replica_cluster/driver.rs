@@ -9,7 +9,7 @@ use tokio::time::Sleep;
 
 use super::linger::Linger;
 use super::waiting::Waiting;
-use super::{DriverOptions, Event, Node};
+use super::{DriverOptions, Event, Node, held};
 use crate::applied::Application;
 use crate::client::SharedClient;
 use crate::cluster::{Committed, Request, SubmitError};
@@ -246,11 +246,8 @@ impl<R: Replica> Driver<R> {
         if self.effects.cryptography != [0; 3] {
             self.node.counters.computed(std::mem::take(&mut self.effects.cryptography));
         }
-        if !self.effects.misbehaviour.is_empty() {
-            self.node.accuse(&mut self.effects.misbehaviour);
-        }
-        if !self.effects.suspicions.is_empty() {
-            self.node.suspect(&mut self.effects.suspicions);
+        if !self.effects.misbehaviour.is_empty() || !self.effects.suspicions.is_empty() {
+            held(&self.node.accusations).take(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
         }
         self.reply();
         self.deliver()?;

@@ -21,12 +21,7 @@ pub(super) struct Linger {
 impl Linger {
     /// A linger of this many microseconds; `wake` has a replica look at its requests again. There is no
     /// thread as long as nothing lingers.
-    pub(super) fn start(
-        us: f64,
-        epoch: Instant,
-        wake: impl Fn(ReplicaId) + Send + Sync + 'static,
-    ) -> std::io::Result<Self> {
-        let wake: Arc<Wake> = Arc::new(wake);
+    pub(super) fn start(us: f64, epoch: Instant, wake: Arc<Wake>) -> std::io::Result<Self> {
         let linger = Linger { ns: AtomicU64::new(0), epoch, line: OnceLock::new(), wake };
         linger.set(us)?;
         Ok(linger)

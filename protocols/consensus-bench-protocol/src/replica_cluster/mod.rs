@@ -16,7 +16,6 @@ mod node;
 mod pace;
 mod waiting;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -39,6 +38,7 @@ use crate::operation::Mix;
 use crate::replica::{Change, Replica, ReplicaId, Time, View};
 use crate::role::Role;
 use crate::seat::Seat;
+use crate::settings::Tuned;
 use crate::storage::{FaultyDisk, StorageSpec, Store, Wal};
 use crate::tunable::{LiveError, Tunable};
 use driver::{Driver, refuse_all};
@@ -146,7 +146,7 @@ pub struct ReplicaCluster<R: Replica> {
     /// Whether the other replicas are in other processes, whose coordinator knows which of them run.
     is_apart: bool,
     /// Tunables that were changed since the launch.
-    live: Mutex<BTreeMap<&'static str, f64>>,
+    live: Mutex<Tuned>,
     tasks: tokio::sync::Mutex<Vec<Option<JoinHandle<()>>>>,
 }
 
@@ -181,7 +181,7 @@ impl<R: Replica> ReplicaCluster<R> {
         let (epoch, order) = (Instant::now(), options.order);
         let wakers = nodes.clone();
         let wake = move |id: ReplicaId| drop(wakers[id.index()].post(Event::Wake));
-        let linger = Linger::start(spec.settings.get(&DriverOptions::LINGER), epoch, wake)
+        let linger = Linger::start(spec.settings.get(&DriverOptions::LINGER), epoch, Arc::new(wake))
             .map_err(|error| LaunchError::Library(format!("the thread that ends lingering: {error}")))?;
         let cluster = ReplicaCluster {
             factory: Box::new(factory),
@@ -232,12 +232,12 @@ impl<R: Replica> ReplicaCluster<R> {
             .map_err(|_| LaunchError::Library(format!("replica {id} has not ended its last life")))?;
         *held(&node.application) = application.clone();
         *held(&node.failure) = None;
-        held(&node.suspects).clear();
+        held(&node.accusations).forget_suspects();
         // What came while the replica was down is lost, but clients' requests are not.
         refuse_all(id, &mut events, &self.client);
         let life = node.lives.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
-        for (&name, &value) in held(&self.live).iter() {
+        for &(name, value) in held(&self.live).all() {
             node.post(Event::Tune(name, value)).ok();
         }
         let driver = Driver {
@@ -487,7 +487,7 @@ impl<R: Replica> Cluster for ReplicaCluster<R> {
         ReplicaId::all(self.nodes.len())
             .zip(self.nodes.iter())
             .filter(|(_, node)| node.live.load(Relaxed) && !node.corrupted.load(Relaxed))
-            .map(|(id, node)| (id, held(&node.application).log().clone()))
+            .map(|(id, node)| (id, held(&node.application).copy_of_log()))
             .collect()
     }
 

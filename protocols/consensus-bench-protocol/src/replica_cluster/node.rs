@@ -1,6 +1,5 @@
 //! What outsiders know of one replica, and how they reach it.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Wake;
@@ -8,11 +7,12 @@ use std::task::Wake;
 use tokio::sync::mpsc;
 
 use super::pace::Pace;
+use crate::accusations::Accusations;
 use crate::applied::Application;
 use crate::behaviour::Behaviour;
 use crate::cluster::{ReplicaStatus, Request};
 use crate::counters::CounterCell;
-use crate::replica::{Change, Misbehaviour, Replica, ReplicaId, SyncToken, Time};
+use crate::replica::{Change, Replica, ReplicaId, SyncToken, Time};
 
 /// What happens to a replica, from outside its task.
 pub(super) enum Event<R: Replica> {
@@ -46,13 +46,11 @@ pub(super) struct Node<R: Replica> {
     /// Whether it is Byzantine; what it applied is ignored then.
     pub(super) corrupted: AtomicBool,
     pub(super) pace: Pace,
-    pub(super) misbehaviour: Mutex<Vec<Misbehaviour>>,
-    pub(super) suspects: Mutex<BTreeSet<ReplicaId>>,
+    pub(super) accusations: Mutex<Accusations>,
     pub(super) failure: Mutex<Option<String>>,
 }
 
 pub(super) const NO_LEADER: u64 = u64::MAX;
-const KEPT_ACCUSATIONS: usize = 64;
 
 impl<R: Replica> Node<R> {
     pub(super) fn new() -> Self {
@@ -68,8 +66,7 @@ impl<R: Replica> Node<R> {
             live: AtomicBool::new(false),
             corrupted: AtomicBool::new(false),
             pace: Pace::default(),
-            misbehaviour: Mutex::default(),
-            suspects: Mutex::default(),
+            accusations: Mutex::default(),
             failure: Mutex::default(),
         }
     }
@@ -86,24 +83,6 @@ impl<R: Replica> Node<R> {
         self.leader.store(leader.map_or(NO_LEADER, |leader| u64::from(leader.0)), Relaxed);
     }
 
-    pub(super) fn accuse(&self, accusations: &mut Vec<Misbehaviour>) {
-        let mut kept = held(&self.misbehaviour);
-        let room = KEPT_ACCUSATIONS.saturating_sub(kept.len());
-        kept.extend(accusations.drain(..).take(room));
-    }
-
-    /// Takes over what the replica's failure detector found.
-    pub(super) fn suspect(&self, suspicions: &mut Vec<(ReplicaId, bool)>) {
-        let mut suspects = held(&self.suspects);
-        for (peer, failed) in suspicions.drain(..) {
-            if failed {
-                suspects.insert(peer);
-            } else {
-                suspects.remove(&peer);
-            }
-        }
-    }
-
     pub(super) fn fail(&self, failure: String) {
         self.live.store(false, Relaxed);
         *held(&self.failure) = Some(failure);
@@ -111,17 +90,13 @@ impl<R: Replica> Node<R> {
 
     pub(super) fn status(&self) -> ReplicaStatus {
         let application = held(&self.application).clone();
-        let log = application.log();
         ReplicaStatus {
             live: self.live.load(Relaxed),
             corrupted: self.corrupted.load(Relaxed),
-            delivered: log.delivered(),
-            digest: log.digest(),
             counters: self.counters.read(),
             restarts: self.lives.load(Relaxed).saturating_sub(1),
-            suspects: held(&self.suspects).iter().copied().collect(),
-            misbehaviour: held(&self.misbehaviour).clone(),
             failure: held(&self.failure).clone(),
+            ..held(&self.accusations).status(&application)
         }
     }
 }

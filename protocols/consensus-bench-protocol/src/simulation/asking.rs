@@ -45,7 +45,7 @@ impl<R: Replica> SimulatedCluster<R> {
         let watch = Pending { watches: true, taken_up: u64::MAX, ..pending.clone() };
         let node = &mut self.nodes[id.index()];
         if node.replica.is_some() {
-            node.waiting.insert(watch.command.id(), watch);
+            node.waiting.insert(watch);
         } else {
             self.answers.extend(self.clients.heard(watch.lost(self.now)));
         }

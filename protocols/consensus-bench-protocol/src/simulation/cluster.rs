@@ -4,7 +4,7 @@
 pub(super) mod cores;
 pub(super) mod trace;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use self::cores::Cores;
 use self::trace::Trace;
@@ -26,6 +26,7 @@ use crate::network::{Degradation, LinkSpec};
 use crate::operation::Mix;
 use crate::replica::{Change, Input, Replica, ReplicaId, Time, TimerId, View};
 use crate::replica_cluster::{Boot, DriverOptions};
+use crate::settings::Tuned;
 use crate::storage::StorageSpec;
 use crate::tunable::{LiveError, Tunable};
 
@@ -67,7 +68,7 @@ pub struct SimulatedCluster<R: Replica> {
     pub(super) order: Order,
     tunables: &'static [Tunable],
     /// Tunables of the replicas themselves that were changed since the launch.
-    live: BTreeMap<&'static str, f64>,
+    live: Tuned,
     pub(super) behaviours: &'static [Behaviour],
     pub(super) forgets_safely: bool,
     pub(super) costs: Costs,
@@ -130,7 +131,7 @@ impl<R: Replica> SimulatedCluster<R> {
             seal,
             order,
             tunables,
-            live: BTreeMap::new(),
+            live: Tuned::default(),
             behaviours,
             forgets_safely,
             costs: spec.costs,
@@ -175,7 +176,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
         if let Some(replica) = &mut node.replica {
             replica.step(now, Input::Start, &mut node.effects);
-            for (&name, &value) in &self.live {
+            for &(name, value) in self.live.all() {
                 replica.step(now, Input::Tune { name, value }, &mut node.effects);
             }
         }
@@ -395,7 +396,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
         let nodes = ReplicaId::all(self.nodes.len()).zip(&self.nodes);
         let live = nodes.filter(|(_, node)| node.replica.is_some() && !node.corrupted);
-        live.map(|(id, node)| (id, node.application.log().clone())).collect()
+        live.map(|(id, node)| (id, node.application.copy_of_log())).collect()
     }
 
     fn trace(&mut self, trace: &Trace) -> bool {

@@ -1,18 +1,17 @@
 //! One replica of a simulated cluster: its state machine, its inbox, its timers, its log.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use super::client::Pending;
 use super::disk::Disk;
+use crate::accusations::Accusations;
 use crate::applied::Application;
 use crate::behaviour::Behaviour;
 use crate::cluster::ReplicaStatus;
 use crate::command::CommandId;
 use crate::counters::Counters;
 use crate::held::Held;
-use crate::replica::{Change, Effects, Misbehaviour, Replica, ReplicaId, SyncToken, TimerId};
-
-const KEPT_ACCUSATIONS: usize = 64;
+use crate::replica::{Change, Effects, Replica, ReplicaId, SyncToken, TimerId};
 
 /// What waits to be handled.
 pub(super) enum Item<M> {
@@ -29,6 +28,32 @@ pub(super) enum Item<M> {
     Tune(&'static str, f64),
     /// Clients' commands have waited long enough for others.
     LingerOver,
+}
+
+/// Clients' commands that a replica has taken up. A type of its own, so that the tree is not compiled with every adapter.
+#[derive(Default)]
+pub(super) struct Waiting(BTreeMap<CommandId, Pending>);
+
+impl Waiting {
+    /// Returns the one that had the same id.
+    pub(super) fn insert(&mut self, pending: Pending) -> Option<Pending> {
+        self.0.insert(pending.command.id(), pending)
+    }
+
+    #[inline]
+    pub(super) fn remove(&mut self, id: &CommandId) -> Option<Pending> {
+        // Followers ask at every delivery, and have none.
+        if self.0.is_empty() { None } else { self.search(id) }
+    }
+
+    fn search(&mut self, id: &CommandId) -> Option<Pending> {
+        self.0.remove(id)
+    }
+
+    /// In the order of their ids.
+    pub(super) fn take_all(&mut self) -> Vec<Pending> {
+        std::mem::take(&mut self.0).into_values().collect()
+    }
 }
 
 /// One replica.
@@ -57,7 +82,7 @@ pub(super) struct Node<R: Replica> {
     /// Timers that are set, each with the number of its latest setting.
     pub(super) timers: Vec<(TimerId, u64)>,
     pub(super) settings: u64,
-    pub(super) waiting: BTreeMap<CommandId, Pending>,
+    pub(super) waiting: Waiting,
     /// Messages that wait for a flush.
     pub(super) held: Held<R::Message>,
     /// None without logs.
@@ -67,8 +92,7 @@ pub(super) struct Node<R: Replica> {
     pub(super) view: u64,
     pub(super) leader: Option<ReplicaId>,
     pub(super) leads: bool,
-    pub(super) misbehaviour: Vec<Misbehaviour>,
-    suspects: BTreeSet<ReplicaId>,
+    accusations: Accusations,
     pub(super) failure: Option<String>,
     skew_ppm: i64,
 }
@@ -91,7 +115,7 @@ impl<R: Replica> Node<R> {
             corrupted: false,
             timers: Vec::new(),
             settings: 0,
-            waiting: BTreeMap::new(),
+            waiting: Waiting::default(),
             held: Held::default(),
             disk,
             application: Application::default(),
@@ -99,8 +123,7 @@ impl<R: Replica> Node<R> {
             view: 0,
             leader: None,
             leads: false,
-            misbehaviour: Vec::new(),
-            suspects: BTreeSet::new(),
+            accusations: Accusations::default(),
             failure: None,
             skew_ppm,
         }
@@ -122,7 +145,7 @@ impl<R: Replica> Node<R> {
         self.effects = Default::default();
         self.timers.clear();
         self.held = Held::default();
-        self.suspects.clear();
+        self.accusations.forget_suspects();
         (self.woken, self.paused, self.leads, self.leader) = (false, false, false, None);
         self.corrupted = false;
         self.has_core = false;
@@ -135,10 +158,7 @@ impl<R: Replica> Node<R> {
             Item::Request(pending) => Some(pending),
             _ => None,
         });
-        (
-            self.lingering.drain(..).chain(queued).collect(),
-            std::mem::take(&mut self.waiting).into_values().collect(),
-        )
+        (self.lingering.drain(..).chain(queued).collect(), self.waiting.take_all())
     }
 
     /// What the replica's own clock says at a true time.
@@ -152,35 +172,21 @@ impl<R: Replica> Node<R> {
     }
 
     pub(super) fn accuse(&mut self) {
-        let room = KEPT_ACCUSATIONS.saturating_sub(self.misbehaviour.len());
-        self.misbehaviour.extend(self.effects.misbehaviour.drain(..).take(room));
-        self.effects.misbehaviour.clear();
-    }
-
-    /// Takes over what the replica's failure detector found.
-    pub(super) fn suspect(&mut self) {
-        for (peer, failed) in self.effects.suspicions.drain(..) {
-            if failed {
-                self.suspects.insert(peer);
-            } else {
-                self.suspects.remove(&peer);
-            }
+        let Node { effects, accusations, .. } = self;
+        if !effects.misbehaviour.is_empty() || !effects.suspicions.is_empty() {
+            accusations.take(&mut effects.misbehaviour, &mut effects.suspicions);
         }
     }
 
     pub(super) fn status(&self) -> ReplicaStatus {
-        let log = self.application.log();
         ReplicaStatus {
             live: self.replica.is_some(),
             corrupted: self.corrupted,
-            delivered: log.delivered(),
-            digest: log.digest(),
             counters: self.counters,
             // Each life but the first began with a restart; one that is down has not come back yet.
             restarts: u64::from(self.life) - u64::from(self.life > 0 && self.replica.is_none()),
-            suspects: self.suspects.iter().copied().collect(),
-            misbehaviour: self.misbehaviour.clone(),
             failure: self.failure.clone(),
+            ..self.accusations.status(&self.application)
         }
     }
 }

@@ -116,7 +116,7 @@ impl<R: Replica> SimulatedCluster<R> {
         let commands = reads.iter().map(|read| read.command.clone()).collect();
         for mut read in reads {
             read.taken_up = self.now;
-            node.waiting.insert(read.command.id(), read);
+            node.waiting.insert(read);
         }
         let now = Time(node.clock(self.now));
         if let Some(replica) = &mut node.replica {
@@ -140,7 +140,7 @@ impl<R: Replica> SimulatedCluster<R> {
                 commands.push(pending.command.clone());
                 // A repeated request replaces the earlier one, or its watch.
                 (pending.taken_up, pending.watches) = (self.now, false);
-                let before = node.waiting.insert(pending.command.id(), pending);
+                let before = node.waiting.insert(pending);
                 if let Some(watch) = before.filter(|before| before.watches) {
                     self.answers.extend(self.clients.heard(watch.lost(self.now)));
                 }
@@ -208,7 +208,6 @@ impl<R: Replica> SimulatedCluster<R> {
         node.counters.proposals += proposals;
         node.counters.proposed_commands += commands;
         node.accuse();
-        node.suspect();
         self.change_timers(id, at);
         if let Some((view, leader)) = self.nodes[id.index()].effects.view.take() {
             self.enter_view(id, at, view.0, leader);
@@ -286,7 +285,7 @@ impl<R: Replica> SimulatedCluster<R> {
             self.clients.leader_is(id);
         } else if led && self.clients.rule == ClientRule::Leader {
             // This replica may never learn the outcome of what it proposed; the next leader decides it.
-            for pending in std::mem::take(&mut node.waiting).into_values() {
+            for pending in node.waiting.take_all() {
                 self.send_back(id, at, pending, leader);
             }
         }
