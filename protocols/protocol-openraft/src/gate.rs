@@ -5,12 +5,12 @@
 //! gate. A closed gate does not poll them: they handle nothing and their timers, though they run out,
 //! wake nothing.
 
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime;
@@ -52,16 +52,17 @@ impl Gate {
     }
 
     /// Puts a future behind this gate, with all that it spawns through the library's runtime.
-    pub(crate) fn guard<T: Future>(self: &Arc<Self>, future: T) -> impl Future<Output = T::Output> + use<T> {
+    /// It is boxed so that tokio's tasks are compiled once for each type of output, not of future.
+    pub(crate) fn guard<'a, T>(
+        self: &Arc<Self>,
+        mut future: BoxFuture<'a, T>,
+    ) -> impl Future<Output = T> + use<'a, T> {
         let gate = self.clone();
-        GATE.scope(self.clone(), async move {
-            let mut future = pin!(future);
-            std::future::poll_fn(move |context| match gate.pass(context) {
-                Poll::Ready(()) => future.as_mut().poll(context),
-                Poll::Pending => Poll::Pending,
-            })
-            .await
-        })
+        let gated = std::future::poll_fn(move |context| match gate.pass(context) {
+            Poll::Ready(()) => future.as_mut().poll(context),
+            Poll::Pending => Poll::Pending,
+        });
+        GATE.scope(self.clone(), gated)
     }
 
     fn pass(&self, context: &Context<'_>) -> Poll<()> {
@@ -97,7 +98,7 @@ impl GatedTasks {
 
 impl Tasks for GatedTasks {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.runtime.spawn(self.gate.guard(task));
+        self.runtime.spawn(self.gate.guard(Box::pin(task)));
     }
 }
 
@@ -123,6 +124,7 @@ impl AsyncRuntime for GatedRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
+        let future: BoxFuture<'static, _> = Box::pin(future);
         match GATE.try_with(Arc::clone) {
             Ok(gate) => TokioRuntime::spawn(gate.guard(future)),
             // The bare library is not paused.
@@ -185,7 +187,7 @@ mod tests {
         let (post, mut inbox) = mpsc::unbounded_channel::<u32>();
         let (pass_on, mut passed_on) = mpsc::unbounded_channel();
         let (report, mut reports) = mpsc::unbounded_channel();
-        let parent = tokio::spawn(gate.guard(async move {
+        let parent = tokio::spawn(gate.guard(Box::pin(async move {
             let child = GatedRuntime::spawn(async move {
                 while let Some(number) = passed_on.recv().await {
                     report.send(number).unwrap();
@@ -196,7 +198,7 @@ mod tests {
             }
             drop(pass_on);
             child.await.unwrap();
-        }));
+        })));
         let free = GatedRuntime::spawn(async { 7 });
         post.send(1).unwrap();
         assert_eq!(reports.recv().await, Some(1));
@@ -222,13 +224,13 @@ mod tests {
         let gate = Arc::new(Gate::default());
         let (post, mut inbox) = mpsc::unbounded_channel::<u32>();
         let (report, mut reports) = mpsc::unbounded_channel();
-        let parent = tokio::spawn(gate.guard(async move {
+        let parent = tokio::spawn(gate.guard(Box::pin(async move {
             GatedRuntime::spawn(async move {
                 while let Some(number) = inbox.recv().await {
                     report.send(number).unwrap();
                 }
             });
-        }));
+        })));
         parent.await.unwrap();
         gate.close();
         post.send(1).unwrap();

@@ -163,12 +163,12 @@ impl Life {
             Arc::new(Endpoint::<RealTime>::new(id, origin.network.clone(), tasks, origin.carriage.clone()));
         let links = Links(endpoint.clone());
         let (config, logged) = (origin.config.clone(), log.clone());
-        let built = endpoint.tasks.gate.guard(async {
+        let built = endpoint.tasks.gate.guard(Box::pin(async {
             let raft = Raft::build(u64::from(id.0), config, links, logged, machine).await?;
             endpoint.serve_with(raft.clone());
             raft.run();
             Ok::<_, Fatal<TypeConfig>>(raft)
-        });
+        }));
         let raft = built.await.map_err(|error| LaunchError::Library(error.to_string()))?;
 
         let waiting = Arc::new(Waiting::new(
@@ -197,14 +197,14 @@ impl Life {
             lease,
         };
         Ok(Life {
-            take_up: tokio::spawn(endpoint.tasks.gate.guard(take_up(
+            take_up: tokio::spawn(endpoint.tasks.gate.guard(Box::pin(take_up(
                 raft.clone(),
                 waiting.clone(),
                 origin.reads.clone(),
                 endpoint.clone(),
                 requests,
-            ))),
-            look_after: tokio::spawn(endpoint.tasks.gate.guard(look_after.run())),
+            )))),
+            look_after: tokio::spawn(endpoint.tasks.gate.guard(Box::pin(look_after.run()))),
             endpoint,
             node: node.clone(),
             raft,

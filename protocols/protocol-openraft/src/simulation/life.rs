@@ -71,8 +71,11 @@ impl Life {
             log.clone(),
             machine,
         );
-        let raft =
-            here.clone().guard(build).await.map_err(|error| LaunchError::Library(error.to_string()))?;
+        let raft = here
+            .clone()
+            .guard(Box::pin(build))
+            .await
+            .map_err(|error| LaunchError::Library(error.to_string()))?;
         let changes = Changes::new(raft.clone(), application.clone());
         {
             let mut state = origin.world.state();

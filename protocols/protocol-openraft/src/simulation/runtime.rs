@@ -36,7 +36,7 @@ impl AsyncRuntime for VirtualRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        SimRuntime::spawn(Here::current().guard(future))
+        SimRuntime::spawn(Here::current().guard(Box::pin(future)))
     }
 
     fn sleep(duration: Duration) -> VirtualSleep {

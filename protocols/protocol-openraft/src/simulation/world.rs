@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 
+use futures::future::BoxFuture;
 use openraft::AsyncRuntime;
 use openraft_rt_sim::SimRuntime;
 use protocol_core::simulation::{Clients, Disk, Events, Flushed, Flushes, Links, Pending, waking_ns};
@@ -328,20 +329,17 @@ impl Here {
     }
 
     /// Makes a future one of this life, with all that it spawns.
-    pub(super) fn guard<T: Future>(self, future: T) -> impl Future<Output = T::Output> + use<T> {
+    pub(super) fn guard<'a, T>(self, mut future: BoxFuture<'a, T>) -> impl Future<Output = T> + use<'a, T> {
         let world = self.world.clone();
-        HERE.scope(self, async move {
-            let mut future = std::pin::pin!(future);
-            std::future::poll_fn(move |context| {
-                world.polls.fetch_add(1, Relaxed);
-                future.as_mut().poll(context)
-            })
-            .await
-        })
+        let counted = std::future::poll_fn(move |context| {
+            world.polls.fetch_add(1, Relaxed);
+            future.as_mut().poll(context)
+        });
+        HERE.scope(self, counted)
     }
 
     pub(super) fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
-        SimRuntime::spawn(self.clone().guard(task));
+        SimRuntime::spawn(self.clone().guard(Box::pin(task)));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
