@@ -30,6 +30,11 @@ struct Running {
 
 /// Runs a check, which is given the protocol and may panic.
 pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) {
+    let _over = begin(protocol, check);
+    run(&Noted(protocol));
+}
+
+fn begin(protocol: &dyn Protocol, check: &str) -> Over {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = take_hook();
@@ -44,8 +49,7 @@ pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)
     let running =
         Running { protocol: protocol.descriptor().name, check: check.into(), cluster: String::new() };
     RUNNING.set(Some(running));
-    let _over = Over;
-    run(&Noted(protocol));
+    Over
 }
 
 /// The check is over, however it ended. The next test may be on the same thread.

@@ -23,6 +23,8 @@
 )]
 
 pub mod bench;
+#[doc(hidden)]
+pub mod blocking;
 pub mod changes;
 pub mod commits;
 pub mod counts;
@@ -46,6 +48,7 @@ pub mod tolerance;
 pub mod tunables;
 pub mod virtual_time;
 
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use protocol_core::{FaultModel, LaunchError, LaunchSpec, Protocol, Settings, Simulation, SimulationSpec};
@@ -143,7 +146,11 @@ pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
 
 /// Runs a check in real time, so that callers of the macros need no runtime of its own.
 pub fn block_on(check: impl Future<Output = ()>) {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(check);
+    // One runtime is compiled, not one for each check.
+    fn run(check: Pin<&mut dyn Future<Output = ()>>) {
+        tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(check);
+    }
+    run(pin!(check));
 }
 
 /// Waits until this many live replicas of a simulation applied the same, and this many commands, each once.
@@ -171,7 +178,7 @@ macro_rules! tests {
                 let (file, check) = (stringify!($file), stringify!($check));
                 if $crate::conformance::is_tried(&$protocol, file, check) {
                     $crate::conformance::failure::run(&$protocol, check, |protocol| {
-                        $crate::conformance::block_on($crate::conformance::$file::$check(protocol));
+                        $crate::conformance::blocking::$file::$check(protocol);
                     });
                 }
             }
@@ -263,9 +270,7 @@ macro_rules! log {
             let check = "a_busy_leader_that_hears_no_one";
             if $crate::conformance::is_tried(&$protocol, "partitions", check) {
                 $crate::conformance::failure::run(&$protocol, check, |protocol| {
-                    $crate::conformance::block_on(
-                        $crate::conformance::partitions::a_busy_leader_that_hears_no_one(protocol, $gives_way),
-                    );
+                    $crate::conformance::blocking::a_busy_leader_that_hears_no_one(protocol, $gives_way);
                 });
             }
         }

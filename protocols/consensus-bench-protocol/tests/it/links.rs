@@ -1,30 +1,15 @@
 //! Which replicas are notified of links that come up again, in both clocks.
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
 use protocol_core::{
-    Boot, Command, DriverOptions, Effects, Fault, Input, LaunchError, LaunchSpec, Message, Replica,
-    ReplicaCluster, ReplicaId, SimulatedCluster, SimulationSpec, Time, Wire, WireError,
+    Boot, Command, DriverOptions, Effects, Fault, Input, LaunchError, LaunchSpec, Replica, ReplicaCluster,
+    ReplicaId, SimulatedCluster, SimulationSpec, Time,
 };
 
-#[derive(Clone, Debug)]
-struct Silence;
-
-impl Wire for Silence {
-    fn encode(&self, _: &mut Vec<u8>) {}
-    fn decode(_: Bytes) -> Result<Self, WireError> {
-        Ok(Silence)
-    }
-    fn encoded_len(&self) -> usize {
-        0
-    }
-}
-
-impl Message for Silence {}
+use crate::Silence;
 
 /// Which replica was notified, and of the link to which one.
 type Told = Arc<Mutex<BTreeSet<(u32, u32)>>>;

@@ -1,28 +1,14 @@
 //! A replica is made with the time at which it starts, also after a crash.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use protocol_core::{
-    Boot, Command, DriverOptions, Effects, Fault, Input, LaunchError, LaunchSpec, Message, Replica,
-    ReplicaCluster, ReplicaId, SimulatedCluster, SimulationSpec, StorageSpec, Time, Wire, WireError,
+    Boot, Command, DriverOptions, Effects, Fault, Input, LaunchError, LaunchSpec, Replica, ReplicaCluster,
+    ReplicaId, SimulatedCluster, SimulationSpec, StorageSpec, Time,
 };
 
-#[derive(Clone)]
-struct Silence;
-
-impl Wire for Silence {
-    fn encode(&self, _: &mut Vec<u8>) {}
-    fn decode(_: bytes::Bytes) -> Result<Self, WireError> {
-        Ok(Silence)
-    }
-    fn encoded_len(&self) -> usize {
-        0
-    }
-}
-
-impl Message for Silence {}
+use crate::Silence;
 
 /// When it was made, and when it was started.
 type Times = Arc<Mutex<Vec<(Time, Time)>>>;

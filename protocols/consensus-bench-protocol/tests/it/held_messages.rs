@@ -1,5 +1,4 @@
 //! Messages that are held for a sync that is over already are sent, in both clocks.
-#![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! Every rule of clients, in both clocks, on toys that keep to it and toys that don't.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,0 +1,26 @@
+//! Tests of the drivers of both clocks, in one program.
+#![allow(clippy::unwrap_used)]
+
+mod clients;
+mod held_messages;
+mod links;
+mod start;
+
+use bytes::Bytes;
+use protocol_core::{Message, Wire, WireError};
+
+/// The message of replicas that send none.
+#[derive(Clone, Debug)]
+struct Silence;
+
+impl Wire for Silence {
+    fn encode(&self, _: &mut Vec<u8>) {}
+    fn decode(_: Bytes) -> Result<Self, WireError> {
+        Ok(Silence)
+    }
+    fn encoded_len(&self) -> usize {
+        0
+    }
+}
+
+impl Message for Silence {}
