@@ -24,7 +24,6 @@ mod report;
 mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
-mod stores;
 mod trial;
 mod tune;
 mod tune_command;

@@ -171,8 +171,8 @@ fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criter
         .sample_size(15)
         .warm_up_time(Duration::from_millis(300))
         .measurement_time(Duration::from_millis(1000))
-        // Ten times as many, as is usual, take as long as the measurement, for the third digit of an interval.
-        .nresamples(10_000)
+        // Fifty times as many, as is usual, take longer than the measurement, for the third digit of an interval.
+        .nresamples(2_000)
         .with_profiler(PprofProfiler::default());
     defaults(criterion).configure_from_args()
 }

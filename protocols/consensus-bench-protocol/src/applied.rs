@@ -284,11 +284,6 @@ pub struct Application {
 }
 
 impl Application {
-    /// For an audit.
-    pub(crate) fn copy_of_log(&self) -> AppliedLog {
-        self.log().clone()
-    }
-
     /// An empty application of a protocol with this order.
     pub fn new(order: Order) -> Self {
         Self::started(order, Time::default())
@@ -319,6 +314,11 @@ impl Application {
     /// The log, for as long as the guard lives. A panic of another holder does not hide it.
     pub fn log(&self) -> MutexGuard<'_, AppliedLog> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// For an audit. `clone` itself would be compiled with every adapter.
+    pub(crate) fn copy_of_log(&self) -> AppliedLog {
+        self.log().clone()
     }
 
     /// The slot up to which commands were applied, and the state there as bytes for another

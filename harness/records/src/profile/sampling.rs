@@ -6,6 +6,7 @@
 
 mod causes;
 mod encoding;
+mod messages;
 mod ticks;
 
 use std::collections::BTreeMap;

@@ -90,13 +90,14 @@ impl<R: Replica> Node<R> {
 
     pub(super) fn status(&self) -> ReplicaStatus {
         let application = held(&self.application).clone();
+        let status = held(&self.accusations).status(&application);
         ReplicaStatus {
             live: self.live.load(Relaxed),
             corrupted: self.corrupted.load(Relaxed),
             counters: self.counters.read(),
             restarts: self.lives.load(Relaxed).saturating_sub(1),
             failure: held(&self.failure).clone(),
-            ..held(&self.accusations).status(&application)
+            ..status
         }
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use pprof::protos::{Function, Label, Line, Location, Message, Profile, Sample, ValueType};
+use prost::Message;
 
 use super::super::{Frame, Lines, Stack};
+use super::messages::{Function, Label, Line, Location, Profile, Sample, ValueType};
 
 /// Texts by their place in the table, which begins with an empty one.
 #[derive(Default)]
@@ -51,7 +52,7 @@ pub(super) fn encoded(
             let line = lines.at(index, depth).unwrap_or(0);
             location_id.push(*locations.entry((function, line)).or_insert(next));
         }
-        let label = vec![Label { key: thread, str: texts.place(&stack.thread), ..Label::default() }];
+        let label = vec![Label { key: thread, str: texts.place(&stack.thread) }];
         let value = vec![stack.samples as i64, (stack.samples as f64 * each_ns) as i64];
         sample.push(Sample { location_id, value, label });
     }
@@ -59,13 +60,7 @@ pub(super) fn encoded(
         .into_iter()
         .map(|(frame, id)| {
             let name = texts.place(&frame.function);
-            Function {
-                id,
-                name,
-                system_name: name,
-                filename: texts.place(&frame.file),
-                ..Function::default()
-            }
+            Function { id, name, system_name: name, filename: texts.place(&frame.file) }
         })
         .collect();
     function.sort_by_key(|function| function.id);
@@ -73,7 +68,7 @@ pub(super) fn encoded(
         .into_iter()
         .map(|((function_id, line), id)| {
             let line = vec![Line { function_id, line: i64::from(line) }];
-            Location { id, line, ..Location::default() }
+            Location { id, line }
         })
         .collect();
     location.sort_by_key(|location| location.id);
@@ -88,13 +83,14 @@ pub(super) fn encoded(
         duration_nanos: length.as_nanos() as i64,
         period_type: Some(time),
         period: each_ns as i64,
-        ..Profile::default()
     };
     profile.encode_to_vec()
 }
 
 #[cfg(test)]
 mod tests {
+    use pprof::protos::{Message, Profile};
+
     use super::*;
 
     #[test]
@@ -107,7 +103,7 @@ mod tests {
         };
         let stacks = [stack("a", &["raft.rs", "adapter.rs"], 30), stack("b", &["raft.rs"], 10)];
         let lines = Lines::of(vec![vec![7, 12], vec![9]]);
-        let when = (SystemTime::UNIX_EPOCH, Duration::from_secs(1));
+        let when = (SystemTime::UNIX_EPOCH + Duration::from_nanos(5), Duration::from_secs(1));
         let encoded = encoded(&stacks, &lines, Some(Duration::from_secs(2)), when);
         let profile = Profile::decode(&encoded[..]).unwrap();
         let text = |place: i64| profile.string_table[place as usize].as_str();
@@ -133,5 +129,13 @@ mod tests {
             (text(0), text(profile.sample_type[1].unit), profile.period),
             ("", "nanoseconds", 50_000_000)
         );
+        assert_eq!((profile.time_nanos, profile.duration_nanos), (5, 1_000_000_000));
+        let names = [
+            profile.period_type.as_ref().unwrap().ty,
+            profile.sample[0].label[0].key,
+            profile.function[0].system_name,
+        ];
+        assert_eq!(names.map(text), ["cpu", "thread", "step"]);
+        assert_eq!((profile.location[2].id, profile.function[1].id), (3, 2));
     }
 }

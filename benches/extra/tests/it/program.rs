@@ -1,5 +1,4 @@
 //! The suite as its users meet it.
-#![allow(clippy::unwrap_used)]
 
 use std::process::Command;
 

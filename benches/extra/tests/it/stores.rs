@@ -4,7 +4,7 @@ use consensus_bench::progress::Progress;
 use consensus_bench::results::Outcome;
 use consensus_bench::run::Limits;
 use consensus_bench::scenario;
-use consensus_bench_suite::Redb;
+use consensus_bench_extra::Redb;
 use protocol_conformance::conformance::stores;
 
 #[test]
@@ -21,7 +21,7 @@ fn a_leader_with_its_log_in_redb_is_killed_and_comes_back() {
          [[scenario.measure.fault]]\nkind = \"crash\"\ntarget = \"leader\"\n",
     )
     .unwrap();
-    let suite = consensus_bench_suite::suite().select(&["raft-rs-redb".into()]).unwrap();
+    let suite = consensus_bench_extra::suite().select(&["raft-rs-redb".into()]).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let pair = &suite.pairs(&scenarios, Limits::default()).unwrap()[0];
     let result = pair.run(folder.path(), &Progress::default());
