@@ -28,7 +28,15 @@ mod tests {
         let program = std::env::current_exe().unwrap();
         let whole = std::fs::read(&program).unwrap();
         let less = stripped(&whole).unwrap();
-        assert!(less.len() < whole.len() / 2, "{} of {} bytes", less.len(), whole.len());
+        // By how much depends on how it was built.
+        assert!(less.len() < whole.len(), "{} of {} bytes", less.len(), whole.len());
+        let for_debuggers = |program: &[u8]| {
+            let sections = Builder::read(program).unwrap().sections;
+            let names = sections.iter().map(|section| section.name.to_string());
+            names.filter(|name| [".debug_info", ".debug_line", ".symtab"].contains(&name.as_str())).count()
+        };
+        assert!(for_debuggers(&whole) > 0);
+        assert_eq!(for_debuggers(&less), 0);
         let copy = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         std::fs::write(&copy, less).unwrap();
         std::fs::set_permissions(&copy, program.metadata().unwrap().permissions()).unwrap();
