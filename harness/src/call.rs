@@ -7,12 +7,12 @@ pub(crate) mod targets;
 
 use std::path::Path;
 
+use consensus_bench_data::caller::{calling_cargo, command_line};
+use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_data::store::{RESULTS_FILE, Store};
 use serde::{Deserialize, Serialize};
 
 use self::targets::{Asked, own_name};
-use crate::caller::{calling_cargo, command_line};
-use crate::files::{Document, FileError};
-use crate::store::{RESULTS_FILE, Store};
 
 /// Where the runs of the last call are kept, within the home.
 const FILE: &str = "cargo-bench.json";
@@ -84,8 +84,9 @@ impl Call {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::files;
+
     use super::*;
-    use crate::files;
 
     #[test]
     fn the_runs_of_one_call_are_together_and_another_call_starts_anew() {

@@ -43,17 +43,16 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use indicatif::ProgressBar;
 
 use baseline::BaselineCommand;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::{printable, with_own_command};
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError, Where};
+use consensus_bench_data::store::Store;
+use consensus_bench_gate::answer;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_records::table::fit_terminal;
+use consensus_bench_run::run::stoppable;
+use consensus_bench_run::suite::Suite;
 use failure::Failure;
-
-use crate::answer;
-use crate::interrupt::EXIT_INTERRUPTED;
-use crate::machine;
-use crate::output::{printable, with_own_command};
-use crate::run::stoppable;
-use crate::scenario::{self, Scenario, ScenarioError, Where};
-use crate::store::Store;
-use crate::suite::Suite;
-use crate::table::fit_terminal;
 
 /// Benchmarks for distributed consensus protocols.
 #[derive(Parser)]

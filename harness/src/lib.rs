@@ -17,9 +17,9 @@
 /// From results to advice: rules look at the facts of every result, and what they find is ranked by what fixing it could
 /// bring.
 pub mod advice {
+    pub use consensus_bench_data::advice::*;
     pub use consensus_bench_records::code_advice;
     pub use consensus_bench_records::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
-    pub use consensus_bench_run::advice::*;
     pub use consensus_bench_study::trial::{goal_of, pair_of, verify};
 }
 /// Where replicas run, and what other hosts are asked.
@@ -27,16 +27,17 @@ pub mod place {
     pub use consensus_bench_run::place::*;
     pub use consensus_bench_run::serve::{HostPart, ReplicaPart, survey_hosts};
 }
-use consensus_bench_gate::{answer, turns};
+pub use consensus_bench_data::{
+    analysis, behaviour, exit, files, machine, output, receipt, results, scenario, store, threshold, topology,
+};
 pub use consensus_bench_gate::{gate, pair};
+pub use consensus_bench_load::{interrupt, load, progress, quantity};
 pub use consensus_bench_records::{compare, export, history, import, profile, table};
 pub use consensus_bench_report::report;
 pub use consensus_bench_run::{
-    analysis, behaviour, exit, expectation, files, histogram_log, hooks, host, interrupt, load, machine,
-    measure, output, progress, quantity, receipt, resources, results, run, safety, scenario, stats, store,
-    suite, threshold, topology,
+    expectation, histogram_log, hooks, host, measure, resources, run, safety, suite,
 };
-use consensus_bench_run::{caller, text};
+pub use consensus_bench_stats as stats;
 pub use consensus_bench_study::{calibration, explore, model, quorum_choice, trial, tune, validate};
 
 pub mod bench;

@@ -10,26 +10,26 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use consensus_bench_data::analysis::compare_protocols;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::results::{Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
+use consensus_bench_data::store::{
+    Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
+};
+use consensus_bench_data::topology;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::{Line, Progress, Verbosity};
+use consensus_bench_records::history::{History, Retention};
+use consensus_bench_run::hooks;
+use consensus_bench_run::run::Pair;
 use pace::Pace;
 use protocol_core::Descriptor;
 use thiserror::Error;
 
-use crate::analysis::compare_protocols;
 use crate::call::Call;
-use crate::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
-use crate::history::{History, Retention};
-use crate::hooks;
-use crate::interrupt;
-use crate::machine;
-use crate::output::say;
 use crate::place::typed_arguments;
-use crate::progress::{Line, Progress, Verbosity};
-use crate::results::{Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
-use crate::run::Pair;
-use crate::store::{
-    Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
-};
-use crate::topology;
 
 /// Why a run did not start.
 #[derive(Debug, Error)]

@@ -12,13 +12,13 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use consensus_bench_load::interrupt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use thiserror::Error;
 
 use crate::codes::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
-use crate::interrupt;
 use crate::machine::file_system::in_memory;
 
 /// Variables that name programs of servers begin with this. Other hosts get them too.

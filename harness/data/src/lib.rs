@@ -18,6 +18,3 @@ pub mod store;
 pub mod text;
 pub mod threshold;
 pub mod topology;
-
-use consensus_bench_load::interrupt;
-use consensus_bench_stats as stats;

@@ -1,20 +1,20 @@
 //! Parts of a measurement, in processes of their own: an executable of a suite that is started as a
-//! [child](crate::child) measures what it is asked, whatever its own arguments are.
+//! [child](consensus_bench_data::child) measures what it is asked, whatever its own arguments are.
 
 use std::process::ExitCode;
 
+use consensus_bench_data::child::VARIABLE;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
+use consensus_bench_data::output::say;
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::{Suite, SuiteError};
+use consensus_bench_study::explore::ExploreError;
 use thiserror::Error;
 
-use crate::child::VARIABLE;
-use crate::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
-use crate::explore::ExploreError;
 use crate::gate::explore_part;
 use crate::gate::instructions::count_work;
-use crate::output::say;
 use crate::pair::measure_row_block;
 use crate::part::Part;
-use crate::run::RunError;
-use crate::suite::{Suite, SuiteError};
 use crate::turns::take_part;
 
 /// Why a child has no answer.

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_run::run::GeneratorPart;
+use consensus_bench_run::serve::{HostPart, ReplicaPart};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
-
-use crate::run::GeneratorPart;
-use crate::scenario::Scenario;
-use crate::serve::{HostPart, ReplicaPart};
 
 /// What a child is asked.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,11 +17,11 @@ pub(crate) enum Part {
     Protocols,
     /// One block of a row, as a [`Block`](crate::pair::Block).
     Block(Box<RowBlock>),
-    /// Commits in virtual time for a tool that counts what they take, as [`CountedCommits`](crate::run::CountedCommits).
+    /// Commits in virtual time for a tool that counts what they take, as [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountedWork),
     /// Schedules of faults, and what they found.
     Schedules(Schedules),
-    /// A whole run in blocks that wait for their turn, as a [`ScenarioResult`](crate::results::ScenarioResult).
+    /// A whole run in blocks that wait for their turn, as a [`ScenarioResult`](consensus_bench_data::results::ScenarioResult).
     Turns(Box<InTurns>),
     /// One replica, which is served until the parent is gone.
     Replica(Box<ReplicaPart>),

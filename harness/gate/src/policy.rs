@@ -6,15 +6,15 @@ mod scenarios;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::output::printable;
+use consensus_bench_data::text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use toml::{Table, Value};
 
 use self::scenarios::ScenariosPolicy;
-use crate::output::printable;
 use crate::report::{Effect, Tier};
-use crate::text;
 
 /// The policy that ships with the harness, for workspaces without one of their own.
 const SHIPPED: &str = include_str!("../policy.toml");

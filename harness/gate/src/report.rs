@@ -4,11 +4,12 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use consensus_bench_data::exit::{
+    EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE,
+};
+use consensus_bench_data::results::{Better, Machine};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::exit::{EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE};
-use crate::results::{Better, Machine};
 
 /// Version of the schema of [`GateReport`].
 pub const GATE_SCHEMA_VERSION: u32 = 1;

@@ -12,19 +12,19 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::child;
+use consensus_bench_data::output::say;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::Turns;
+use consensus_bench_load::progress::{Listed, Progress};
+use consensus_bench_run::place;
+use consensus_bench_run::run::{Limits, Pair, generators};
+use consensus_bench_run::suite::{Suite, SuiteError};
+use consensus_bench_stats::order;
 use serde_json::json;
 
-use crate::child;
-use crate::interrupt;
-use crate::load::Turns;
-use crate::output::say;
 use crate::part::{InTurns, Part};
-use crate::place;
-use crate::progress::{Listed, Progress};
-use crate::results::{Outcome, ScenarioResult};
-use crate::run::{Limits, Pair, generators};
-use crate::stats::order;
-use crate::suite::{Suite, SuiteError};
 
 /// What a child says when it waits for its turn, and what it is answered.
 const WAITS: &str = "waits for its turn";

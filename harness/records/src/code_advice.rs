@@ -1,17 +1,18 @@
 //! Advice on code: the places in which the time of a commit goes, by a profile, what would help there, and what the whole
-//! would gain. Settings are advised on by the results of a run, see [`crate::advice`].
+//! would gain. Settings are advised on by the results of a run, see [`consensus_bench_data::advice`].
 
-use crate::advice::CODE_RULES;
-use crate::files::FileError;
-use crate::output::with_own_command;
+use consensus_bench_data::advice::CODE_RULES;
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{
+    Advice, Change, Confidence, Effect, Evidence, Recommendation, Severity, Status, Withheld,
+};
+use consensus_bench_data::store::Store;
+
 use crate::profile::{
     Attribution, Bounded, CodePlace, Counted, Places, ProfileError, ProfileFiles, ProfiledLoad, Sensitivity,
     Work,
 };
-use crate::results::{
-    Advice, Change, Confidence, Effect, Evidence, Recommendation, Severity, Status, Withheld,
-};
-use crate::store::Store;
 use crate::table::quantity;
 
 /// Share of the CPU time from which a place is worth a look.

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::advice::{Background, Places};
+use consensus_bench_data::advice::{Background, Places};
+use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
+use consensus_bench_data::store::Store;
+use consensus_bench_stats::median;
+
 use crate::code_advice;
-use crate::files::{Document, FileError};
 use crate::history::{Filter, History, SeriesOptions};
 use crate::profile::{
     self, AllocationSite, Attribution, CodePlace, FoundProfile, Kind, Share, allocations_of, profiles_of,
 };
-use crate::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
-use crate::stats::median;
-use crate::store::Store;
 
 const ALLOCATIONS: &str = "allocations_per_commit";
 /// Functions that are named of each kind of work.

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::files::{Document, FileError, write_atomically};
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{self, Measure};
+use consensus_bench_load::progress::Progress;
 use protocol_core::{Protocol, Settings, Timing};
 use protocol_live::{DiskStall, Server, Usual};
 use serde::{Deserialize, Serialize};
 
-use crate::files::{Document, FileError, write_atomically};
 use crate::pair::Limits;
-use crate::progress::Progress;
-use crate::results::ScenarioResult;
-use crate::scenario::{self, Measure};
 use crate::suite::Registration;
 
 pub use protocol_live::{HostSurvey, Survey, Times};
@@ -194,8 +194,9 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::files;
+
     use super::*;
-    use crate::files;
 
     const USUAL: Usual =
         Usual { core_ns_per_commit: 200_000.0, work_ns: 50e6, outage: Duration::from_millis(1_300) };

@@ -12,10 +12,10 @@ use hdrhistogram::serialization::interval_log::{
 };
 use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer};
 
+use consensus_bench_data::files::{FileError, write_atomically};
+use consensus_bench_load::load::{PhaseRecord, Recorder};
 use thiserror::Error;
 
-use crate::files::{FileError, write_atomically};
-use crate::load::{PhaseRecord, Recorder};
 use crate::measure::{GeneratorRecord, OF};
 
 /// Tags of the lines: what each histogram holds, in nanoseconds.

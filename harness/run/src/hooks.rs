@@ -4,12 +4,12 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Hooks;
+use consensus_bench_load::interrupt;
 use thiserror::Error;
 
-use crate::interrupt;
-use crate::results::{Outcome, ScenarioResult};
 use crate::run::Pair;
-use crate::scenario::Hooks;
 
 /// How often a running command is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(5);

@@ -6,13 +6,13 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_load::interrupt;
 use protocol_core::{Cluster, LaunchError, LaunchSpec, Protocol};
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::interrupt;
-use crate::machine::{Side, keep_to_cores_of};
 use crate::resources::CLUSTER_THREAD;
 use consensus_bench_load::machine::thread_id;
 

@@ -16,6 +16,7 @@ pub mod safety;
 pub mod serve;
 pub mod suite;
 
+// Paths that released programs use.
 pub use consensus_bench_data::{
     advice, analysis, behaviour, caller, child, codes, exit, files, machine, output, receipt, results,
     scenario, store, text, threshold, topology,

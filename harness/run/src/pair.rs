@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::scenario::Scenario;
 use protocol_core::{Protocol, patient};
-
-use crate::scenario::Scenario;
 
 /// What to run.
 #[derive(Clone)]

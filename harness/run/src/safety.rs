@@ -19,8 +19,8 @@ use protocol_core::{AppliedLog, Cluster, CommandId, IdSet, Observation, Order, R
 
 pub use consensus_bench_load::safety::{Registers, linearizable, search, transactions};
 
-use crate::interrupt;
-use crate::results::Safety;
+use consensus_bench_data::results::Safety;
+use consensus_bench_load::interrupt;
 
 const POLL: Duration = Duration::from_millis(2);
 /// How long replicas may catch up after Ctrl-C.

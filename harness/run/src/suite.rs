@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::scenario::{
+    ExactPlan, FaultConfig, FaultPlan, Measure, Scenario, Sweep, VirtualFaultPlan,
+};
 use protocol_core::{
     Descriptor, LaunchError, Operation, Protocol, Settings, SimulationSpec, check_payload, check_size,
 };
@@ -13,7 +16,6 @@ use thiserror::Error;
 use crate::pair::{Limits, Pair};
 use crate::place::{Place, protocol_at, with_network_for};
 use crate::reading::ways_of_reading;
-use crate::scenario::{ExactPlan, FaultConfig, FaultPlan, Measure, Scenario, Sweep, VirtualFaultPlan};
 
 /// A protocol as it is registered.
 #[derive(Clone)]

@@ -1,9 +1,9 @@
 //! The flags that Criterion and the harness share. Criterion checks them and explains them; this
 //! reads what the harness must obey too.
 
+use consensus_bench_data::exit::EXIT_USAGE;
 use regex::Regex;
 
-use crate::exit::EXIT_USAGE;
 use crate::session::Baselines;
 
 /// Criterion's flags that take a value, so that a value is not taken for the filter.

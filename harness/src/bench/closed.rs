@@ -4,6 +4,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::exit;
 use std::time::{Duration, SystemTime};
 
+use consensus_bench_data::exit::{EXIT_UNSAFE, print_violations};
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_data::output::say;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::run::{ClosedStage, Limits, Pair};
+use consensus_bench_run::suite::Suite;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, Throughput};
 use protocol_core::Order;
@@ -14,14 +21,7 @@ use super::aside::Aside;
 use super::profiler::committed;
 use super::samples::Samples;
 use super::times::{Timed, times_table};
-use crate::exit::{EXIT_UNSAFE, print_violations};
-use crate::interrupt;
-use crate::machine::file_system::log_folder;
-use crate::output::say;
-use crate::run::{ClosedStage, Limits, Pair};
-use crate::scenario::Scenario;
 use crate::session::Session;
-use crate::suite::Suite;
 
 /// One sample may take this long before the cluster counts as hung.
 pub(super) const SAMPLE_LIMIT: Duration = Duration::from_secs(60);

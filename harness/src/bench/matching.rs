@@ -1,13 +1,13 @@
 //! Filters that match nothing. A slip such as `raft_rs` for `raft-rs` must not look like a run in which all is well.
 
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
+use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
 use protocol_core::Order;
 
 use super::{BenchArgs, COMMIT_CLIENTS, Closed, closed, configured_scenarios};
 use crate::call::targets::{Others, other_targets};
-use crate::exit::{EXIT_BASELINE, EXIT_OK};
-use crate::run::Limits;
-use crate::scenario::{Measure, Scenario};
-use crate::suite::Suite;
 
 /// The exit code of a target in which nothing matches, which is then said; none where something does, or where nothing has
 /// to.

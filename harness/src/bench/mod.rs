@@ -22,23 +22,23 @@ pub use args::BenchArgs;
 use args::Manner;
 use aside::Aside;
 use closed::ClosedLoops;
+use consensus_bench_data::caller::folder_of_caller;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_USAGE, exit_code_of};
+use consensus_bench_data::scenario::{self, Measure, Scenario, ScenarioError};
+use consensus_bench_gate::answer::take_over;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Verbosity;
+use consensus_bench_records::history::{HistoryError, Retention};
+use consensus_bench_records::table::fit_terminal;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::{Registration, Suite};
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, Criterion, PlottingBackend};
 pub use overhead::{Bare, Commit, overhead};
 pub use profiler::PprofProfiler;
 use samples::Samples;
 
-use crate::answer::take_over;
-use crate::caller::folder_of_caller;
-use crate::exit::{EXIT_BASELINE, EXIT_USAGE, exit_code_of};
-use crate::history::{HistoryError, Retention};
-use crate::interrupt;
-use crate::progress::Verbosity;
-use crate::run::Limits;
-use crate::scenario::{self, Measure, Scenario, ScenarioError};
 use crate::session::{Baselines, Session, SessionError, SessionOptions};
-use crate::suite::{Registration, Suite};
-use crate::table::fit_terminal;
 
 /// Chooses the profile of the scenario targets; the default is `quick`.
 pub const PROFILE_VARIABLE: &str = "CONSENSUS_BENCH_PROFILE";

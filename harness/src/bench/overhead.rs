@@ -6,6 +6,15 @@
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL};
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_data::output::say;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_records::table::{empty_table, lines_of};
+use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 
@@ -14,15 +23,6 @@ use super::closed::{SAMPLE_LIMIT, checked_round, launched, measures, parameter, 
 use super::samples::{Samples, Time};
 use super::times::{Timed, shown};
 use super::{commit_scenario, configured_criterion, failed, usage};
-use crate::exit::{EXIT_BASELINE, EXIT_TOOL};
-use crate::machine::file_system::log_folder;
-use crate::output::say;
-use crate::run::{Limits, Pair};
-use crate::scenario::Scenario;
-use crate::stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};
-use crate::suite::{Registration, Suite};
-use crate::table::quantity::{self, NOTHING};
-use crate::table::{empty_table, lines_of};
 
 /// Blocks of each side that Criterion asks for, and how long all of them take together: short enough that what the
 /// machine does meanwhile hits both sides of a pair.

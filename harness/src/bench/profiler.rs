@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use criterion::profiler::Profiler;
-
-use crate::machine;
-use crate::profile::{
+use consensus_bench_data::machine;
+use consensus_bench_data::store::git_commit;
+use consensus_bench_records::profile::{
     Authors, Bounded, MeasuredLoad, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling,
     attribute,
 };
-use crate::store::git_commit;
+use criterion::profiler::Profiler;
 
 /// Commands that closed loops committed since the process began. Criterion's profiler and the benchmark that
 /// it watches know nothing of each other.

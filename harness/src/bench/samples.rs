@@ -7,11 +7,11 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use consensus_bench_data::store::Store;
 use criterion::Criterion;
 use serde::Deserialize;
 
 use super::args::{BenchArgs, Manner};
-use crate::store::Store;
 
 /// The name of a baseline that never exists: Criterion keeps the pages of a benchmark in `report`, and nothing below it has
 /// this name.

@@ -1,8 +1,9 @@
 //! Times per commit of the closed loops, as a target prints them.
 
+use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_records::table::{empty_table, lines_of};
+
 use super::samples::Time;
-use crate::table::quantity::{self, NOTHING};
-use crate::table::{empty_table, lines_of};
 
 /// Characters of a line.
 const COLUMNS: usize = 100;

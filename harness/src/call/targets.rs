@@ -5,10 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::caller::{calling_cargo, command_line};
 use regex::Regex;
 use toml::{Table, Value};
-
-use crate::caller::{calling_cargo, command_line};
 
 /// A bench target whose source has one of these makes a run, and so can end with the story.
 const MAKES_RUNS: [&str; 2] = ["bench::scenarios", "bench::comprehensive"];

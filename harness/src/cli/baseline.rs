@@ -4,18 +4,18 @@ mod counts;
 
 use clap::Subcommand;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::say;
+use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
+use consensus_bench_gate::gate::source::workspace;
+use consensus_bench_gate::gate::{GateError, head_target};
+use consensus_bench_records::table::scenario_table;
+use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
 use super::names::Trimmed;
 use super::{step_line, store};
-use crate::exit::EXIT_OK;
-use crate::gate::instructions::{InstructionsError, measure, measure_suite};
-use crate::gate::source::workspace;
-use crate::gate::{GateError, head_target};
-use crate::output::say;
 use crate::session::print_saved;
-use crate::suite::Suite;
-use crate::table::scenario_table;
 
 #[derive(Subcommand)]
 pub(super) enum BaselineCommand {

@@ -2,14 +2,14 @@
 //! calls it; it is no part of the command line that people use.
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_data::output::say;
+use consensus_bench_gate::pair::{BlockSpec, measure_block};
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
-use crate::exit::EXIT_OK;
-use crate::machine::file_system::log_folder;
-use crate::output::say;
-use crate::pair::{BlockSpec, measure_block};
-use crate::run::RunError;
-use crate::suite::Suite;
 
 #[derive(Args)]
 pub(super) struct MeasureBlock {

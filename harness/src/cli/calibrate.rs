@@ -5,24 +5,24 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine::{self, run_delay_ns};
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::Store;
+use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_records::table::quantity;
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::calibration::{
+    self, Calibration, CalibrationError, Design, ProtocolCosts, SCHEMA_VERSION, costs_path, is_not_simulated,
+    make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
+};
 use protocol_core::Order;
 use serde::Serialize;
 
 use super::failure::{Failure, NOT_SIMULATED};
 use super::names::Trimmed;
 use super::{Format, step_line};
-use crate::calibration::{
-    self, Calibration, CalibrationError, Design, ProtocolCosts, SCHEMA_VERSION, costs_path, is_not_simulated,
-    make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
-};
-use crate::exit::EXIT_OK;
-use crate::machine::{self, run_delay_ns};
-use crate::output::say;
-use crate::run::RunError;
-use crate::store::Store;
-use crate::suite::Suite;
-use crate::table::quantity;
-use crate::threshold::RUN_DELAY_AT_MOST;
 
 /// Probes of each kind of machine time.
 const PROBES: usize = 1_000;
@@ -249,10 +249,10 @@ fn print(calibration: &Calibration, not_calibrated: &[(String, String)], path: &
 #[cfg(test)]
 mod tests {
     use clap::FromArgMatches;
+    use consensus_bench_load::load::ClosedLoopError;
     use protocol_core::LaunchError;
 
     use super::*;
-    use crate::load::ClosedLoopError;
 
     fn parsed(arguments: &[&str]) -> Result<Calibrate, clap::Error> {
         let command = Calibrate::augment_args(clap::Command::new("calibrate").no_binary_name(true));

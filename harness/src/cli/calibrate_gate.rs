@@ -6,30 +6,30 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::scenario::USUAL_SEED;
+use consensus_bench_data::store::Store;
+use consensus_bench_gate::gate::policy::{PairedPolicy, Policy};
+use consensus_bench_gate::gate::report::Tier;
+use consensus_bench_gate::gate::{CLIENTS, PAIRED_METRICS, blocked_unmeasured, false_verdicts, row};
+use consensus_bench_gate::pair::{
+    Arm, Arms, BenchNoise, BlockSpec, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Round, Rules,
+    Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
+};
+use consensus_bench_load::interrupt;
+use consensus_bench_records::table::{empty_table, lines_of, quantity};
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_stats::median;
+use consensus_bench_study::calibration::{make_room, reason_to_replace};
 
 use super::failure::Failure;
 use super::gate::workspace_policy;
 use super::names::Trimmed;
 use super::{Format, step_line};
-use crate::calibration::{make_room, reason_to_replace};
-use crate::exit::EXIT_OK;
-use crate::files::write_atomically;
-use crate::gate::policy::{PairedPolicy, Policy};
-use crate::gate::report::Tier;
-use crate::gate::{CLIENTS, PAIRED_METRICS, blocked_unmeasured, false_verdicts, row};
-use crate::interrupt;
-use crate::machine;
-use crate::output::say;
-use crate::pair::{
-    Arm, Arms, BenchNoise, BlockSpec, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Round, Rules,
-    Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
-};
 use crate::place::is_server;
-use crate::scenario::USUAL_SEED;
-use crate::stats::median;
-use crate::store::Store;
-use crate::suite::{Registration, Suite};
-use crate::table::{empty_table, lines_of, quantity};
 use protocol_core::Order;
 
 #[derive(Args)]

@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::Store;
+use consensus_bench_records::table::{empty_table, lines_of, quantity};
+use consensus_bench_run::expectation::{
+    Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
+};
+use consensus_bench_run::suite::Suite;
 use serde_json::json;
 
 use super::Format;
 use super::failure::Failure;
 use super::names::Trimmed;
-use crate::exit::EXIT_OK;
-use crate::expectation::{
-    Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
-};
-use crate::machine;
-use crate::output::say;
 use crate::place::{Place, survey_hosts, use_hosts};
-use crate::store::Store;
-use crate::suite::Suite;
-use crate::table::{empty_table, lines_of, quantity};
 
 /// etcd's documents ask for flushes below this, for 99 of 100.
 const FLUSH: Duration = Duration::from_millis(10);
@@ -190,8 +190,9 @@ fn findings(name: &str, host: &HostSurvey) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_run::expectation::Times;
+
     use super::*;
-    use crate::expectation::Times;
 
     #[test]
     fn what_is_wrong_has_a_line_with_its_remedy() {

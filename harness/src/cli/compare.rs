@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use clap::Args;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::output::say;
+use consensus_bench_data::results::{Better, ScenarioResult};
+use consensus_bench_data::scenario::{self, Scenario};
+use consensus_bench_data::store::{EXACT_BASELINE, Store};
+use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
+use consensus_bench_load::interrupt;
+use consensus_bench_records::compare::{ExactChange, compare_run_exact, row_of};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
 use super::{Format, budget, step_line, store};
-use crate::compare::{ExactChange, compare_run_exact, row_of};
-use crate::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
-use crate::interrupt;
-use crate::output::say;
-use crate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
-use crate::results::{Better, ScenarioResult};
-use crate::run::Limits;
-use crate::scenario::{self, Scenario};
-use crate::store::{EXACT_BASELINE, Store};
-use crate::suite::Suite;
 
 #[derive(Args)]
 pub(super) struct Compare {

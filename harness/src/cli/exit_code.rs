@@ -1,30 +1,32 @@
 //! The exit code of every error that a command hands on.
 
+use consensus_bench_data::exit::{
+    EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of, exit_code_of_file,
+};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_data::store::StoreError;
+use consensus_bench_data::topology::TopologyError;
+use consensus_bench_gate::gate::output::OutputError;
+use consensus_bench_gate::gate::policy::PolicyError;
+use consensus_bench_gate::gate::{GateError, ProveError};
+use consensus_bench_gate::pair::{NoiseError, PairError};
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_records::export::ExportError;
+use consensus_bench_records::history::HistoryError;
+use consensus_bench_records::import::ImportError;
+use consensus_bench_records::profile::{HeapProfileError, ProfileError};
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::SuiteError;
+use consensus_bench_study::calibration::CalibrationError;
+use consensus_bench_study::explore::ExploreError;
+use consensus_bench_study::model::{FitError, PredictError};
+use consensus_bench_study::quorum_choice::QuorumError;
+use consensus_bench_study::trial::{TargetError, TrialError};
+use consensus_bench_study::tune::TuneError;
 use protocol_core::LaunchError;
 
-use crate::calibration::CalibrationError;
-use crate::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of, exit_code_of_file};
-use crate::explore::ExploreError;
-use crate::export::ExportError;
-use crate::files::FileError;
-use crate::gate::output::OutputError;
-use crate::gate::policy::PolicyError;
-use crate::gate::{GateError, ProveError};
-use crate::history::HistoryError;
-use crate::import::ImportError;
-use crate::interrupt::EXIT_INTERRUPTED;
-use crate::model::{FitError, PredictError};
-use crate::pair::{NoiseError, PairError};
-use crate::profile::{HeapProfileError, ProfileError};
-use crate::quorum_choice::QuorumError;
-use crate::run::RunError;
-use crate::scenario::ScenarioError;
 use crate::session::SessionError;
-use crate::store::StoreError;
-use crate::suite::SuiteError;
-use crate::topology::TopologyError;
-use crate::trial::{TargetError, TrialError};
-use crate::tune::TuneError;
 
 /// An error that ends a command with a code of its own.
 pub(super) trait ExitCode {

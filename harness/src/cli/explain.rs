@@ -1,11 +1,11 @@
 //! `consensus-bench explain`: what a rule of advice means, how it is found, and when it misleads.
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::say;
 
 use super::failure::Failure;
 use crate::advice::{page, pages};
-use crate::exit::EXIT_OK;
-use crate::output::say;
 
 #[derive(Args)]
 pub(super) struct Explain {

@@ -4,6 +4,13 @@ use std::io::IsTerminal;
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_records::table::quantity;
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_study::explore::{
+    ExploreError, Finding, Plan, Schedule, Sweep, SweepReport, differs_again, sweep,
+};
 use indicatif::{ProgressBar, ProgressStyle};
 use protocol_core::{Descriptor, FaultModel, LaunchError, Protocol, Settings};
 use serde::Serialize;
@@ -11,11 +18,6 @@ use serde::Serialize;
 use super::failure::{Failure, NOT_SIMULATED};
 use super::names::Trimmed;
 use super::{Format, settings};
-use crate::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
-use crate::explore::{ExploreError, Finding, Plan, Schedule, Sweep, SweepReport, differs_again, sweep};
-use crate::output::{say, with_own_command};
-use crate::suite::{Registration, Suite};
-use crate::table::quantity;
 
 /// Runs that shrinking one schedule may take: seconds.
 const SHRINK_BUDGET: usize = 1_500;

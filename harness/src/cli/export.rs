@@ -5,15 +5,15 @@ mod memory;
 use std::path::PathBuf;
 
 use clap::Args;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE};
+use consensus_bench_data::files::{file_name, is_written_into, write_atomically};
+use consensus_bench_data::output::say;
+use consensus_bench_records::export::{ToolFormat, export};
 use serde_json::json;
 
 use super::failure::Failure;
 use super::history::age;
 use super::{mcp, store};
-use crate::exit::{EXIT_OK, EXIT_USAGE};
-use crate::export::{ToolFormat, export};
-use crate::files::{file_name, is_written_into, write_atomically};
-use crate::output::say;
 
 #[derive(Args)]
 pub(super) struct Export {

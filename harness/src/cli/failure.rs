@@ -2,9 +2,10 @@
 
 use std::fmt::{self, Display};
 
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_data::store::StoreError;
+
 use super::exit_code::ExitCode;
-use crate::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
-use crate::store::StoreError;
 
 /// Of commands that need simulations.
 pub(super) const NOT_SIMULATED: &str =

@@ -5,21 +5,23 @@ use std::str::FromStr;
 
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
+use consensus_bench_data::machine;
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::store::Store;
+use consensus_bench_gate::gate::output::{OutputFormat, render, write};
+use consensus_bench_gate::gate::policy::{Policy, PolicyError};
+use consensus_bench_gate::gate::report::{GateReport, Tier};
+use consensus_bench_gate::gate::{
+    GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair,
+};
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::{Registration, Suite};
 
 use super::failure::Failure;
 use super::names::Trimmed;
 use super::step_line;
-use crate::gate::output::{OutputFormat, render, write};
-use crate::gate::policy::{Policy, PolicyError};
-use crate::gate::report::{GateReport, Tier};
-use crate::gate::{GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair};
-use crate::interrupt;
-use crate::machine;
-use crate::output::{say, with_own_command};
 use crate::place::typed_arguments;
-use crate::scenario::{self, Scenario, ScenarioError};
-use crate::store::Store;
-use crate::suite::{Registration, Suite};
 
 /// Where a workspace keeps its own policy.
 const POLICY_PATH: &str = "ci/policy.toml";

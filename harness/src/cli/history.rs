@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-
-use super::failure::Failure;
-use super::{Format, store};
-use crate::exit::EXIT_OK;
-use crate::files::{FileError, Writing, has_no_reader};
-use crate::history::{
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::{FileError, Writing, has_no_reader};
+use consensus_bench_data::output::say;
+use consensus_bench_data::text::parse_age;
+use consensus_bench_records::history::{
     DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
     check_namespace, now_unix_ms,
 };
-use crate::output::say;
-use crate::text::parse_age;
+
+use super::failure::Failure;
+use super::{Format, store};
 
 #[derive(Subcommand)]
 pub(super) enum HistoryCommand {

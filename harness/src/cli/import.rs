@@ -3,14 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_records::import::{
+    Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside,
+};
+use consensus_bench_run::safety::transactions::Promise;
 
 use super::failure::Failure;
 use super::store;
-use crate::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
-use crate::files::FileError;
-use crate::import::{Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside};
-use crate::output::{printable, say, with_own_command};
-use crate::safety::transactions::Promise;
 
 #[derive(Args)]
 pub(super) struct Import {

@@ -1,15 +1,15 @@
 //! `consensus-bench list`: what there is to run.
 
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::results::{ClusterQuorums, quorums_in_words};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Order, Settings};
 
 use super::failure::Failure;
 use super::names::unless_all;
 use super::{Format, Source};
-use crate::exit::EXIT_OK;
-use crate::output::{say, with_own_command};
-use crate::results::{ClusterQuorums, quorums_in_words};
-use crate::scenario::Scenario;
-use crate::suite::{Registration, Suite};
 
 pub(super) fn list(
     suite: &Suite,

@@ -5,8 +5,8 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
-use crate::export::escaped;
-use crate::progress::{Seen, now};
+use consensus_bench_load::progress::{Seen, now};
+use consensus_bench_records::export::escaped;
 
 /// A reader that is slower than this is left alone.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -89,8 +89,9 @@ fn metrics(now: &[(String, Seen)]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_load::progress::LastInterval;
+
     use super::*;
-    use crate::progress::LastInterval;
     use protocol_core::ReplicaId;
 
     #[test]

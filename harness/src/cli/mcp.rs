@@ -5,8 +5,9 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL};
+
 use super::failure::Failure;
-use crate::exit::{EXIT_OK, EXIT_TOOL};
 
 const PROGRAM: &str = "consensus-bench-mcp";
 

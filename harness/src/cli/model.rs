@@ -6,24 +6,24 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::{FileError, file_name};
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::results::RunResults;
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_study::model::by_simulation::{self, Simulator, spec_at};
+use consensus_bench_study::model::quorum_latency::{Pattern, Sites};
+use consensus_bench_study::model::{
+    CommitCost, Load, Model, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
+    predictions, text,
+};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;
 
 use super::failure::Failure;
 use super::{Format, step_line, store};
-use crate::exit::EXIT_OK;
-use crate::files::{FileError, file_name};
-use crate::machine;
-use crate::model::by_simulation::{self, Simulator, spec_at};
-use crate::model::quorum_latency::{Pattern, Sites};
-use crate::model::{
-    CommitCost, Load, Model, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
-    predictions, text,
-};
-use crate::output::say;
-use crate::results::RunResults;
-use crate::run::RunError;
-use crate::suite::{Registration, Suite};
 
 /// Models, within the home.
 const MODELS: &str = "models";

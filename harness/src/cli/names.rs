@@ -5,9 +5,9 @@ use std::ffi::OsStr;
 
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Command, Error};
+use consensus_bench_run::suite::Suite;
 
 use super::{BaselineCommand, Subcommands};
-use crate::suite::Suite;
 
 const ALL: &str = "all";
 
@@ -71,10 +71,10 @@ pub(super) fn unless_all(names: &[String], is_known: impl Fn(&str) -> bool) -> &
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use consensus_bench_gate::gate::report::Tier;
 
     use super::*;
     use crate::cli::Arguments;
-    use crate::gate::report::Tier;
 
     fn parsed(words: &str) -> Subcommands {
         let words = words.split('|').map(str::to_string);

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::say;
 use protocol_core::EXAMPLE;
 
 use self::protocol::{add_protocol, file_of, protocol_source, type_of};
 use self::source::Source;
 use super::failure::Failure;
-use crate::exit::EXIT_OK;
-use crate::output::say;
 
 /// Files of a new package. `NAME`, `CRATE` and `SOURCE` are replaced.
 const FILES: [(&str, &str); 9] = [

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use consensus_bench_data::scenario::{Measure, Scenario, StorageConfig, TransportKind};
+use consensus_bench_run::run::Pair;
 
 use super::failure::Failure;
 use crate::place::is_server;
-use crate::run::Pair;
-use crate::scenario::{Measure, Scenario, StorageConfig, TransportKind};
 
 #[derive(Args, Default)]
 pub(super) struct Overrides {
@@ -148,8 +148,9 @@ fn repeat_faults(scenario: &mut Scenario, cycles: usize) {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::scenario::parse;
+
     use super::*;
-    use crate::scenario::parse;
 
     #[test]
     fn every_fault_is_given_as_often_as_asked() {

@@ -4,26 +4,26 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use protocol_core::{Counters, MessageKind, Order};
-use serde::Serialize;
-
-use super::failure::Failure;
-use super::{Format, Source, settings, step_line, store};
-use crate::exit::EXIT_OK;
-use crate::files::write_atomically;
-use crate::interrupt;
-use crate::machine;
-use crate::output::{say, with_own_command};
-use crate::profile::{
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::scenario;
+use consensus_bench_data::store::git_commit;
+use consensus_bench_load::interrupt;
+use consensus_bench_records::profile::{
     AllocationSites, Attribution, Authors, Causes, HeapProfile, HeapProfileError, LoadRecord, PLACES_FILE,
     PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
     Sensitivity, Size, WatchedLoad, allocations_text, attribute, difference, difference_text, over_floor,
     profile_text, run_load, watch_load,
 };
-use crate::run::{Limits, Pair};
-use crate::scenario;
-use crate::store::git_commit;
-use crate::suite::Suite;
+use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::suite::Suite;
+use protocol_core::{Counters, MessageKind, Order};
+use serde::Serialize;
+
+use super::failure::Failure;
+use super::{Format, Source, settings, step_line, store};
 
 /// How long it is counted what functions cause.
 const CAUSES_TIME: Duration = Duration::from_millis(300);

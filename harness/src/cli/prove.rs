@@ -4,16 +4,16 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::output::say;
+use consensus_bench_gate::gate::output::{ProofFormat, render_proof, write_proof};
+use consensus_bench_gate::gate::{Patch, ProveOptions, SCHEDULES, prove};
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
 use super::gate::{Output, make_folders, workspace_policy};
 use super::names::Trimmed;
 use super::{step_line, store};
-use crate::gate::output::{ProofFormat, render_proof, write_proof};
-use crate::gate::{Patch, ProveOptions, SCHEDULES, prove};
-use crate::interrupt;
-use crate::output::say;
-use crate::suite::Suite;
 
 #[derive(Args)]
 pub(super) struct Prove {

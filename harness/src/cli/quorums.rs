@@ -1,20 +1,20 @@
 //! `consensus-bench quorums`: which read and write quorums to set.
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::say;
+use consensus_bench_data::topology;
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_study::model::by_simulation::spec_at;
+use consensus_bench_study::model::quorum_latency::Sites;
+use consensus_bench_study::quorum_choice::{
+    Choice, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text, verify,
+};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;
 
 use super::Format;
 use super::failure::Failure;
-use crate::exit::EXIT_OK;
-use crate::model::by_simulation::spec_at;
-use crate::model::quorum_latency::Sites;
-use crate::output::say;
-use crate::quorum_choice::{
-    Choice, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text, verify,
-};
-use crate::suite::{Registration, Suite};
-use crate::topology;
 
 /// Of a topology with one region.
 const USUAL_REPLICAS: usize = 3;

@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::file_name;
+use consensus_bench_data::receipt::{Receipt, digest};
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::store::lock_file_of;
+use consensus_bench_run::histogram_log::{TAGS, read_encoded};
 
 use super::failure::Failure;
 use super::store;
-use crate::exit::EXIT_OK;
-use crate::files::file_name;
-use crate::histogram_log::{TAGS, read_encoded};
-use crate::receipt::{Receipt, digest};
-use crate::results::ScenarioResult;
-use crate::store::lock_file_of;
 
 #[derive(Args)]
 pub(super) struct WriteReceipt {

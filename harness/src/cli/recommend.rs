@@ -5,6 +5,16 @@ use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::results::{Advice, RunResults, ScenarioResult};
+use consensus_bench_data::store::{Store, git_commit};
+use consensus_bench_load::interrupt;
+use consensus_bench_records::profile::ProfileFiles;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::trial::Plan;
 
 use super::failure::Failure;
 use super::names::Trimmed;
@@ -14,16 +24,6 @@ use crate::advice::{
     read, text, verify, write,
 };
 use crate::call::newest_runs;
-use crate::exit::EXIT_OK;
-use crate::interrupt;
-use crate::machine;
-use crate::output::say;
-use crate::profile::ProfileFiles;
-use crate::results::{Advice, RunResults, ScenarioResult};
-use crate::run::Limits;
-use crate::store::{Store, git_commit};
-use crate::suite::Suite;
-use crate::trial::Plan;
 
 #[derive(Args)]
 pub(super) struct Recommend {

@@ -5,17 +5,17 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_stats::zipf_exponent;
 use protocol_core::Operation;
 
 use super::failure::Failure;
 use super::history::age;
-use crate::exit::EXIT_OK;
-use crate::files::write_atomically;
-use crate::interrupt;
-use crate::output::{say, with_own_command};
 use crate::place::{Overheard, Unknown, overhear_all};
-use crate::stats::zipf_exponent;
-use crate::suite::Suite;
 
 /// More phases would be more than anyone reads.
 const MOST_PHASES: usize = 60;
@@ -46,7 +46,7 @@ impl Record {
         let refused = |reason: String| Failure::tool(format!("{}: {reason}", self.protocol));
         let lasts = self.lasts.as_ref().map(|text| age("--for", text)).transpose()?;
         // What was recorded must have somewhere to go.
-        crate::calibration::make_room(&self.output)?;
+        consensus_bench_study::calibration::make_room(&self.output)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose what was recorded: {error}");
         }
@@ -163,9 +163,10 @@ fn scenario_of(all: &Overheard, summary: &str, again: &str) -> String {
 mod tests {
     use std::time::Duration;
 
+    use consensus_bench_data::scenario;
+
     use super::*;
     use crate::place::Heard;
-    use crate::scenario;
 
     #[test]
     fn what_was_heard_is_a_scenario_with_its_rates() {

@@ -3,19 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::{is_standard_output, write_atomically};
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::{Recorded, Store};
+use consensus_bench_records::compare::compare;
+use consensus_bench_records::export::{ToolFormat, export};
+use consensus_bench_report::report::material::Material;
+use consensus_bench_report::report::page::{compare_page, page};
+use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};
 
 use super::failure::Failure;
 use super::store;
 use crate::call::newest_runs;
-use crate::compare::compare;
-use crate::exit::EXIT_OK;
-use crate::export::{ToolFormat, export};
-use crate::files::{is_standard_output, write_atomically};
-use crate::output::say;
-use crate::report::material::Material;
-use crate::report::page::{compare_page, page};
-use crate::report::{DEFAULT_FILE, data, terminal};
-use crate::store::{Recorded, Store};
 
 /// The page of what is not one run, in the home.
 const TOGETHER_FILE: &str = "together.html";

@@ -4,21 +4,22 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::output::{printable, say};
+use consensus_bench_data::receipt::{Bounded, Checked, Expectation, Holds, Receipt, ReceiptRow};
+use consensus_bench_data::store::lock_file_of;
+use consensus_bench_data::topology;
+use consensus_bench_load::interrupt;
+use consensus_bench_records::table::quantity::{NOTHING, count};
+use consensus_bench_records::table::{empty_table, lines_of};
+use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::calibration::check_costs;
 
 use super::failure::Failure;
 use super::names::Trimmed;
-use crate::calibration::check_costs;
-use crate::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
-use crate::files::write_atomically;
-use crate::output::{printable, say};
-use crate::receipt::{Bounded, Checked, Expectation, Holds, Receipt, ReceiptRow};
-use crate::run::{Limits, Pair};
 use crate::session::{Session, SessionOptions};
-use crate::store::lock_file_of;
-use crate::suite::Suite;
-use crate::table::quantity::{NOTHING, count};
-use crate::table::{empty_table, lines_of};
-use crate::{interrupt, topology};
 
 const KINDS: [(Expectation, &str); 3] = [
     (Expectation::Equal, "counts and safety, must be equal"),

@@ -4,21 +4,21 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::scenario::{self, Scenario, Where};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Verbosity;
+use consensus_bench_records::history::Retention;
+use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair, generators, use_generators};
+use consensus_bench_run::suite::{Suite, SuiteError};
+use consensus_bench_study::calibration::check_costs;
 use protocol_core::check_size;
 
 use super::failure::Failure;
 use super::names::{Trimmed, unless_all};
 use super::overrides::Overrides;
 use super::{Format, Source, history, live, settings};
-use crate::calibration::check_costs;
-use crate::history::Retention;
-use crate::interrupt;
 use crate::place::{Place, is_server, use_hosts};
-use crate::progress::Verbosity;
-use crate::run::{Limits, MOST_GENERATORS, Pair, generators, use_generators};
-use crate::scenario::{self, Scenario, Where};
 use crate::session::{Baselines, Report, Session, SessionOptions};
-use crate::suite::{Suite, SuiteError};
 
 #[derive(Args)]
 pub(super) struct Run {

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::text;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::trial::SettingValues;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::failure::Failure;
-use crate::files::write_atomically;
-use crate::suite::Suite;
-use crate::text;
-use crate::trial::SettingValues;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

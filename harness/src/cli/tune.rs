@@ -4,23 +4,23 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::scenario::{self, Measure, Scenario};
+use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_records::history::{History, HistoryError};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::calibration::{self, CalibrationError, check_costs};
+use consensus_bench_study::trial::{Goal, LoadKind, Trial};
+use consensus_bench_study::tune::{
+    LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,
+};
 
 use super::failure::Failure;
 use super::overrides::Overrides;
 use super::{Format, Source, budget, settings, step_line, store};
-use crate::calibration::{self, CalibrationError, check_costs};
-use crate::exit::EXIT_OK;
-use crate::history::{History, HistoryError};
-use crate::interrupt::{self, EXIT_INTERRUPTED};
-use crate::machine;
-use crate::output::say;
-use crate::run::Limits;
-use crate::scenario::{self, Measure, Scenario};
-use crate::suite::Suite;
-use crate::trial::{Goal, LoadKind, Trial};
-use crate::tune::{
-    LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,
-};
 
 #[derive(Args)]
 pub(super) struct Tune {

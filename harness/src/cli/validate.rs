@@ -4,19 +4,19 @@ use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::Document;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::Store;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::calibration::{self, costs_path, read_for};
+use consensus_bench_study::validate::{Effort, Load, Validation, loads, markdown, text, validate};
 
 use super::failure::Failure;
 use super::names::{Trimmed, unless_all};
 use super::step_line;
-use crate::calibration::{self, costs_path, read_for};
-use crate::exit::EXIT_OK;
-use crate::files::Document;
-use crate::interrupt;
-use crate::machine;
-use crate::output::say;
-use crate::store::Store;
-use crate::suite::Suite;
-use crate::validate::{Effort, Load, Validation, loads, markdown, text, validate};
 
 /// The results of a validation, within its run's folder.
 const VALIDATION_FILE: &str = "validation.json";

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::channel;
 
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_gate::turns::{can_take_turns, run_in_turns};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_run::run::Pair;
+
 use super::Session;
-use crate::interrupt;
-use crate::progress::{Line, Progress};
-use crate::results::ScenarioResult;
-use crate::run::Pair;
-use crate::turns::{can_take_turns, run_in_turns};
 
 impl Session {
     /// Runs pairs with their ids, those of a scenario together. This program must answer as a part of itself (see

@@ -3,19 +3,20 @@
 
 use std::path::PathBuf;
 
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::{RunFolder, StoreError};
+use consensus_bench_records::table::{ranking_table, scenario_table};
+use consensus_bench_report::report::brief::brief_tables;
+use consensus_bench_report::report::material::Material;
+use consensus_bench_report::report::page::page;
+use consensus_bench_report::report::{DEFAULT_FILE, terminal};
+use consensus_bench_run::expectation::against;
+
 use super::{Report, Session};
 use crate::advice::{self, Background, advise, code_advice};
-use crate::exit::EXIT_OK;
-use crate::expectation::against;
-use crate::files::write_atomically;
-use crate::output::say;
 use crate::place::are_servers;
-use crate::report::brief::brief_tables;
-use crate::report::material::Material;
-use crate::report::page::page;
-use crate::report::{DEFAULT_FILE, terminal};
-use crate::store::{RunFolder, StoreError};
-use crate::table::{ranking_table, scenario_table};
 
 impl Session {
     /// Prints what was measured.

@@ -103,7 +103,8 @@ fn costs(group: &Group) -> Vec<Costs> {
             value: metric.value,
             lower: metric.lower,
             upper: metric.upper,
-            ratio_to_cheapest: cheapest(name).and_then(|least| crate::stats::ratio(least, metric.value)),
+            ratio_to_cheapest: cheapest(name)
+                .and_then(|least| consensus_bench_stats::ratio(least, metric.value)),
         })
     };
     let of_row = |row: &&ScenarioResult| Costs {

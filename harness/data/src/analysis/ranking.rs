@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_stats as stats;
+
 use super::{Group, blocks};
 use crate::results::{Basis, Better, KneeLimit, Metric, NotRanked, Place, Ranking, Ratio, ScenarioResult};
-use crate::stats;
 
 /// What is ranked, in this order.
 const RANKED: [&str; 10] = [

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_stats::{self as stats, Interval, LoadPoint};
+
 use crate::results::{Estimate, Metric, NotFitted, Scalability, ScalabilityCell, UslFit};
-use crate::stats::{self, Interval, LoadPoint};
 
 const RESAMPLES: usize = 400;
 

@@ -2,20 +2,20 @@
 
 use std::path::PathBuf;
 
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of, exit_code_of_file};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_data::store::StoreError;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_run::suite::SuiteError;
+use consensus_bench_study::explore::ExploreError;
 use thiserror::Error;
 
 use super::instructions_error::InstructionsError;
 use super::options::{BASE, HEAD};
 use super::source::SourceError;
-use crate::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of, exit_code_of_file};
-use crate::explore::ExploreError;
-use crate::files::FileError;
-use crate::interrupt::EXIT_INTERRUPTED;
 use crate::pair::{NoiseError, PairError};
 use crate::policy::PolicyError;
-use crate::scenario::ScenarioError;
-use crate::store::StoreError;
-use crate::suite::SuiteError;
 
 /// Why there is no report.
 #[derive(Debug, Error)]

@@ -8,6 +8,15 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
+use consensus_bench_data::exit::EXIT_UNSAFE;
+use consensus_bench_data::files::{self, FileError};
+use consensus_bench_data::results::{ExactResult, Metric, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::store::{StoreError, reason_not_to_compare};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_records::compare::{ExactValues, row_of};
+use consensus_bench_run::run::{Limits, Pair, stoppable, time_limit};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::LaunchError;
 
 use super::error::GateError;
@@ -16,17 +25,8 @@ use super::sides::io;
 use super::tiers::{Gate, not_run, ran};
 use super::time::TimeBudget;
 use super::values::{Known, Reference, judge_values};
-use crate::compare::{ExactValues, row_of};
-use crate::exit::EXIT_UNSAFE;
-use crate::files::{self, FileError};
 use crate::policy::{ExactPolicy, Policy};
-use crate::progress::Progress;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
-use crate::results::{ExactResult, Metric, Outcome, ScenarioResult};
-use crate::run::{Limits, Pair, stoppable, time_limit};
-use crate::scenario::{self, Scenario, ScenarioError};
-use crate::store::{StoreError, reason_not_to_compare};
-use crate::suite::{Registration, Suite, SuiteError};
 
 /// How the committed counts are made what was counted.
 const COMMIT_THEM: &str = "cargo consensus-bench baseline exact";
@@ -276,7 +276,7 @@ fn why_not_simulated(registration: &Registration) -> Option<String> {
 
 fn next_pair<'a>(pairs: &'a [Pair], next: &AtomicUsize) -> Option<(usize, &'a Pair)> {
     let index = next.fetch_add(1, Relaxed);
-    let pair = pairs.get(index).filter(|_| !crate::interrupt::requested())?;
+    let pair = pairs.get(index).filter(|_| !consensus_bench_load::interrupt::requested())?;
     Some((index, pair))
 }
 

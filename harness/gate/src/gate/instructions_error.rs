@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
+use consensus_bench_data::child::PartError;
 use thiserror::Error;
-
-use crate::child::PartError;
 
 /// What is missing, and how to get it.
 pub const NO_VALGRIND: &str = "valgrind is missing: `apt-get install valgrind` installs it";

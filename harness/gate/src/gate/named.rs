@@ -2,19 +2,20 @@
 
 use std::time::Instant;
 
+use consensus_bench_data::results::Better;
+use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
+use consensus_bench_run::place::is_server;
+use consensus_bench_run::suite::Registration;
+use consensus_bench_study::trial::LoadKind;
+
 use super::error::GateError;
 use super::options::GateOptions;
 use super::run::report_of;
 use super::sides::io;
 use super::tiers::{or_not_run, ran};
 use crate::pair::{Match, MatchPlan, PAIRED_METRICS, Played, Player, START, play, play_itself};
-use crate::place::is_server;
 use crate::policy::PairedPolicy;
 use crate::report::{Finding, GateReport, Side, Tier, TierReport};
-use crate::results::Better;
-use crate::scenario::{Scenario, USUAL_SEED};
-use crate::suite::Registration;
-use crate::trial::LoadKind;
 
 /// Runs clusters of both, as the scenario has them, in turn, beside the base once more as the control, and judges the difference.
 pub fn run_named_pair(

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use consensus_bench_data::store::Store;
+
 use crate::policy::Policy;
 use crate::report::Tier;
-use crate::store::Store;
 
 /// Its folder, within the harness's own.
 pub(super) const FOLDER: &str = "gate";

@@ -9,6 +9,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::scenario::USUAL_SEED;
+use consensus_bench_data::store::write_stripped;
+use consensus_bench_run::run::{stoppable, time_limit};
+
 use self::judging::{benches_of, judge_rounds, pairs_to_confirm, suspects_of};
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
@@ -19,9 +23,6 @@ use crate::pair::{
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
-use crate::run::{stoppable, time_limit};
-use crate::scenario::USUAL_SEED;
-use crate::store::write_stripped;
 
 const BASE: &str = "base";
 const HEAD: &str = "head";

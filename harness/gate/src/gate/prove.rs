@@ -9,6 +9,13 @@ mod verdict;
 
 use std::path::PathBuf;
 
+use consensus_bench_data::child::PartError;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_data::machine;
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::store::Store;
+use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{LaunchError, Order};
 use thiserror::Error;
 
@@ -21,15 +28,8 @@ use super::safety::judge_safety_of;
 use super::source::{self, Repository, SourceError};
 use super::tiers::Gate;
 use super::typed::as_typed;
-use crate::child::PartError;
-use crate::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
-use crate::interrupt::{self, EXIT_INTERRUPTED};
-use crate::machine;
-use crate::output::with_own_command;
 use crate::policy::Policy;
 use crate::report::{Side, Tier};
-use crate::store::Store;
-use crate::suite::{Registration, Suite, SuiteError};
 
 pub use conformance::{Conformance, FailedTest};
 pub(super) use counts::{ChangedCount, Role};

@@ -3,22 +3,23 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use consensus_bench_data::exit::EXIT_BASELINE;
+use consensus_bench_data::machine;
+use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::store::Store;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+
 use super::error::GateError;
 use super::exact::counted_scenarios;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::row;
 use super::sides::{Built, io};
 use super::tiers::{Gate, or_not_run, ran};
-use crate::exit::EXIT_BASELINE;
-use crate::interrupt;
-use crate::machine;
 use crate::pair::PAIRED_METRICS;
 use crate::policy::PolicyError;
 use crate::report::{GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus};
-use crate::run::Limits;
-use crate::scenario::{Measure, Scenario};
-use crate::store::Store;
-use crate::suite::Suite;
 
 /// Runs the tiers on a suite's protocols, or on those that were asked for, and says what follows. A tier that fails
 /// beside others takes nothing from what these found. `progress` is called with what runs.
@@ -52,7 +53,7 @@ pub fn run_gate(
         options,
         tiers,
         base,
-        Side { name: HEAD.into(), commit: crate::store::git_commit() },
+        Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() },
         gate.sides.notes,
     ))
 }

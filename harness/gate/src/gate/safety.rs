@@ -4,18 +4,18 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_run::run::{stoppable, time_limit};
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_study::explore::{self, ExploreError, Plan, Sweep, sweep};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
 use super::error::GateError;
 use super::tiers::{Gate, not_run, ran};
-use crate::child::{PartError, ask};
-use crate::explore::{self, ExploreError, Plan, Sweep, sweep};
 use crate::part::{Part, Schedules};
 use crate::policy::SafetyPolicy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport};
-use crate::run::{stoppable, time_limit};
-use crate::suite::{Registration, Suite};
 
 /// Runs that shrinking a schedule may take: the command that replays it shrinks it further.
 const SHRINK_BUDGET: usize = 0;

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::store::Store;
+
 use super::error::GateError;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_of};
 use super::source::{self, Repository, Worktree, dependencies};
 use crate::report::{Side, Tier};
-use crate::store::Store;
 
 /// Digits of a commit that people are shown.
 const SHORT_COMMIT: usize = 10;

@@ -10,9 +10,8 @@ mod times;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use consensus_bench_data::store::Store;
 use thiserror::Error;
-
-use crate::store::Store;
 
 /// Every function of both builds starts at a multiple of 64 bytes: otherwise code that a change did not touch
 /// moves, and runs up to a quarter faster or slower. All builds of a side have it, so that they share what they can.

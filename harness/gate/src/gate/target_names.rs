@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use consensus_bench_data::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
+use consensus_bench_data::scenario::{Measure, Scenario, Series};
+use consensus_bench_run::run::Pair;
+
 use crate::policy::{Policy, PolicyError};
 use crate::report::Tier;
-use crate::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
-use crate::run::Pair;
-use crate::scenario::{Measure, Scenario, Series};
 
 impl Policy {
     /// Refuses targets for what these pairs do not measure. A metric that only some runs have passes here, and so does

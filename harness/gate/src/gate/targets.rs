@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
+use consensus_bench_data::store::reason_not_to_compare;
+use consensus_bench_data::threshold::{Kept, kept};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_records::compare::row_of;
+use consensus_bench_records::table::quantity::of_metric;
+use consensus_bench_run::run::Limits;
+
 use super::error::GateError;
 use super::sides::io;
 use super::tiers::{Gate, not_run, ran};
-use crate::compare::row_of;
 use crate::policy::Policy;
-use crate::progress::Progress;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
-use crate::results::{Better, Metric, Outcome, ScenarioResult};
-use crate::run::Limits;
-use crate::store::reason_not_to_compare;
-use crate::table::quantity::of_metric;
-use crate::threshold::{Kept, kept};
 
 impl Gate<'_> {
     pub(super) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
@@ -152,9 +153,10 @@ fn judge(row: &str, metric: &Metric, result: &ScenarioResult, policy: &Policy) -
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{Class, RunResults};
+
     use super::*;
-    use crate::files;
-    use crate::results::{Class, RunResults};
 
     const TARGET: &str = "[[rule]]\ntier = \"targets\"\nmetric = \"response_ns_p99\"\nat_most = 100.0\n";
 

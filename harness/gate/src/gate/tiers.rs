@@ -4,15 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use consensus_bench_data::store::Store;
+use consensus_bench_records::compare::ExactValues;
+use consensus_bench_run::suite::Suite;
+
 use super::error::GateError;
 use super::options::GateOptions;
 use super::sides::{Built, Sides};
 use super::time::TimeBudget;
-use crate::compare::ExactValues;
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus};
-use crate::store::Store;
-use crate::suite::Suite;
 
 pub(super) struct Gate<'a> {
     pub(super) suite: &'a Suite,

@@ -1,10 +1,11 @@
 //! Values that don't vary, against those they should have: every difference is reported, and those beyond the
 //! tolerance are judged.
 
-use crate::compare::ExactValues;
+use consensus_bench_data::results::Better;
+use consensus_bench_records::compare::ExactValues;
+
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier};
-use crate::results::Better;
 
 /// Room for the rounding of a relative change, far below one in any count.
 const ROUNDING: f64 = 1e-12;

@@ -3,15 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_run::run::{ClosedStage, Limits, Pair, RunError};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_stats as stats;
 use protocol_core::Order;
 use serde::{Deserialize, Serialize};
-
-use crate::machine::{CpuTimes, run_delay_ns};
-use crate::results::Better;
-use crate::run::{ClosedStage, Limits, Pair, RunError};
-use crate::scenario::Scenario;
-use crate::stats;
-use crate::suite::Registration;
 
 /// Version of the line that a block prints.
 pub const BLOCK_VERSION: u32 = 1;

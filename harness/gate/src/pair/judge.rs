@@ -1,8 +1,11 @@
 //! From pairs of blocks to a verdict: pure functions over numbers.
 
+use consensus_bench_data::results::Better;
+use consensus_bench_stats::{
+    bootstrap_interval, hodges_lehmann, hodges_lehmann_interval, log_ratios, signed_rank_p,
+};
+
 use crate::report::{FindingVerdict, Shift};
-use crate::results::Better;
-use crate::stats::{bootstrap_interval, hodges_lehmann, hodges_lehmann_interval, log_ratios, signed_rank_p};
 
 /// Resamples of an interval.
 const RESAMPLES: usize = 400;

@@ -5,6 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_stats::median;
+use consensus_bench_stats::order;
+use consensus_bench_study::trial::LoadKind;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -13,15 +19,9 @@ use super::judge::{Judged, Rules, Stage, judge, shift_of, shows, suspicious};
 use super::rounds::Round;
 use super::verdicts::{is_quiet, pairs_of};
 use super::{Block, PAIRED_METRICS, burn_ns};
-use crate::child::{PartError, ask};
 use crate::part::{BlockLoad, Part, RowBlock};
 use crate::policy::PairedPolicy;
 use crate::report::FindingVerdict;
-use crate::results::Better;
-use crate::scenario::Scenario;
-use crate::stats::median;
-use crate::stats::order;
-use crate::trial::LoadKind;
 
 const OLD: &str = "old";
 const NEW: &str = "new";

@@ -15,9 +15,9 @@ mod stage;
 mod study;
 mod verdicts;
 
-pub use crate::load::burn_ns;
-pub use crate::stats::order;
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
+pub use consensus_bench_load::load::burn_ns;
+pub use consensus_bench_stats::order;
 pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 pub(crate) use matches::{Match, MatchPlan, Played, Player, START, play, play_itself};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};

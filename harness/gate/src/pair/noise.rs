@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::files::{Document, FileError, write_atomically};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::files::{Document, FileError, write_atomically};
 use crate::policy::PairedPolicy;
 
 /// Its name, in the folder of a machine's baselines.

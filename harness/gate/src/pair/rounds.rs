@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use consensus_bench_data::child::{PartError, run_to_end};
+use consensus_bench_data::exit::{EXIT_UNSAFE, EXIT_USAGE};
+use consensus_bench_stats::{median, order};
 use thiserror::Error;
 
 use super::block::{BLOCK_VERSION, Block, BlockSpec};
-use crate::child::{PartError, run_to_end};
-use crate::exit::{EXIT_UNSAFE, EXIT_USAGE};
-use crate::stats::{median, order};
 
 /// Commits of the blocks that show what one costs: more when these are over too soon to say.
 const PILOT_COMMITS: [u64; 2] = [200, 3_000];

@@ -4,13 +4,14 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_load::load::burn;
+use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_study::trial::open_loop;
+
 use super::block::{BLOCK_VERSION, Block, measure_closed};
-use crate::load::burn;
-use crate::machine::file_system::log_folder;
 use crate::part::{BlockLoad, RowBlock};
-use crate::run::{Limits, RunError};
-use crate::suite::{Registration, Suite};
-use crate::trial::open_loop;
 
 /// Measures the block in this process, and checks the safety of its cluster.
 pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Block, RunError> {

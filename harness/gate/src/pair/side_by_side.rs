@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::store::{ProgramError, Recorded, Store};
+use consensus_bench_records::compare::{
+    Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
+};
+use consensus_bench_run::place::are_servers;
+use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};
 
 use super::stage::Stage;
 use super::{Judged, Match, MatchPlan, Played, Player, START, play};
-use crate::compare::{Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows};
-use crate::place::are_servers;
 use crate::policy::{Policy, PolicyError};
 use crate::report::FindingVerdict;
-use crate::scenario::{Measure, Scenario};
-use crate::store::{ProgramError, Recorded, Store};
-use crate::trial::LoadKind;
 
 /// How long the first look at everything may take, by default.
 pub const USUAL_BUDGET: Duration = Duration::from_secs(120);
@@ -212,8 +214,9 @@ fn ran_row(name: String, played: &Played) -> RanRow {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::scenario::{find, profile};
+
     use super::*;
-    use crate::scenario::{find, profile};
 
     #[test]
     fn a_row_at_one_rate_is_judged_at_that_rate_and_others_by_a_closed_loop() {

@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::store::{ProgramError, Store, write_stripped};
 use tempfile::TempDir;
-
-use crate::store::{ProgramError, Store, write_stripped};
 
 /// A program that is ready to run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,7 @@
 //! How often paired verdicts err on this machine: windows of rounds that were recorded once, judged as a gate
 //! would have judged them.
 
+use consensus_bench_stats as stats;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -8,7 +9,6 @@ use super::judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 use super::noise::{BenchNoise, DetectedEffect};
 use super::rounds::Round;
 use crate::report::FindingVerdict;
-use crate::stats;
 
 /// What is drawn, and how it is judged.
 #[derive(Clone, Copy, Debug)]
@@ -101,9 +101,10 @@ fn judge_window(pairs: &[(f64, f64)], plan: &StudyPlan, seed: u64) -> Option<Jud
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::Better;
+
     use super::super::block::{BLOCK_VERSION, Block};
     use super::*;
-    use crate::results::Better;
 
     fn rounds(count: usize, spread: f64) -> Vec<Round> {
         let mut random = ChaCha8Rng::seed_from_u64(11);

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_stats as stats;
+
 use super::judge::{Judged, Rules, Stage, judge, shift_of};
 use super::rounds::Round;
 use crate::report::Shift;
-use crate::stats;
 
 /// Rounds by what was measured in them.
 pub type Blocks = BTreeMap<String, Vec<Round>>;

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Policy;
-use crate::scenario::{self, Scenario, ScenarioError};
 
 /// Scenarios of one's own.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

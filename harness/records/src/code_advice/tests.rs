@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
 
+use consensus_bench_data::advice::text;
+
 use super::*;
-use crate::advice::text;
 use crate::profile::{
     Cost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, Profiled, Samples, Size, Stack, attribute,
 };

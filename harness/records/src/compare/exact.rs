@@ -3,14 +3,14 @@
 
 use std::fmt;
 
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::store::{ExactValues, reason_not_to_compare, row_of};
+use consensus_bench_stats as stats;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{RefusedRow, refusal};
-use crate::results::ScenarioResult;
-use crate::scenario::Scenario;
-use crate::stats;
-use crate::store::{ExactValues, reason_not_to_compare, row_of};
 use crate::table::quantity::NOTHING;
 use crate::table::{empty_table, lines_of};
 
@@ -166,10 +166,11 @@ mod tests {
     use std::collections::BTreeMap;
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{Class, Outcome, RunResults};
+    use consensus_bench_data::scenario;
+
     use super::*;
-    use crate::files;
-    use crate::results::{Class, Outcome, RunResults};
-    use crate::scenario;
 
     fn values(rows: &[(&str, &[(&str, f64)])]) -> ExactValues {
         let row = |(name, metrics): &(&str, &[(&str, f64)])| {

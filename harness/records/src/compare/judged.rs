@@ -1,9 +1,9 @@
 //! A comparison with what running both programs in turn showed: that alone is judged, and stored numbers stand beside it.
 
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use serde::{Deserialize, Serialize};
 
 use super::{Change, Comparison, Verdict};
-use crate::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 
 /// A comparison whose verdicts on what the clock says come from running both sides in turn.
 #[derive(Clone, Debug, Serialize)]

@@ -3,12 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_data::results::{Better, Class, Metric, RunResults, ScenarioResult};
+use consensus_bench_data::store::Recorded;
+use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::results::{Better, Class, Metric, RunResults, ScenarioResult};
-use crate::stats::{self, Estimate};
-use crate::store::Recorded;
 
 /// Commits per second: a side that has none served nothing.
 const THROUGHPUT: &str = "throughput_per_s";
@@ -22,7 +21,7 @@ pub use exact::{ExactChange, ExactComparison, compare_exact, compare_run_exact};
 pub use judged::{JudgedComparison, RanMetric, RanRow};
 pub use refusal::same_scenario;
 
-pub use crate::store::{ExactValues, row_of};
+pub use consensus_bench_data::store::{ExactValues, row_of};
 
 /// What [`compare`] found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

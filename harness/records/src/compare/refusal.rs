@@ -1,13 +1,13 @@
 //! Why two rows of one name can't be compared: the first reason that is found, on one line.
 
+use consensus_bench_data::output::printable;
+use consensus_bench_data::scenario::{Hooks, Scenario, Target};
+use consensus_bench_data::store::reason_not_to_compare;
+use consensus_bench_data::topology::Topology;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::Row;
-use crate::output::printable;
-use crate::scenario::{Hooks, Scenario, Target};
-use crate::store::reason_not_to_compare;
-use crate::topology::Topology;
 
 /// An error says why the rows can't be compared.
 pub(super) fn check(a: Row, b: Row) -> Result<(), String> {

@@ -1,10 +1,11 @@
 use std::path::Path;
 
+use consensus_bench_data::files;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
+use consensus_bench_data::topology;
+
 use super::*;
-use crate::files;
-use crate::results::Outcome;
-use crate::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
-use crate::topology;
 
 fn run() -> RunResults {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()

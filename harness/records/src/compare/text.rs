@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use consensus_bench_data::results::{Class, shown_as};
+
 use super::judged::{RanMetric, RanRow};
 use super::{
     Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, Reading, SettingDifference, Verdict,
 };
-use crate::results::{Class, shown_as};
 use crate::table::quantity::{self, NOTHING};
 use crate::table::{empty_table, lines_of};
 

@@ -3,10 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::results::{Better, Class};
 use serde::Serialize;
 
 use super::{ExportError, ExportedFile, Number, Remark};
-use crate::results::{Better, Class};
 
 #[derive(Serialize)]
 struct Entry<'a> {

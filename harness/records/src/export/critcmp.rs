@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::results::Class;
 use serde::Serialize;
 
 use super::{ExportError, ExportedFile, Number, Remark};
-use crate::results::Class;
 
 /// Half of a 95 % interval, in standard errors of a normal distribution.
 const HALF_INTERVAL: f64 = 1.959_963_985;

@@ -14,10 +14,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::store::{Recorded, reason_not_to_compare};
 use thiserror::Error;
-
-use crate::results::{Metric, ScenarioResult};
-use crate::store::{Recorded, reason_not_to_compare};
 
 /// For which tool numbers are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
+use consensus_bench_run::measure::OF;
+
 use super::{ExportedFile, Number, Remark};
-use crate::measure::OF;
 
 /// What every family's name begins with.
 const PREFIX: &str = "consensus_bench_";

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::files;
-use crate::results::{Better, Class, Metric};
-use crate::store::Recorded;
+use consensus_bench_data::files;
+use consensus_bench_data::results::{Better, Class, Metric};
+use consensus_bench_data::store::Recorded;
 
 /// Metrics that differ in what tools make of them.
 const KEPT: [&str; 5] = [

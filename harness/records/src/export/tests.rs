@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
+use consensus_bench_data::results::{Better, Class, Outcome};
 use proptest::prelude::*;
 use serde_json::Value;
 
 use super::installed::critcmp;
 use super::*;
-use crate::results::{Better, Class, Outcome};
 
 /// As Bencher documents its format, and its limits on names.
 const BENCHER_SCHEMA: &str = include_str!("bencher.schema.json");

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::results::SCHEMA_VERSION;
 use rusqlite::ErrorCode;
 use thiserror::Error;
 
 use super::schema::{PATIENCE, VERSION};
 use super::{EntryId, KEEP_FOR_VARIABLE};
-use crate::results::SCHEMA_VERSION;
 
 /// Why something was not recorded or found.
 #[derive(Debug, Error)]

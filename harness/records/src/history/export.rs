@@ -3,9 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::ValueEnum;
+use consensus_bench_data::results::Metric;
 
 use super::{Entry, Filter, History, HistoryError, Summary, metrics_of};
-use crate::results::Metric;
 
 /// How entries are exported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use consensus_bench_data::results::{Metric, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
+use consensus_bench_data::store::check_name;
+use consensus_bench_data::text::parse_age;
 use rusqlite::{Connection, Transaction, TransactionBehavior, named_params, params};
 use serde::{Deserialize, Serialize};
 
-use crate::results::{Metric, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
-use crate::store::check_name;
 use crate::table::shows_numbers;
-use crate::text::parse_age;
 
 mod error;
 mod export;

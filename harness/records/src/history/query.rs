@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{SCHEMA_VERSION, ScenarioResult, outside_or_all};
 use rusqlite::{Row, ToSql, named_params};
 use serde::Serialize;
 
 use super::{EntryId, History, HistoryError};
-use crate::output::printable;
-use crate::results::{SCHEMA_VERSION, ScenarioResult, outside_or_all};
 
 /// Which entries are meant; by default all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

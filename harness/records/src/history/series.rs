@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::results::{Better, Class, Metric};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::store::reason_not_to_compare;
 use rusqlite::Row;
 use serde::Serialize;
 
 use super::query::{Entry, Filter, SUMMARY, entry, filtered, stored};
 use super::{EntryId, History, HistoryError, metrics_of};
-use crate::results::{Better, Class, Metric};
-use crate::scenario::Scenario;
-use crate::store::reason_not_to_compare;
 
 /// Which series are made, beside a [`Filter`] of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 mod file;
 
+use consensus_bench_data::files;
+use consensus_bench_data::results::{Metric, PhaseResult};
 use proptest::prelude::*;
 
 use super::*;
-use crate::files;
-use crate::results::{Metric, PhaseResult};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);

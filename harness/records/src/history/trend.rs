@@ -3,11 +3,11 @@
 
 use std::cmp::Ordering;
 
+use consensus_bench_data::results::Better;
+use consensus_bench_stats::{self as stats, FEWEST_VALUES, change_points, median};
 use serde::Serialize;
 
 use super::series::{AllSeries, Observation, Series};
-use crate::results::Better;
-use crate::stats::{self, FEWEST_VALUES, change_points, median};
 
 /// Observations of a series that are looked at, at most: the newest. Time grows with their square.
 pub const MOST_OBSERVATIONS: usize = 1_000;

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::results::{Goal, Sample, SettingValues};
 use rusqlite::types::Type;
 use rusqlite::{Row, named_params};
 use serde::Serialize;
 
 use super::{Filter, History, HistoryError, Prune, after, now_unix_ms, remove};
-use crate::results::{Goal, Sample, SettingValues};
 
 /// How long a trial is kept: as long as a baseline of a machine is likely to be any good.
 pub const TRIAL_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);

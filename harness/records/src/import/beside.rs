@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::files::{Document, FileError};
 use serde::{Deserialize, Serialize};
 
 use super::Imported;
-use crate::files::{Document, FileError};
 
 const IMPORTED: Document = Document { what: "imported numbers", version: 1 };
 /// Its name in the run's folder.

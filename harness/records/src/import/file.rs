@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io::{Error, ErrorKind, Read};
 use std::path::Path;
 
+use consensus_bench_data::text::decode;
 use flate2::read::MultiGzDecoder;
 
 use super::ImportError;
-use crate::text::decode;
 
 /// More text is not held in memory. A history takes up to six times its size there.
 const MOST_BYTES: u64 = 1 << 30;

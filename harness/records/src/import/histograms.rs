@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use consensus_bench_run::histogram_log::TAGS;
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 
 use super::{Found, Options, PERCENTILES, Row, old_histogram};
-use crate::histogram_log::TAGS;
 
 /// What every encoded histogram begins with, in base 64.
 const ENCODED: &str = "HIST";

@@ -21,13 +21,12 @@ mod ycsb;
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::output::printable;
+use consensus_bench_run::safety::transactions::Promise;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
-
-use crate::output::printable;
-use crate::safety::transactions::Promise;
 
 pub use beside::{beside, put_beside, put_files_beside};
 pub use text::{HEADS, cells, imported_table, safety};

@@ -1,7 +1,8 @@
 //! Imported numbers as a table.
 
+use consensus_bench_data::output::printable;
+
 use super::{Imported, PERCENTILES};
-use crate::output::printable;
 use crate::table::quantity::{count, counted, in_unit, share};
 use crate::table::{empty_table, lines_of};
 

@@ -1,15 +1,16 @@
 //! Advice on disk, and what is known beside results.
 
+use consensus_bench_data::advice::advise;
+use consensus_bench_data::files;
+use consensus_bench_data::results::{Better, Class, ExactCell, ExactResult, Metric};
+use consensus_bench_data::scenario::{ExactPlan, Measure};
+
 use super::*;
-use crate::advice::advise;
-use crate::files;
 use crate::history::Retention;
 use crate::profile::{
     AllocationSites, Authors, Frame, MeasuredLoad, PROFILE_FOLDER, Places as Costs, ProfileFiles, Profiled,
     Sampled, Samples, Stack, attribute,
 };
-use crate::results::{Better, Class, ExactCell, ExactResult, Metric};
-use crate::scenario::{ExactPlan, Measure};
 
 fn sample() -> RunResults {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::files::{Document, FileError, write_atomically};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -17,7 +18,6 @@ use super::attribution::whose;
 #[cfg(any(feature = "dhat", test))]
 use super::{Frame, Stack};
 use super::{Kind, Profiled};
-use crate::files::{Document, FileError, write_atomically};
 
 /// Version of the schema of [`AllocationSites`].
 const ALLOCATIONS_SCHEMA_VERSION: u32 = 1;

@@ -8,13 +8,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::files::{Document, FileError, write_atomically};
+use consensus_bench_stats::wilson_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{is_everybodys, kind_of};
 use super::{Frame, Kind, Origin, RuntimeUse, Samples, Stack, Waits};
-use crate::files::{Document, FileError, write_atomically};
-use crate::stats::wilson_interval;
 
 /// Version of the schema of [`Attribution`]. Files of a later version are refused.
 pub const PROFILE_SCHEMA_VERSION: u32 = 1;

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use consensus_bench_data::text;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::attribution::package;
 use super::rules::{is_everybodys, kind_of};
 use super::{Frame, Kind, Origin, Stack};
-use crate::text;
 
 /// The contract, by all names that it has had, and the harness, which hands it on.
 const CONTRACT: [&str; 3] = ["consensus-bench", "consensus-bench-protocol", "protocol-core"];

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_stats::wilson_interval;
 use serde::Serialize;
 
 use super::attribution::whole;
 use super::{Attribution, Bounded, Share};
-use crate::stats::wilson_interval;
 use crate::table::quantity;
 
 /// What is compared.

@@ -3,6 +3,9 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::files::{FileError, write_atomically};
+use consensus_bench_data::store::Store;
+use consensus_bench_run::run::RunError;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use thiserror::Error;
@@ -13,9 +16,6 @@ use super::{
     Attribution, FEWEST_SAMPLES, FlameGraphError, Folded, FoldedError, HeapProfileError, Measured, Places,
     Samples, SamplingError,
 };
-use crate::files::{FileError, write_atomically};
-use crate::run::RunError;
-use crate::store::Store;
 
 /// The folder of a profile within that of its run.
 pub const PROFILE_FOLDER: &str = "profile";

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use crate::text;
+use consensus_bench_data::text;
 
 /// For each function of each stack, in their order, a line of it that ran; none without debug information.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,20 +5,22 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::machine::{CpuTimes, Side, keep_to_cores_of};
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{
+    Book, OpenLoop, Pacer, PhaseRecord, Recorder, SpanTotals, drain, run_phase,
+};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::measure::{disturbances, phase_metrics};
+use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage, await_first_commit};
+use consensus_bench_run::safety::{Claims, Registers};
+use consensus_bench_stats::bootstrap_interval;
 use protocol_core::{Cluster, Counters};
 
 use super::waits::RuntimeLook;
 use super::{Bounded, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, Waits};
-use crate::interrupt;
-use crate::load::{Book, OpenLoop, Pacer, PhaseRecord, Recorder, SpanTotals, drain, run_phase};
-use crate::machine::{CpuTimes, Side, keep_to_cores_of};
-use crate::measure::{disturbances, phase_metrics};
-use crate::progress::Progress;
-use crate::results::Safety;
-use crate::run::{ClosedStage, Pair, RunError, Stage, await_first_commit};
-use crate::safety::{Claims, Registers};
-use crate::scenario::{Phase, PhaseKind, Scenario};
-use crate::stats::bootstrap_interval;
 
 /// Load before anyone watches.
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -303,7 +305,7 @@ impl Open {
 
 /// CPU time in nanoseconds and commits of each interval.
 fn parts_of(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
-    let part = |interval: &crate::load::IntervalRecord| {
+    let part = |interval: &consensus_bench_load::load::IntervalRecord| {
         (interval.cpu.map(|cpu| cpu.process_ns), interval.recorder.succeeded)
     };
     phase.intervals.iter().map(part).collect()

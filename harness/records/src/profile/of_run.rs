@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::store::{RunFolder, Store};
+
 use super::allocations::SITES;
 use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, Profiled};
-use crate::results::{RunResults, ScenarioResult};
-use crate::store::{RunFolder, Store};
 
 /// A profile with its numbers.
 #[derive(Clone, Debug)]
@@ -89,8 +90,9 @@ fn is_of(profiled: &Profiled, run: &RunResults, result: &ScenarioResult) -> bool
 mod tests {
     use std::collections::BTreeMap;
 
+    use consensus_bench_data::files::read_results;
+
     use super::*;
-    use crate::files::read_results;
     use crate::profile::{Frame, Samples, Stack, attribute};
 
     /// A profile of raft-rs at a commit, in a folder of a run called so.

@@ -5,6 +5,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_stats::wilson_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,9 +17,7 @@ use super::sampling::{Counted, Sampled, SeenCauses};
 use super::sensitivity::Sensitivity;
 use super::work::{Work, is_encoder, is_tool, shares, work_below};
 use super::{Authors, Bounded, Frame, Kind, Lines, Origin, Size, Stack};
-use crate::files::{Document, FileError};
 use crate::profile::rules::kind_of;
-use crate::stats::wilson_interval;
 
 /// Functions that are kept, the most expensive first.
 const KEPT: usize = 100;

@@ -15,11 +15,11 @@ use std::time::{Duration, Instant, SystemTime};
 use thiserror::Error;
 
 pub use causes::{Causes, Counted, SeenCauses};
+use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
+use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
 use ticks::{Tick, Ticks};
 
 use super::{Frame, Lines, Origin, Stack};
-use crate::machine::{CpuTimes, run_delay_ns};
-use crate::measure::RUN_DELAY_AT_MOST;
 
 /// Samples per CPU second that are asked for. Prime, so that nothing periodic is seen at its own pace.
 const ASKED_PER_S: i32 = 997;

@@ -4,16 +4,16 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::burn_ns;
+use consensus_bench_run::run::{ClosedStage, Pair};
+use consensus_bench_stats::bootstrap_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::load::{COMMANDS_PER_CLIENT, PROBE_COMMANDS, ROUND_LIMIT, safe, warm_up};
 use super::{Bounded, ProfileError};
-use crate::interrupt;
-use crate::load::burn_ns;
-use crate::machine::CpuTimes;
-use crate::run::{ClosedStage, Pair};
-use crate::stats::bootstrap_interval;
 
 /// Pairs of a round with and one without additional cost.
 const PAIRS: u64 = 12;

@@ -279,12 +279,13 @@ fn shortened(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_load::load::SpanTotals;
+
     use super::super::{
         Authors, Frame, MeasuredLoad, Profiled, ProfiledLoad, RuntimeUse, Sampled, Samples, Stack, attribute,
         difference,
     };
     use super::*;
-    use crate::load::SpanTotals;
 
     fn attribution(raft: u64, crypto: u64) -> Attribution {
         let stack = |function: &str, samples| Stack {

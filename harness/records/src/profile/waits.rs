@@ -4,11 +4,10 @@
 
 use std::time::{Duration, Instant};
 
+use consensus_bench_load::load::{Part, SpanTotals};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
-
-use crate::load::{Part, SpanTotals};
 
 /// Where the time of requests went, as means over those that were acknowledged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -1,8 +1,9 @@
 //! Faults of disks: a row per fault and protocol, in real and in virtual time.
 
+use consensus_bench_data::results::{FaultResult, Metric};
+
 use super::quantity;
 use super::sheet::{Sheet, by_fault, violation, with_interval};
-use crate::results::{FaultResult, Metric};
 
 const HEADS: [&str; 7] = [
     "fault",
@@ -95,8 +96,9 @@ fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> String 
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+
     use super::*;
-    use crate::files;
     use crate::table::series::series_table;
 
     #[test]

@@ -1,9 +1,10 @@
 //! How updates spread in virtual time: a row per protocol, topology, size and number of clients, of
 //! protocols that give every update to every replica.
 
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of, shown_rows};
-use crate::results::{ExactCell, ScenarioResult};
 
 const HEADS: [&str; 13] = [
     "protocol",
@@ -68,8 +69,9 @@ fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::{Better, Class, Metric};
+
     use super::*;
-    use crate::results::{Better, Class, Metric};
 
     fn cell(metrics: &[(&str, &str, f64)]) -> ExactCell {
         let metric = |&(name, unit, value): &(&str, &str, f64)| Metric {

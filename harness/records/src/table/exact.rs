@@ -1,9 +1,10 @@
 //! Counts in virtual time: a row per protocol, topology, size and number of clients; what a protocol signs
 //! and checks, and how costs grow with the cluster, below.
 
+use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit, ScenarioResult};
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of};
-use crate::results::{ExactCell, ExactResult, GrowthFit, ScenarioResult};
 
 /// A column: its head, and what it shows of a row that has it.
 type Column = (&'static str, fn(&ExactCell) -> Option<String>);
@@ -137,9 +138,10 @@ fn over_floor(cell: &ExactCell, name: &str) -> Option<String> {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{Better, Class, Metric};
+
     use super::*;
-    use crate::files;
-    use crate::results::{Better, Class, Metric};
 
     fn metric(name: &str, value: f64) -> Metric {
         Metric {

@@ -1,8 +1,9 @@
 //! The fault-tolerance measurement: a row per fault and protocol.
 
+use consensus_bench_data::results::{FaultResult, ScenarioResult};
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of};
-use crate::results::{FaultResult, ScenarioResult};
 
 const HEADS: [&str; 10] = [
     "fault",
@@ -167,10 +168,11 @@ pub(super) fn verdict(result: &ScenarioResult) -> String {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::FaultCycle;
+    use consensus_bench_run::measure::fault_metrics;
+
     use super::*;
-    use crate::files;
-    use crate::measure::fault_metrics;
-    use crate::results::FaultCycle;
 
     fn cycle(unavailable_ms: u64, back: bool) -> FaultCycle {
         FaultCycle {

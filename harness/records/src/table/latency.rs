@@ -1,9 +1,10 @@
 //! The latency measurement: every percentile, and the parts that a request's time is made of.
 
+use consensus_bench_data::results::{ScenarioResult, head_of};
+use consensus_bench_load::load::Part;
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of, shown_rows, with_spread};
-use crate::load::Part;
-use crate::results::{ScenarioResult, head_of};
 
 const PERCENTILES: [&str; 9] = [
     "response_ns_mean",
@@ -77,9 +78,10 @@ fn part_row(result: &ScenarioResult) -> Vec<String> {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{FsyncCalibration, Metric};
+
     use super::*;
-    use crate::files;
-    use crate::results::{FsyncCalibration, Metric};
 
     #[test]
     fn percentiles_and_parts_stand_in_two_tables() {

@@ -2,10 +2,9 @@
 //! changed a row stands below its table, so that no number is seen without it.
 
 use comfy_table::{Cell, CellAlignment, Table, TableComponent, presets};
-
-use crate::output::printable;
-use crate::results::{Metric, Outcome, ScenarioResult, head_of};
-use crate::scenario::{Arrivals, Measure, Scenario};
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{Metric, Outcome, ScenarioResult, head_of};
+use consensus_bench_data::scenario::{Arrivals, Measure, Scenario};
 
 mod disks;
 mod dissemination;
@@ -295,10 +294,11 @@ fn with_spread(shown: String, metric: &Metric) -> String {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW};
+    use consensus_bench_data::scenario::StorageConfig;
+
     use super::*;
-    use crate::files;
-    use crate::results::{ClusterQuorums, ELECTION_WINDOW};
-    use crate::scenario::StorageConfig;
 
     fn sample() -> Vec<ScenarioResult> {
         files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results

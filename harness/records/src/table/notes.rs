@@ -1,8 +1,11 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
+use consensus_bench_data::results::{
+    ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, quorums_in_words,
+};
+
 use super::quantity::{self, NOTHING};
 use super::{missing_numbers, no_numbers};
-use crate::results::{ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, quorums_in_words};
 
 /// What a reader must know about the rows above.
 pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
@@ -165,8 +168,9 @@ fn batches(result: &ScenarioResult) -> Option<String> {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+
     use super::*;
-    use crate::files;
 
     #[test]
     fn what_registers_showed_stands_with_what_was_promised() {

@@ -1,11 +1,12 @@
 //! The phases of a scenario that goes through stress and back, with the breaking point and the time of
 //! recovery.
 
+use consensus_bench_data::results::{Interval, PhaseResult, ScenarioResult};
+use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_run::measure::generator_kept_up;
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of, shown_rows};
-use crate::measure::generator_kept_up;
-use crate::results::{Interval, PhaseResult, ScenarioResult};
-use crate::scenario::PhaseKind;
 
 const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/s", "p50", "p99", "success"];
 
@@ -93,9 +94,10 @@ fn findings(result: &ScenarioResult) -> String {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::Metric;
+
     use super::*;
-    use crate::files;
-    use crate::results::Metric;
 
     #[test]
     fn phases_stand_in_order_with_where_it_broke_and_how_it_came_back() {

@@ -1,11 +1,12 @@
 //! The order of protocols: a table per scenario with a line per metric, and where latency curves
 //! cross.
 
-use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
-use crate::results::{
+use consensus_bench_data::results::{
     Analysis, Basis, CurveComparison, CurveOutcome, Place, Ranking, Ratio, guarantee_in_words,
 };
+
+use super::quantity::{self, NOTHING};
+use super::{empty_table, lines_of};
 
 /// With more places than this, a line of a table is too long unless cells have two.
 const PLACES_ON_ONE_LINE: usize = 3;
@@ -186,8 +187,9 @@ fn of_curves(curves: &CurveComparison) -> String {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::{Better, Crossing, NotRanked};
+
     use super::*;
-    use crate::results::{Better, Crossing, NotRanked};
 
     fn place(protocol: &str, place: usize, value: f64, ratio: Option<(f64, f64, f64)>, tied: bool) -> Place {
         Place {

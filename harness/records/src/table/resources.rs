@@ -1,7 +1,8 @@
 //! What runs took from their machine, per second and per commit, and what held them back.
 
+use consensus_bench_data::results::{Bottleneck, MemoryLevel, Metric, ScenarioResult};
+
 use super::{NoNumbers, empty_table, lines_of, no_numbers, quantity, with_spread};
-use crate::results::{Bottleneck, MemoryLevel, Metric, ScenarioResult};
 
 /// Heads of the first table: what is taken while time passes.
 const PER_SECOND: [&str; 10] = [
@@ -131,10 +132,11 @@ fn notes(result: &ScenarioResult) -> Vec<String> {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::advice::{Facts, Finding, find};
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{Better, Class, Outcome, ResourceUse};
+
     use super::*;
-    use crate::advice::{Facts, Finding, find};
-    use crate::files;
-    use crate::results::{Better, Class, Outcome, ResourceUse};
 
     fn sample() -> Vec<ScenarioResult> {
         files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results

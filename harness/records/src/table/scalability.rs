@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::results::{Estimate, Scalability, ScalabilityCell, ScenarioResult, UslFit};
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of, no_numbers};
-use crate::results::{Estimate, Scalability, ScalabilityCell, ScenarioResult, UslFit};
 
 const FIT_HEADS: [&str; 7] = ["replicas", "λ", "σ", "κ", "peak clients", "peak commits/s", "r²"];
 
@@ -108,10 +109,11 @@ fn small(value: f64) -> String {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::analysis::{Rounds, scalability};
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::Outcome;
+
     use super::*;
-    use crate::analysis::{Rounds, scalability};
-    use crate::files;
-    use crate::results::Outcome;
 
     /// Sizes with a peak, with a limit, without either, and too few to fit.
     fn sample() -> ScenarioResult {

@@ -1,12 +1,13 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
+use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, Series};
+
 use super::disks::DISKS;
 use super::faults::{faults_not_measured, verdict};
 use super::quantity::in_unit;
 use super::sheet::{Line, Sheet, by_fault, violation, with_interval};
 use super::{empty_table, lines_of};
-use crate::results::{FaultResult, OF_GROUPS, ScenarioResult};
-use crate::scenario::{Scenario, Series};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",

@@ -1,7 +1,8 @@
 //! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
 
+use consensus_bench_data::results::{FaultResult, Metric, ScenarioResult};
+
 use super::quantity::{self, NOTHING};
-use crate::results::{FaultResult, Metric, ScenarioResult};
 
 /// A line of one result: what was done, and its cells.
 pub(super) type Line = (String, Vec<Option<String>>);

@@ -1,9 +1,10 @@
 //! The throughput measurement: how fast at most, and how fast sustainably; then latency against rate.
 
+use consensus_bench_data::results::{CurvePoint, KneeLimit, ScenarioResult, ThroughputSummary};
+use consensus_bench_data::scenario::Measure;
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of, shown_rows};
-use crate::results::{CurvePoint, KneeLimit, ScenarioResult, ThroughputSummary};
-use crate::scenario::Measure;
 
 const SUMMARY_HEADS: [&str; 6] =
     ["protocol", "average", "maximum", "optimal", "sustainable", "next rate tried,\nand its result"];
@@ -90,9 +91,10 @@ fn curve_row(name: &str, point: &CurvePoint) -> Vec<String> {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::Knee;
+
     use super::*;
-    use crate::files;
-    use crate::results::Knee;
 
     fn point(offered_per_s: f64, held: bool, generator_kept_up: bool, confirming: bool) -> CurvePoint {
         CurvePoint {

@@ -1,10 +1,11 @@
 //! Fault tolerance in virtual time: a row per fault and protocol, over all seeds.
 
+use consensus_bench_data::results::{FaultResult, ScenarioResult};
+use consensus_bench_data::scenario::{Measure, Scenario};
+
 use super::faults::{faults_not_measured, names_of, note, verdict};
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of};
-use crate::results::{FaultResult, ScenarioResult};
-use crate::scenario::{Measure, Scenario};
 
 const HEADS: [&str; 11] = [
     "fault",
@@ -106,11 +107,12 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::FaultCycle;
+    use consensus_bench_data::scenario;
+    use consensus_bench_run::measure::virtual_fault_metrics;
+
     use super::*;
-    use crate::files;
-    use crate::measure::virtual_fault_metrics;
-    use crate::results::FaultCycle;
-    use crate::scenario;
 
     fn fault(name: &str, tolerated: bool, outages_ms: &[u64]) -> FaultResult {
         let ms = 1_000_000;

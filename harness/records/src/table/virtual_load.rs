@@ -1,8 +1,9 @@
 //! Loads in virtual time where work costs something: a row per protocol, topology, size and load.
 
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
+
 use super::quantity::{self, NOTHING};
 use super::{empty_table, lines_of};
-use crate::results::{ExactCell, ScenarioResult};
 
 const HEADS: [&str; 9] = [
     "protocol",

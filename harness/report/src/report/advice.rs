@@ -1,12 +1,12 @@
 //! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
 
+use consensus_bench_data::results::{Change, Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_records::table::quantity;
 use maud::{Markup, html};
 
 use super::charts::{Card, ids};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
-use crate::results::{Change, Confidence, Effect, Evidence, Recommendation, Status};
-use crate::table::quantity;
 
 /// All recommendations; nothing if none were computed.
 pub(super) fn section(material: &Material, cards: &[Card]) -> Option<Markup> {

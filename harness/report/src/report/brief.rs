@@ -3,16 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use super::material::{Rows, by_scenario};
-use super::reasons::said_once;
-use super::story::{is_rising, metric_of, shown};
-use crate::results::{ExactCell, ExactResult, Outcome, ScenarioResult, head_of};
-use crate::scenario::{Measure, Series};
-use crate::table::quantity::{self, NOTHING};
-use crate::table::{
+use consensus_bench_data::results::{ExactCell, ExactResult, Outcome, ScenarioResult, head_of};
+use consensus_bench_data::scenario::{Measure, Series};
+use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_records::table::{
     DiskSights, empty_table, faults_not_measured, held_back, lines_of, missing_numbers, search_ended_by,
     sheet_of, sheet_table,
 };
+
+use super::material::{Rows, by_scenario};
+use super::reasons::said_once;
+use super::story::{is_rising, metric_of, shown};
 
 /// Faults that have a column, at most.
 const FAULTS: usize = 4;
@@ -279,9 +280,10 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::{KneeLimit, RunResults};
+
     use super::*;
     use crate::report::samples;
-    use crate::results::{KneeLimit, RunResults};
 
     fn of_scenario(run: &RunResults, holds: impl Fn(&Measure) -> bool) -> ScenarioResult {
         run.results.iter().find(|result| holds(&result.scenario.measure)).unwrap().clone()

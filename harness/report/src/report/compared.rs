@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::results::{Class, Manifest};
+use consensus_bench_records::compare::{ComparedMetric, ComparedRow, Comparison, Verdict};
+use consensus_bench_records::table::quantity;
 use maud::{Markup, html};
 
 use super::material::Material;
 use super::overview::when;
-use crate::compare::{ComparedMetric, ComparedRow, Comparison, Verdict};
-use crate::results::{Class, Manifest};
-use crate::table::quantity;
 
 const CAVEAT: &str = "Runs made at different times also differ by what else the machine did, and intervals from within \
                       one run don't cover that: measured changes are for orientation. Exact ones are certain.";

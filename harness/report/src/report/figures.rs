@@ -1,5 +1,6 @@
 //! Charts on the page: a card for each question, with its views, its legend and its values as a table.
 
+use consensus_bench_data::output::with_own_command;
 use maud::{Markup, html};
 
 use super::charts::chart::{Form, Point, Series, Style};
@@ -7,7 +8,6 @@ use super::charts::svg::{look_of, shown};
 use super::charts::{Card, ChartData, View, draw};
 use super::detail::Detail;
 use super::identity::{COLOURS, Looks};
-use crate::output::with_own_command;
 
 /// Values of a chart that the page has as a table; more are in the exported files.
 const MOST_IN_TABLE: usize = 150;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_records::table::quantity;
+use consensus_bench_run::measure::OF;
 use maud::{Markup, html};
 
 use super::identity::Looks;
 use super::material::{Material, Rows};
-use crate::measure::OF;
-use crate::results::{Metric, ScenarioResult};
-use crate::table::quantity;
 
 /// Columns, by metric.
 const COLUMNS: [(&str, &str); 5] = [

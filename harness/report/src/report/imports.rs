@@ -1,9 +1,9 @@
 //! What other tools measured, in a section of its own.
 
+use consensus_bench_records::import::{HEADS, beside, cells, safety};
 use maud::{Markup, html};
 
 use super::material::Material;
-use crate::import::{HEADS, beside, cells, safety};
 
 /// A table for each imported file; none without one.
 pub(super) fn section(material: &Material) -> Option<Markup> {

@@ -4,19 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use hdrhistogram::Histogram;
-
-use crate::analysis::{is_same_scenario, rankings};
-use crate::histogram_log::{self, MACHINE_TAG};
-use crate::history::{
+use consensus_bench_data::advice;
+use consensus_bench_data::analysis::{is_same_scenario, rankings};
+use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
+use consensus_bench_data::store::{Recorded, Store, StoreError};
+use consensus_bench_records::history::{
     AllSeries, DEFAULT_SIGNIFICANCE, Filter, History, HistoryError, SeriesOptions, Trend, Trends,
 };
-use crate::measure::OF;
-use crate::profile::{FoundProfile, profiles_of};
-use crate::results::{Advice, Ranking, RunResults, ScenarioResult};
-use crate::store::{Recorded, Store, StoreError};
-use crate::table::shows_numbers;
-use crate::{advice, kept_advice};
+use consensus_bench_records::kept_advice;
+use consensus_bench_records::profile::{FoundProfile, profiles_of};
+use consensus_bench_records::table::shows_numbers;
+use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
+use consensus_bench_run::measure::OF;
+use hdrhistogram::Histogram;
 
 /// Entries of a scenario's history that are looked at, at most: reading them takes a millisecond each.
 const MOST_ENTRIES: u32 = 300;

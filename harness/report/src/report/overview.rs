@@ -1,16 +1,16 @@
 //! What one sees first: what ran, who won, what it costs, what a dead leader does, and every number in one
 //! table.
 
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::threshold::Kept;
+use consensus_bench_records::history::timestamp;
+use consensus_bench_records::table::quantity;
 use maud::{Markup, html};
 
 use super::identity::Looks;
 use super::material::Material;
 use super::story::{Board, Cell, Held, Matrix, ProtocolStory, Row, Story, ordinal};
-use crate::history::timestamp;
-use crate::output::with_own_command;
-use crate::results::{RunResults, ScenarioResult};
-use crate::table::quantity;
-use crate::threshold::Kept;
 
 /// Recommendations that are shown at a glance.
 const ADVICE_SHOWN: usize = 3;

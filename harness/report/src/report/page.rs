@@ -1,5 +1,6 @@
 //! The page: one file with its styles, its script and its pictures, which asks the network for nothing.
 
+use consensus_bench_records::compare::Comparison;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts;
@@ -10,7 +11,6 @@ use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 use super::story::Story;
 use super::{advice, figures, hosts, imports, overview, profiles, sheets};
-use crate::compare::Comparison;
 
 const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");

@@ -3,11 +3,11 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_records::profile::{Change, Difference, Measured, difference};
 use maud::{Markup, html};
 
 use super::material::{Material, RunProfile};
-use crate::output::with_own_command;
-use crate::profile::{Change, Difference, Measured, difference};
 
 /// What the section of flame graphs is called.
 pub(super) const PROFILE_TITLE: &str = "Where the CPU time goes";

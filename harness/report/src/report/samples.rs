@@ -2,11 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::files::read_results;
+use consensus_bench_data::results::RunResults;
+use consensus_bench_data::store::Store;
+use consensus_bench_records::profile::{
+    FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute,
+};
+
 use super::material::{Material, RunProfile};
-use crate::files::read_results;
-use crate::profile::{FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute};
-use crate::results::RunResults;
-use crate::store::Store;
 
 /// Where the stored run is.
 pub fn folder() -> PathBuf {

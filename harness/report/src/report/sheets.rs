@@ -1,10 +1,10 @@
 //! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
 
+use consensus_bench_records::table::sheet_of;
 use maud::{Markup, html};
 
 use super::identity::Looks;
 use super::material::{Material, Rows};
-use crate::table::sheet_of;
 
 /// A table for each scenario that runs a series; none without one.
 pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
@@ -38,10 +38,11 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::{FaultResult, Metric};
+    use consensus_bench_data::scenario::{find, profile};
+
     use super::*;
     use crate::report::samples;
-    use crate::results::{FaultResult, Metric};
-    use crate::scenario::{find, profile};
 
     #[test]
     fn the_page_says_what_became_of_the_replica() {

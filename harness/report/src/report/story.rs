@@ -3,10 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::results::{
+    Better, Class, Metric, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
+};
+use consensus_bench_data::scenario::Measure;
+use consensus_bench_records::table::quantity::{self, NOTHING};
+
 use super::material::Material;
-use crate::results::{Better, Class, Metric, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words};
-use crate::scenario::Measure;
-use crate::table::quantity::{self, NOTHING};
 
 mod boards;
 mod matrix;

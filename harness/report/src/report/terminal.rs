@@ -2,14 +2,15 @@
 
 use std::io::IsTerminal;
 
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::threshold::Kept;
+use consensus_bench_records::table::quantity;
+use consensus_bench_stats::median;
+
 use super::material::{Material, Rows};
 use super::story::{Board, Group, ProtocolStory, Story};
-use crate::output::with_own_command;
-use crate::results::ScenarioResult;
-use crate::scenario::Measure;
-use crate::stats::median;
-use crate::table::quantity;
-use crate::threshold::Kept;
 
 /// Width of the summary.
 const COLUMNS: usize = 80;

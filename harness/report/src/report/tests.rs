@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::results::{
+    Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, RunResults, Severity,
+    Status,
+};
+use consensus_bench_data::store::{Recorded, Store};
+use consensus_bench_records::compare::compare;
+
 use super::identity::COLOURS;
 use super::material::{Material, RunProfile};
 use super::page::{MOST_BYTES, compare_page, page};
 use super::samples;
-use crate::compare::compare;
-use crate::results::{
-    Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, RunResults, Severity,
-    Status,
-};
-use crate::store::{Recorded, Store};
 
 const STYLE: &str = include_str!("report.css");
 

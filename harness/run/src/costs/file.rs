@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::files::{Document, FileError, write_atomically};
+use consensus_bench_data::store::Store;
 use thiserror::Error;
 
 use super::{Calibration, ProtocolCosts, SCHEMA_VERSION};
-use crate::files::{Document, FileError, write_atomically};
-use crate::store::Store;
 
 /// The name of the file, within the machine's folder.
 pub const COSTS_FILE: &str = "costs.json";
@@ -191,10 +191,11 @@ fn share_disturbances(found: &mut Calibration) {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::machine;
+    use consensus_bench_stats::Spread;
+
     use super::super::{FittedCell, MachineTimes, ProtocolCosts, WorkCosts};
     use super::*;
-    use crate::machine;
-    use crate::stats::Spread;
 
     fn sample() -> Calibration {
         let spread = Spread::of(vec![10, 20, 30_000]);

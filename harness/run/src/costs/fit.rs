@@ -1,11 +1,11 @@
 //! From closed loops to what each kind of work costs.
 
+use consensus_bench_data::results::Estimate;
+use consensus_bench_data::scenario::WorkCosts;
+use consensus_bench_stats::{fit_non_negative, jackknife_plus};
 use protocol_core::{Counters, MessageKind};
 
 use super::{FittedCell, ProtocolCosts};
-use crate::results::Estimate;
-use crate::scenario::WorkCosts;
-use crate::stats::{fit_non_negative, jackknife_plus};
 
 impl FittedCell {
     /// Enters the work that `commits` took, from what replicas counted.

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use consensus_bench_stats::Spread;
 use protocol_core::LinkSpec;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::stats::Spread;
 
 /// What threads, links and the disk add on this machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -16,11 +16,12 @@ pub use file::{make_room, reason_to_replace, whole_costs};
 pub use fit::{fit, within};
 pub use machine_times::MachineTimes;
 
-use crate::machine;
+use consensus_bench_data::machine;
+use consensus_bench_data::results::Machine;
+use consensus_bench_data::scenario::{CostsConfig, ExactPlan, Measure, NamedCosts, WorkCosts};
+use consensus_bench_data::store::Store;
+
 use crate::pair::Pair;
-use crate::results::Machine;
-use crate::scenario::{CostsConfig, ExactPlan, Measure, NamedCosts, WorkCosts};
-use crate::store::Store;
 
 /// Version of the shape of [`Calibration`]. Files of a later version are refused; what earlier ones meant
 /// otherwise is brought up to date when they are read.

@@ -1,10 +1,10 @@
 //! What an operator's procedure took, beside the outage, and the least that it could.
 
+use consensus_bench_data::results::{FaultCycle, Metric};
+use consensus_bench_data::scenario::Procedure;
 use protocol_core::{Counters, MessageKind};
 
 use super::outage::median_metric;
-use crate::results::{FaultCycle, Metric};
-use crate::scenario::Procedure;
 
 /// One time that a procedure was carried out.
 #[derive(Clone, Copy, Debug)]

@@ -1,11 +1,11 @@
 //! From looks at a cluster to how it behaved while it was measured.
 
+use consensus_bench_data::results::{ClusterConduct, ReplicaConduct, TimingUsed};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::load::PhaseRecord;
 use protocol_core::{Floors, MessageKind, Observation, ReplicaId, SimulationSpec, Timing};
 
 use super::counts;
-use crate::load::PhaseRecord;
-use crate::results::{ClusterConduct, ReplicaConduct, TimingUsed};
-use crate::scenario::Scenario;
 
 /// How far replicas were behind, over several looks.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,9 @@
 //! What became of a replica whose disk had a fault.
 
+use consensus_bench_data::results::Metric;
 use protocol_core::DiskSeen;
 
 use super::outage::median_metric;
-use crate::results::Metric;
 
 /// One time that a disk was given a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! How updates spread that every replica has to have, in virtual time: how fast, at what cost, to how many.
 
+use consensus_bench_data::results::Metric;
 use protocol_core::{Answered, MessageKind, Observation};
 
 use super::exact::{ExactRecord, Times};
-use crate::results::Metric;
 
 /// How long updates took to reach this many of all replicas, and how many did not reach all in time.
 #[derive(Clone, Debug, Default)]

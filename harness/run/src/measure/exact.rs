@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::results::{ExactCell, GrowthFit, Metric};
+use consensus_bench_stats::power_law;
 use protocol_core::{Answered, Counters, Floors, MessageKind, Observation};
 
 use crate::resources::ThreadHeapCounts;
-use crate::results::{ExactCell, GrowthFit, Metric};
-use crate::stats::power_law;
 
 /// Sizes of a cluster below which growth is not fitted.
 const FEWEST_SIZES: usize = 3;

@@ -1,11 +1,11 @@
 //! What the requests of each generator were like, where several send one load. One that differs from the others shows a
 //! host or a link that does.
 
+use consensus_bench_data::results::{Better, Metric, OF, STALLED_SHARE};
+use consensus_bench_load::load::OutsideStalls;
 use hdrhistogram::Histogram;
 
 use super::{quantile_of_blocks, ratio_of_blocks};
-use crate::load::OutsideStalls;
-use crate::results::{Better, Metric, OF, STALLED_SHARE};
 
 /// One generator in one phase.
 pub(crate) struct GeneratorRecord {

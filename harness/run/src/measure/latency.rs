@@ -1,9 +1,10 @@
 //! Latency in detail: all percentiles, mean and spread, and the parts that it is made of.
 
+use consensus_bench_data::results::Metric;
+use consensus_bench_load::load::{Part, PhaseRecord, Recorder};
+use consensus_bench_stats::bootstrap_interval;
+
 use super::{PhaseTotals, RESAMPLES};
-use crate::load::{Part, PhaseRecord, Recorder};
-use crate::results::Metric;
-use crate::stats::bootstrap_interval;
 
 /// Metrics of one phase beside those that every phase has.
 pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {

@@ -16,10 +16,10 @@ mod virtual_faults;
 use hdrhistogram::Histogram;
 use protocol_core::{Counters, Floors, MessageKind};
 
-pub use crate::results::OF;
-pub use crate::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub(crate) use changes::{ChangeCycle, change_floor, change_metrics, transfer_floor};
 pub use conduct::{LinkTimes, Looks, conduct, conduct_of_phase};
+pub use consensus_bench_data::results::OF;
+pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
 pub use dissemination::{Churn, Dissemination, dissemination_metrics};
 pub(crate) use exact::closed_loop_metrics;
@@ -36,11 +36,12 @@ pub(crate) use reads::reads_apart;
 pub use target::{Steadiness, derived_metrics, generator_kept_up};
 pub use virtual_faults::virtual_fault_metrics;
 
-use crate::load::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
-use crate::machine::CpuTimes;
+use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_data::results::{Interval, Metric};
+use consensus_bench_load::load::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
+use consensus_bench_stats::bootstrap_interval;
+
 use crate::resources::HeapSpent;
-use crate::results::{Interval, Metric};
-use crate::stats::bootstrap_interval;
 
 const RESAMPLES: usize = 200;
 

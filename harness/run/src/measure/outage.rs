@@ -1,8 +1,8 @@
 //! What a fault did to the clients, from the end of every single request.
 
-use crate::load::Ended;
-use crate::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
-use crate::stats::{self, bootstrap_interval, nearest_rank};
+use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
+use consensus_bench_load::load::Ended;
+use consensus_bench_stats::{self as stats, bootstrap_interval, nearest_rank};
 
 /// Back means this much of the rate before …
 const BACK_AT: f64 = 0.95;

@@ -1,13 +1,15 @@
 //! Response times without the stalls of the machine, how many requests were left out for them, and whether even that
 //! leaves something to rely on.
 
+use consensus_bench_data::results::{
+    Metric, OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out,
+};
+use consensus_bench_load::load::{OutsideStalls, PhaseRecord};
 use consensus_bench_load::machine::quota::Periods;
+use consensus_bench_load::quantity;
 use hdrhistogram::Histogram;
 
 use super::{ACHIEVED_AT_LEAST, quantile_of_blocks, ratio_of_blocks};
-use crate::load::{OutsideStalls, PhaseRecord};
-use crate::quantity;
-use crate::results::{Metric, OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
 
 /// With fewer requests there is no 99th percentile, and so nothing is left out.
 const REMAINING_AT_LEAST: u64 = 100;
@@ -106,7 +108,7 @@ mod tests {
     fn window(response: Histogram<u64>, left_out: u64) -> OutsideStalls {
         #[derive(Serialize)]
         struct Window {
-            #[serde(with = "crate::load::encoded")]
+            #[serde(with = "consensus_bench_load::load::encoded")]
             response: Histogram<u64>,
             left_out: u64,
         }

@@ -1,10 +1,10 @@
 //! Response times of reads apart from those of what changes something.
 
+use consensus_bench_data::results::Metric;
+use consensus_bench_load::load::PhaseRecord;
 use hdrhistogram::Histogram;
 
 use super::quantile_of_blocks;
-use crate::load::PhaseRecord;
-use crate::results::Metric;
 
 /// The percentiles of both, from the reads in each of a phase's blocks. Nothing where all requests were of one kind, or the
 /// blocks are not known.

@@ -1,10 +1,10 @@
 //! Numbers about a target: how fast, how steady, where it breaks, how it comes back.
 
-use crate::load::{BlockCounts, PhaseRecord};
-use crate::results::{
+use consensus_bench_data::results::{
     CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ScenarioResult, ThroughputSummary,
 };
-use crate::scenario::{PhaseKind, Scenario, Target};
+use consensus_bench_data::scenario::{PhaseKind, Scenario, Target};
+use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 
 /// The generator kept up when it reached this share of the offered load. Being late for the rest only
 /// makes responses longer, which count from when they were due.

@@ -1,8 +1,9 @@
 //! From the cycles of one fault in virtual time to its metrics. The seeds are all there is, not a sample of
 //! more: their least, middle and most are given, and no interval.
 
+use consensus_bench_data::results::{FaultCycle, Metric};
+
 use super::outage::median;
-use crate::results::{FaultCycle, Metric};
 
 /// The metrics of one fault over its seeds. A number that some seeds did not come to is that of the others,
 /// whose number is the metric's `n`.

@@ -8,14 +8,14 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Arc;
 
+use consensus_bench_data::child;
+use consensus_bench_data::scenario::{DiskTrouble, Scenario, TransportKind};
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
 use serde_json::json;
 
-use crate::child;
-pub use crate::child::PROGRAMS;
-pub use crate::scenario::Place;
-use crate::scenario::{DiskTrouble, Scenario, TransportKind};
+pub use consensus_bench_data::child::PROGRAMS;
+pub use consensus_bench_data::scenario::Place;
 
 pub use hosts::{HOSTS, hosts_for_children, use_hosts};
 pub use protocol_live::{Heard, Overheard, Unknown};
@@ -122,10 +122,10 @@ pub(crate) fn with_network_for(name: &str, mut scenario: Scenario) -> Scenario {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::advice;
     use protocol_live::CONNECTIONS;
 
     use super::*;
-    use crate::advice;
 
     #[test]
     fn advice_knows_the_tunables_of_the_bench() {

@@ -1,7 +1,8 @@
 //! What Linux says, out of `/proc`.
 
+use consensus_bench_data::machine::{CpuTimes, Threads};
+
 use super::reading::{CoreTime, SystemReading};
-use crate::machine::{CpuTimes, Threads};
 use consensus_bench_load::machine::proc_file::ProcFile;
 
 /// `/proc/meminfo` counts these.

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::results::ResourceSample;
 use protocol_core::{Counters, MessageKind, Traffic};
-
-use crate::results::ResourceSample;
 
 /// Time of all cores, in a unit of the system's own.
 #[derive(Clone, Copy, Debug)]

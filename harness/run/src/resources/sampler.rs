@@ -5,6 +5,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::results::ResourceSample;
 use protocol_core::{Cluster, Counters, HostUse, ProcessUse};
 
 #[cfg(target_os = "linux")]
@@ -14,7 +15,6 @@ use super::portable::SystemReader;
 use super::reading::{Reading, Readings};
 use super::servers::Servers;
 use super::{HeapCounts, SAMPLER_THREAD};
-use crate::results::ResourceSample;
 
 /// Readings kept; beyond it their steps double, in steps of 50 ms after 50 s. Results keep every sample,
 /// in some 600 bytes, and a baseline is committed: more would be useless detail.
@@ -125,8 +125,9 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
+    use consensus_bench_data::machine::CpuTimes;
+
     use super::*;
-    use crate::machine::CpuTimes;
 
     #[test]
     fn what_happened_while_it_ran_is_in_the_samples() {

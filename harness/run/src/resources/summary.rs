@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::results::{MemoryLevel, Metric, OF, ResourceSample};
+use consensus_bench_stats::{Estimate, bootstrap_interval, theil_sen};
+
 use super::servers::HOST;
 use super::{CLUSTER_THREAD, GENERATOR_THREAD, SAMPLER_THREAD};
-use crate::results::{MemoryLevel, Metric, OF, ResourceSample};
-use crate::stats::{Estimate, bootstrap_interval, theil_sen};
 
 /// Samples next to each other are alike: a queue or a full page cache lasts longer than one. So they
 /// are put together into this many stretches of time, which are the blocks of every interval, as the
@@ -151,8 +152,9 @@ fn metric(name: &str, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Optio
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::Class;
+
     use super::*;
-    use crate::results::Class;
 
     fn sample(index: u32, interval_s: f64) -> ResourceSample {
         ResourceSample {

@@ -4,11 +4,11 @@
 use std::iter;
 use std::time::Duration;
 
+use consensus_bench_data::results::FaultCycle;
+use consensus_bench_data::scenario::{DiskTrouble, FaultConfig, FaultKind, FaultTarget, PlannedFault};
 use protocol_core::{Behaviour, Descriptor, DiskFault, Fault, FaultModel, Order, ReplicaId, Settings};
 
 use super::blow::Blow;
-use crate::results::FaultCycle;
-use crate::scenario::{DiskTrouble, FaultConfig, FaultKind, FaultTarget, PlannedFault};
 
 /// One fault on a cluster of some size.
 pub(super) struct FaultScript {

@@ -4,20 +4,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::machine::{CpuTimes, free_memory_bytes};
+use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
+use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{ClosedLoop, ClosedLoopError};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
 
 use super::{Pair, RunError};
 use crate::host::Host;
-use crate::interrupt;
-use crate::load::{ClosedLoop, ClosedLoopError};
-use crate::machine::{CpuTimes, free_memory_bytes};
 use crate::place::is_server;
-use crate::progress::Progress;
 use crate::resources::HeapCounts;
-use crate::results::{Metric, Outcome, Safety, ScenarioResult};
 use crate::safety::{Claims, settle_and_check};
-use crate::scenario::{NetworkConfig, StorageConfig};
-use crate::stats::nearest_rank;
 
 /// How long all groups are watched while none has work.
 const IDLE: Duration = Duration::from_secs(2);

@@ -4,20 +4,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Book, OpenLoop, Pacer, drain, run_phase};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_stats::nearest_rank;
 use protocol_core::{Floors, SimulationSpec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Pair, RunError, Stage, VirtualCluster, VirtualOpenLoop, await_first_commit};
-use crate::interrupt;
-use crate::load::{Book, OpenLoop, Pacer, drain, run_phase};
-use crate::machine::{Side, keep_to_cores_of};
 use crate::measure::phase_metrics;
-use crate::progress::Progress;
-use crate::results::Safety;
 use crate::safety::Claims;
-use crate::scenario::{Phase, PhaseKind, Ramp};
-use crate::stats::nearest_rank;
 
 /// The load, and the tunable that is changed under it.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -30,21 +30,24 @@ pub use virtual_time::{
     count_commits, simulate, simulation_spec, stoppable, time_limit,
 };
 
+use consensus_bench_data::machine::file_system::in_memory;
+use consensus_bench_data::results::{
+    ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, ScenarioResult, TimingUsed,
+};
+use consensus_bench_data::scenario::{Measure, Scenario, Series, StorageConfig};
+use consensus_bench_data::topology::{self, Topology, TopologyError};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{ClosedLoopError, Turns};
+use consensus_bench_load::progress::Progress;
+
 use crate::costs::CalibrationError;
 use crate::histogram_log::LogError;
 use crate::host::HostError;
-use crate::interrupt;
-use crate::load::{ClosedLoopError, Turns};
-use crate::machine::file_system::in_memory;
 use crate::measure::fault_metrics_of_scenario;
 pub use crate::pair::{Limits, Pair};
-use crate::progress::Progress;
-use crate::results::{ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, ScenarioResult, TimingUsed};
 use crate::safety::Registers;
-pub use crate::scenario::MOST_GENERATORS;
-use crate::scenario::{Measure, Scenario, Series, StorageConfig};
 use crate::suite::sizes;
-use crate::topology::{self, Topology, TopologyError};
+pub use consensus_bench_data::scenario::MOST_GENERATORS;
 
 /// Why a pair did not run to its end.
 #[derive(Debug, Error)]
@@ -340,8 +343,9 @@ fn panic_message(panic: &(dyn Any + Send)) -> String {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::advice::NOT_SERVED;
+
     use super::*;
-    use crate::advice::NOT_SERVED;
 
     #[test]
     fn advice_knows_failures_in_which_nothing_was_served() {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::scenario::Procedure;
 use protocol_core::{Change, ChangeError, Fault, Members, Observation, Protocol, ReplicaId, Standing};
 
 use super::RunError;
 use super::standing::{is_led, most_delivered, view};
 use crate::measure::{ChangeCycle, FaultMarks};
-use crate::scenario::Procedure;
 
 /// A change that does not show by then is asked for again.
 const ASK_AGAIN_NS: u64 = 50_000_000;

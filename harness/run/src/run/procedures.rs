@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
+use consensus_bench_data::machine::{file_system, free_memory_bytes};
+use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{Measure, Procedure};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_load::quantity::in_unit;
 use protocol_core::LaunchError;
 
 use super::operator::is_supported;
 use super::{Pair, RunError, real_time, virtual_time};
-use crate::interrupt;
-use crate::machine::{file_system, free_memory_bytes};
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
-use crate::progress::Progress;
-use crate::quantity::in_unit;
-use crate::results::{ExactResult, FaultResult, Outcome, ScenarioResult};
-use crate::scenario::{Measure, Procedure};
 
 /// Copies of the state in memory beside one for each replica: in messages, and on the way to logs.
 const COPIES_UNDER_WAY: u64 = 6;

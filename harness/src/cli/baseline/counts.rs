@@ -4,22 +4,22 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::output::say;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::store::{Store, StoreError};
+use consensus_bench_gate::gate::{Counted, scenarios_of};
+use consensus_bench_load::interrupt;
+use consensus_bench_records::compare::{ExactValues, row_of};
+use consensus_bench_run::run::stoppable;
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_study::explore::not_deterministic;
 use protocol_core::Settings;
 
 use super::super::failure::Failure;
 use super::super::gate::workspace_policy;
 use super::super::step_line;
-use crate::compare::{ExactValues, row_of};
-use crate::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
-use crate::explore::not_deterministic;
-use crate::files::FileError;
-use crate::gate::{Counted, scenarios_of};
-use crate::interrupt;
-use crate::output::say;
-use crate::results::Outcome;
-use crate::run::stoppable;
-use crate::store::{Store, StoreError};
-use crate::suite::{Registration, Suite};
 
 /// Violations of a row that are named, at most: under each seed the same one may come again.
 const NAMED_VIOLATIONS: usize = 3;
@@ -144,10 +144,11 @@ mod tests {
     use std::fs;
     use std::sync::Arc;
 
+    use consensus_bench_gate::gate::count;
+    use consensus_bench_gate::gate::policy::Policy;
+
     use super::toy::{PrimaryBackup, Slip};
     use super::*;
-    use crate::gate::count;
-    use crate::gate::policy::Policy;
 
     const POLICY: &str = "[exact]\nscenarios = [\"cost\"]\nseeds = []\nseeded_scenarios = []\n";
 

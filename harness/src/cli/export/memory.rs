@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use serde_json::{Map, Value, json};
-
-use crate::results::{RunResults, ScenarioResult};
 
 /// Arguments of the tool, as memories usually have them.
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
@@ -93,8 +92,9 @@ fn value_of(run: &RunResults, protocol: &str, results: &[&ScenarioResult]) -> Va
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+
     use super::*;
-    use crate::files;
 
     #[test]
     fn a_memory_is_told_seconds() {

@@ -1,10 +1,9 @@
 //! The history as terminal tables.
 
 use comfy_table::{CellAlignment, Table};
-
-use crate::history::{Entry, Point, Summary, TrialEntry, timestamp};
-use crate::table::quantity::{self, NOTHING};
-use crate::table::{empty_table, lines_of, scenario_table};
+use consensus_bench_records::history::{Entry, Point, Summary, TrialEntry, timestamp};
+use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_records::table::{empty_table, lines_of, scenario_table};
 
 /// Milliseconds of a minute.
 const MINUTE: i64 = 60_000;
@@ -40,7 +39,7 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
     for trial in trials {
         let settings: Vec<String> =
             trial.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let metric = |of: fn(&crate::trial::Sample) -> Option<String>| {
+        let metric = |of: fn(&consensus_bench_study::trial::Sample) -> Option<String>| {
             trial.sample.as_ref().and_then(of).unwrap_or_else(|| NOTHING.into())
         };
         table.add_row([
@@ -90,7 +89,7 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
         kept(summary, now_ms),
         scenario_table(std::slice::from_ref(result))
     );
-    let metrics = crate::history::metrics_of(result);
+    let metrics = consensus_bench_records::history::metrics_of(result);
     if !metrics.is_empty() {
         let mut table = left_table(&["metric", "value", "95 % interval", "observations"], &[1, 2, 3]);
         for metric in metrics {
@@ -179,10 +178,11 @@ pub(super) fn base(name: &str) -> &str {
 mod tests {
     use std::path::Path;
 
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{Outcome, RunResults};
+    use consensus_bench_records::history::{EntryId, ExportFormat, Filter, History, Retention};
+
     use super::*;
-    use crate::files;
-    use crate::history::{EntryId, ExportFormat, Filter, History, Retention};
-    use crate::results::{Outcome, RunResults};
 
     /// 2026-11-21 11:46:00 UTC.
     const RECORDED: i64 = 1_795_261_560_000;

@@ -1,15 +1,16 @@
 //! `consensus-bench history trend`: what crept in over many runs.
 
-use super::{Failure, Filters, Format, no_match, recorded, text};
-use crate::compare::same_scenario;
-use crate::history::{
+use consensus_bench_data::output::say;
+use consensus_bench_records::compare::same_scenario;
+use consensus_bench_records::history::{
     Change, DEFAULT_SIGNIFICANCE, Direction, MOST_OBSERVATIONS, Observation, Series, SeriesOptions, Trend,
     Trends,
 };
-use crate::output::say;
-use crate::stats::median;
-use crate::table::lines_of;
-use crate::table::quantity::{self, NOTHING};
+use consensus_bench_records::table::lines_of;
+use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_stats::median;
+
+use super::{Failure, Filters, Format, no_match, recorded, text};
 
 /// Characters of a drawn series, at most.
 const WIDTH: usize = 60;

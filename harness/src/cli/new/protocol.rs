@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use consensus_bench_data::output::say;
 use protocol_core::EXAMPLE;
 
 use super::{FIRST, Failure, POLICY, TESTS, check, exists, write};
-use crate::output::say;
 
 /// In front of this line a protocol joins the list.
 const LIST_ENDS: &str = "// `consensus-bench new --protocol NAME` adds";

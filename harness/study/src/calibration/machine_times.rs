@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::load::{Pacer, Schedule};
+use consensus_bench_run::run::RunError;
+use consensus_bench_stats::Spread;
 use protocol_core::{
     Command, CommandId, LinkSpec, Message, Network, NetworkSpec, ReplicaId, Wal, Wire, WireError,
 };
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::MachineTimes;
-use crate::load::{Pacer, Schedule};
-use crate::machine::{Side, keep_to_cores_of};
-use crate::run::RunError;
-use crate::scenario::Arrivals;
-use crate::stats::Spread;
 
 /// Requests per second that find the cluster asleep.
 const PROBES_PER_S: f64 = 1_000.0;

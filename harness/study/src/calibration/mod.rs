@@ -4,7 +4,7 @@
 mod machine_times;
 mod protocol_costs;
 
-pub use crate::scenario::WorkCosts;
+pub use consensus_bench_data::scenario::WorkCosts;
 pub use consensus_bench_run::costs::*;
 pub use machine_times::{measure_flushes, measure_machine, measure_rare_flushes};
 pub use protocol_costs::is_not_simulated;

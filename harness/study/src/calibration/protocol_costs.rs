@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario, StorageConfig};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::run::{ClosedStage, RunError, VirtualCluster, complete};
+use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration};
+use consensus_bench_stats::median;
 use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationSpec};
 
 use super::{FittedCell, ProtocolCosts, WorkCosts, fit, within};
-use crate::machine::CpuTimes;
-use crate::progress::Progress;
-use crate::run::{ClosedStage, RunError, VirtualCluster, complete};
-use crate::scenario::{Phase, PhaseKind, Scenario, StorageConfig};
-use crate::stats::median;
-use crate::suite::{Microbenchmark, Primitive, Registration};
 
 /// A round may take this long before the cluster counts as hung.
 const ROUND_LIMIT: Duration = Duration::from_secs(30);

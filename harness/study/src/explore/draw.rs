@@ -2,6 +2,7 @@
 
 use std::array;
 
+use consensus_bench_run::run::bears_faults;
 use protocol_core::{Behaviour, Descriptor, Protocol, Settings};
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -9,7 +10,6 @@ use rand_chacha::ChaCha8Rng;
 
 use super::operator::Task;
 use super::schedule::{Action, Conditions, Plan, Schedule, Step};
-use crate::run::bears_faults;
 
 /// Clocks of real machines are off by some 100 ppm; a bad one is found sooner.
 const MAX_SKEW_PPM: i64 = 50_000;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Once;
 
-use crate::run::Stopped;
+use consensus_bench_run::run::Stopped;
 
 thread_local! {
     /// Message of the latest panic, while this thread catches them.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_run::run::simulate;
+use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
     AppliedLog, Command, CommandId, DiskFault, FaultError, IdSet, LaunchError, Observation, Operation, Order,
@@ -14,8 +16,6 @@ use thiserror::Error;
 use super::operator::Operator;
 use super::panics;
 use super::schedule::{Action, Schedule, Step};
-use crate::run::simulate;
-use crate::safety::{self, Claims, Registers};
 
 /// How often replicas are compared while they run. A restart forgets what was applied before it, so
 /// looking at the end alone would miss it.

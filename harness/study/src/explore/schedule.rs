@@ -4,13 +4,13 @@
 use std::fmt;
 use std::time::Duration;
 
+use consensus_bench_data::behaviour;
 use protocol_core::{
     Behaviour, Costs, DiskFault, Fault, LinkSpec, ReplicaId, Settings, SimulationSpec, Timing,
 };
 use serde::{Deserialize, Serialize};
 
 use super::operator::Task;
-use crate::behaviour;
 
 /// Stands for the operator in an [`Action`], which can have no new variants: released programs may match all of them.
 const OPERATOR: u32 = u32::MAX;

@@ -6,6 +6,7 @@ use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
+use consensus_bench_run::run::{stoppable, time_limit};
 use protocol_core::{Protocol, Settings, check_size};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,6 @@ use super::repeat::{VARIES, differs_again};
 use super::run::{ExploreError, Promise, Violation, run};
 use super::schedule::{Plan, Schedule};
 use super::shrink::shrink;
-use crate::run::{stoppable, time_limit};
 
 /// Which seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_data::results::Estimate;
+use consensus_bench_data::scenario::{Arrivals, ExactPlan, StorageConfig};
+use consensus_bench_data::topology;
+use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_stats::{jackknife_plus, median, nearest_rank};
 use protocol_core::{Costs, Observation, Settings, SimulationSpec, Situation, Timing};
 
 use super::cells::{Cell, Load, Surroundings, falls_behind};
 use super::folds::Quantity;
 use super::{CommitCost, Prediction, Setting};
 use crate::calibration::{CostModel, FittedCell, ProtocolCosts, WorkCosts, of_this_machine};
-use crate::results::Estimate;
-use crate::run::{RunError, VirtualCluster, VirtualOpenLoop};
-use crate::scenario::{Arrivals, ExactPlan, StorageConfig};
-use crate::stats::{jackknife_plus, median, nearest_rank};
-use crate::suite::Registration;
-use crate::topology;
 
 const SEED: u64 = 1;
 const WARM_UP_COMMITS: u64 = 400;

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{CostsConfig, Measure, NetworkConfig, StorageConfig};
+use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use serde::{Deserialize, Serialize};
-
-use crate::measure::ACHIEVED_AT_LEAST;
-use crate::results::{ExactCell, Outcome, ScenarioResult};
-use crate::scenario::{CostsConfig, Measure, NetworkConfig, StorageConfig};
 
 /// An open loop whose cluster acknowledged less than this share of what it could have been is saturated: its
 /// latency depends on how long it ran.
@@ -324,7 +323,11 @@ mod tests {
 
     #[test]
     fn a_phase_that_the_generator_did_not_keep_up_with_is_no_cell() {
-        let run = crate::files::parse_results(Path::new("sample"), crate::files::SAMPLE).unwrap();
+        let run = consensus_bench_data::files::parse_results(
+            Path::new("sample"),
+            consensus_bench_data::files::SAMPLE,
+        )
+        .unwrap();
         let mut result = run.results[0].clone();
         result.scenario.phases.iter_mut().for_each(|phase| phase.ramp = None);
         let count = |result: &ScenarioResult| {

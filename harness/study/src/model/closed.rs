@@ -1,11 +1,11 @@
 //! Closed loops: throughput and latency over clients and replicas, as a law of the cycle's time.
 
+use consensus_bench_data::results::Estimate;
+use consensus_bench_stats::{Posynomial, jackknife_interval};
 use serde::{Deserialize, Serialize};
 
 use super::cells::{Cell, Load};
 use super::folds::{Candidate, Chosen, Move, Predicts, Quantity, choose, sizes_of};
-use crate::results::Estimate;
-use crate::stats::{Posynomial, jackknife_interval};
 
 /// Sharpness of the laws that are tried. 1 is the Universal Scalability Law.
 const SHARPNESS: [f64; 3] = [1.0, 2.0, 4.0];

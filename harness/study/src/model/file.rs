@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use consensus_bench_data::files::{Document, FileError, write_atomically};
+
 use super::Model;
-use crate::files::{Document, FileError, write_atomically};
 
 /// Version of the shape of [`Model`]. Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 1;

@@ -1,10 +1,10 @@
 //! Cross-validation: laws fitted without some cells, and how far they are from what was measured there.
 
+use consensus_bench_data::results::Estimate;
+use consensus_bench_stats::{jackknife_plus, median};
 use serde::{Deserialize, Serialize};
 
 use super::cells::{Cell, Load};
-use crate::results::Estimate;
-use crate::stats::{jackknife_plus, median};
 
 /// Mean errors that differ by less than about this are equally good.
 const INDIFFERENT: f64 = 1e-3;

@@ -25,8 +25,9 @@ pub use cells::{Cell, Load, Measured, Surroundings};
 pub use folds::{Chosen, ErrorSummary, HeldOut, Move, Quantity, Standing};
 pub use text::{place_text, predictions, text};
 
-use crate::results::{Estimate, RunResults};
-use crate::table::quantity;
+use consensus_bench_data::results::{Estimate, RunResults};
+use consensus_bench_records::table::quantity;
+
 use closed::{CycleLaw, SizeParameters};
 use open::{Capacity, QueueLaw};
 

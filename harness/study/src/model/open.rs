@@ -1,12 +1,12 @@
 //! Open loops: response times against load, as a queue that is busy for a share of the time.
 
+use consensus_bench_stats::Posynomial;
 use serde::{Deserialize, Serialize};
 
 use super::cells::{Cell, Load};
 use super::closed::CycleLaw;
 use super::folds::{Candidate, Chosen, Fitter, Move, Predicts, Quantity, choose, sizes_of};
 use super::shape::{QueueLoad, SHAPES, Shape, queue_load};
-use crate::stats::Posynomial;
 
 /// Fewer cells with latencies can't determine a queue when one is left out.
 const FEWEST_CELLS: usize = 5;
@@ -266,8 +266,9 @@ pub fn fit(cells: &[Cell], capacity: &Capacity) -> Option<Chosen<QueueLaw>> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_stats::{congestion, mm1_response_quantile};
+
     use super::*;
-    use crate::stats::{congestion, mm1_response_quantile};
 
     fn cell(rate: f64, throughput_per_s: f64, times: Option<(f64, f64)>) -> Cell {
         Cell {

@@ -1,9 +1,9 @@
 //! How response times of a queue grow with its load: the shapes that an open loop is fitted with.
 
+use consensus_bench_stats::{congestion, mg1_mean_wait, mm1_response_quantile};
 use serde::{Deserialize, Serialize};
 
 use super::closed::CycleLaw;
-use crate::stats::{congestion, mg1_mean_wait, mm1_response_quantile};
 
 /// How waits grow with the utilisation ρ = rate ÷ capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
+
 use super::*;
-use crate::scenario::{CostsConfig, NetworkConfig, StorageConfig};
 
 fn surroundings(topology: Option<&str>) -> Surroundings {
     Surroundings {
@@ -65,7 +66,9 @@ fn predict(place: &PlaceModel, replicas: usize, load: Load) -> Prediction {
 
 #[test]
 fn times_of_several_machines_are_refused_and_those_of_several_commits_told_of() {
-    let mut run = crate::files::parse_results(Path::new("sample"), crate::files::SAMPLE).unwrap();
+    let mut run =
+        consensus_bench_data::files::parse_results(Path::new("sample"), consensus_bench_data::files::SAMPLE)
+            .unwrap();
     run.results[0].scenario.phases.iter_mut().for_each(|phase| phase.ramp = None);
     let mut other = run.clone();
     let fit = |other: &RunResults| Model::fit("raft-rs", &[run.clone(), other.clone()]);

@@ -1,10 +1,11 @@
 //! A model and its predictions as a terminal shows them.
 
+use consensus_bench_data::results::Estimate;
+use consensus_bench_records::table::{empty_table, lines_of, quantity};
+
 use super::closed::SizeParameters;
 use super::folds::{Chosen, Compared};
 use super::{ErrorSummary, Load, Model, PlaceModel, Prediction};
-use crate::results::Estimate;
-use crate::table::{empty_table, lines_of, quantity};
 
 const ERROR_HEADS: [&str; 5] = ["loops", "quantity", "held out", "median error", "worst"];
 const PREDICTION_HEADS: [&str; 8] = ["place", "n", "load", "commits/s", "p50", "p99", "CPU/commit", "by"];

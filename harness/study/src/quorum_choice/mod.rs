@@ -16,8 +16,9 @@ use thiserror::Error;
 pub use text::text;
 pub use verify::{MeasuredLatency, verify};
 
+use consensus_bench_run::run::RunError;
+
 use crate::model::quorum_latency::{Access, Pattern, Sites, quantile_of};
-use crate::run::RunError;
 
 /// What is asked for.
 #[derive(Clone, Copy, Debug, PartialEq)]

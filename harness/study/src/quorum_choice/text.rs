@@ -1,7 +1,8 @@
 //! Ranked quorums as a terminal shows them.
 
+use consensus_bench_records::table::{empty_table, lines_of, quantity};
+
 use super::{AtReplica, Choice, MeasuredLatency, Ranked};
-use crate::table::{empty_table, lines_of, quantity};
 
 /// Choices that are shown.
 const SHOWN: usize = 8;

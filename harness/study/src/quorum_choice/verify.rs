@@ -1,11 +1,11 @@
 //! A pair of quorums in the simulator: what its reads and writes take there.
 
+use consensus_bench_run::run::{RunError, simulate};
+use consensus_bench_run::safety::{Claims, check};
 use protocol_core::{Command, CommandId, IdSet, Operation, Protocol, Settings, SimulationSpec, Time};
 use serde::Serialize;
 
 use super::{Choice, Latency, QuorumError};
-use crate::run::{RunError, simulate};
-use crate::safety::{Claims, check};
 
 /// Commands that are counted, one after the other.
 const COMMANDS: u64 = 2_000;

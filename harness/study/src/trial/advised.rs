@@ -1,10 +1,11 @@
 //! Trying a recommendation: the current settings and what is recommended, side by side.
 
+use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::suite::Suite;
+
 use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict, side_by_side};
-use crate::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
-use crate::run::{Limits, Pair};
-use crate::scenario::{ExactPlan, Measure};
-use crate::suite::Suite;
 
 /// The goal by which a rule's change shows under the load that it is about; none for a change that no trial of a load
 /// can show, as one of what happens after a crash.
@@ -85,8 +86,9 @@ fn cut(plan: &mut ExactPlan, cell: &Cell) {
 mod tests {
     use std::collections::BTreeMap;
 
+    use consensus_bench_data::results::Effect;
+
     use super::*;
-    use crate::results::Effect;
 
     fn disturbed() -> BTreeMap<String, usize> {
         [("threads waited".to_string(), 12)].into()

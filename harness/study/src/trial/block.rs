@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
+use consensus_bench_data::results::{Better, Class, Metric, ScenarioResult};
+use consensus_bench_data::scenario::{Hooks, Measure, Phase, PhaseKind, Scenario};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::measure::disturbances;
+use consensus_bench_run::run::{ClosedStage, Pair, RunError, complete};
+use consensus_bench_stats::nearest_rank;
+
 use super::Sample;
-use crate::machine::{CpuTimes, run_delay_ns};
-use crate::measure::disturbances;
-use crate::progress::Progress;
-use crate::results::{Better, Class, Metric, ScenarioResult};
-use crate::run::{ClosedStage, Pair, RunError, complete};
-use crate::scenario::{Hooks, Measure, Phase, PhaseKind, Scenario};
-use crate::stats::nearest_rank;
 
 /// Of a block's length, what comes on top of it to warm up.
 const WARM_UP_SHARE: f64 = 0.25;

@@ -29,15 +29,14 @@ mod tests;
 
 use std::time::Duration;
 
+use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_run::run::{Pair, RunError};
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
 
-use crate::run::{Pair, RunError};
-use crate::scenario::{Measure, Scenario};
-
-pub use crate::results::{Goal, Sample, SettingValues};
 pub use advised::{goal_of, pair_of, verify};
 pub use block::open_loop;
+pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
 pub use side_by_side::{Plan, SideBySide, Verdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};
@@ -230,7 +229,7 @@ impl Trial {
     /// An error of the settings themselves, and a cluster that does not serve with them, are a
     /// [`TrialError::Run`].
     pub fn block(&self, settings: &SettingValues, length: Duration, seed: u64) -> Result<Sample, TrialError> {
-        if crate::interrupt::requested() {
+        if consensus_bench_load::interrupt::requested() {
             return Err(TrialError::Interrupted);
         }
         let pair = self.with(settings);
@@ -245,6 +244,6 @@ impl Trial {
             LoadKind::Open { rate_per_s } => block::open(&pair, rate_per_s, length, folder.path()),
         };
         // What was cut short is no measurement, and its failure does not count.
-        if crate::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }
+        if consensus_bench_load::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }
     }
 }

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_data::results::{Better, Effect};
+use consensus_bench_run::place::is_server;
+use consensus_bench_run::run::{Pair, RunError};
+use consensus_bench_stats::{
+    hodges_lehmann, hodges_lehmann_interval, log_ratios, median, order, signed_rank_p,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
-use crate::place::is_server;
-use crate::results::{Better, Effect};
-use crate::run::{Pair, RunError};
-use crate::stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, median, order, signed_rank_p};
 
 /// With fewer rounds no interval is sure enough.
 pub const FEWEST_ROUNDS: usize = 6;

@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
+use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind};
+use consensus_bench_run::run::Limits;
 use protocol_core::{Descriptor, Family, Protocol, Tunable};
 
 use super::*;
-use crate::run::Limits;
-use crate::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind};
 
 const SPEED: Tunable = Tunable::linear("speed_commands", (1.0, 9.0), 3.0).about("nothing");
 

@@ -1,13 +1,13 @@
 //! A real-time scenario in virtual time: the same cluster, links and load, with the costs of this machine where
 //! they were measured. What a simulation finds is a guess to be confirmed for real.
 
+use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
+use consensus_bench_run::run::{Pair, RunError};
+use consensus_bench_stats::Spread;
 use protocol_core::{SharedCores, SimulationSpec};
 
 use super::{LoadKind, Trial};
 use crate::calibration::{Calibration, WorkCosts};
-use crate::run::{Pair, RunError};
-use crate::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
-use crate::stats::Spread;
 
 /// Costs of work in nanoseconds where none were measured: in the order of what `calibrate` finds on a machine
 /// of today, so that work is scarce and what saves some shows. They show which of two settings is better, and

@@ -1,12 +1,12 @@
 //! A block in virtual time: as many commands as the scenario counts, on the first of its places and sizes.
 
+use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_run::run::{Pair, RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
+use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, SimulationSpec};
 
 use super::{LoadKind, Sample, Trial};
 use crate::calibration::{CostModel, FittedCell, WorkCosts};
-use crate::run::{Pair, RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
-use crate::scenario::{ExactPlan, Measure};
-use crate::stats::nearest_rank;
 
 /// Measures one.
 pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {

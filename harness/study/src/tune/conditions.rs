@@ -1,8 +1,9 @@
 //! Under which conditions a tuning's trials are made: what decides whether an earlier one knows anything of them.
 
-use crate::history::TrialConditions;
-use crate::machine;
-use crate::scenario::{Hooks, Scenario};
+use consensus_bench_data::machine;
+use consensus_bench_data::scenario::{Hooks, Scenario};
+use consensus_bench_records::history::TrialConditions;
+
 use crate::trial::{Trial, simulation_of};
 
 /// The conditions of a trial by a build of the program, on the machine with this fingerprint.

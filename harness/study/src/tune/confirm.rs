@@ -3,9 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::results::Better;
+
 use super::search::PENALTY;
 use super::{Changed, Finalist, Proposal, Space, TuneError, TuneOptions, Tuning};
-use crate::results::Better;
 use crate::trial::{Plan, SettingValues, SideBySide, Trial, Verdict, side_by_side};
 
 /// Rounds in which finalists are compared, and in which the best one is proven.

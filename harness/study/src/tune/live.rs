@@ -2,14 +2,14 @@
 
 use std::fmt::{Display, Formatter};
 
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_run::run::{LiveInterval, LiveLoad, RunError, live_real, live_virtual};
 use protocol_core::Tunable;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::aimd::{Aimd, settled};
 use super::{SpaceError, TuneError};
-use crate::machine::file_system::log_folder;
-use crate::run::{LiveInterval, LiveLoad, RunError, live_real, live_virtual};
 use crate::trial::{LoadKind, P99Target, SettingValues, Trial, TrialError, simulation_of};
 
 /// How far above the value at the start the tunable may go, when the start is no zero.

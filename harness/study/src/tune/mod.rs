@@ -20,12 +20,12 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::results::Effect;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::calibration::Calibration;
-use crate::results::Effect;
 use crate::trial::{Goal, LoadKind, P99Target, Sample, SettingValues, Trial, TrialError, Verdict, twin};
 
 pub use conditions::{conditions, this_program};

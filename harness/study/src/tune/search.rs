@@ -20,10 +20,11 @@ use rand_chacha::ChaCha8Rng;
 
 pub use proposal::Proposal;
 
+use consensus_bench_data::results::Better;
+use consensus_bench_stats::median;
+
 use super::space::{Point, Space};
 use super::{Tried, TuneError, TuneOptions};
-use crate::results::Better;
-use crate::stats::median;
 use crate::trial::{Sample, SettingValues, Trial};
 
 /// What the search may still take up when it ends, for every tunable: blocks that show what does not matter.

@@ -3,10 +3,10 @@
 //! Levels and not a continuum: doubling a batch may matter, a command more does not, and settings that are
 //! tried twice need not be run twice.
 
+use consensus_bench_data::scenario::StorageConfig;
 use protocol_core::{Role, Scale, StorageSpec, Tunable};
 use thiserror::Error;
 
-use crate::scenario::StorageConfig;
 use crate::trial::{SettingValues, Trial};
 
 /// On a logarithmic scale, doublings to either side of the value that is set.

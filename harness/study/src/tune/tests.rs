@@ -1,7 +1,7 @@
+use consensus_bench_data::results::Effect;
 use protocol_core::{Role, Scale, Timing, Tunable};
 
 use super::*;
-use crate::results::Effect;
 
 const LINGER: Tunable = Tunable::logarithmic("linger_us", (0.0, 1e6), 0.0).role(Role::Linger).live();
 

@@ -2,8 +2,9 @@
 
 use std::fmt::{Display, Formatter};
 
+use consensus_bench_data::output::with_own_command;
+
 use super::{Changed, Finalist, Tuning};
-use crate::output::with_own_command;
 use crate::trial::{SettingValues, Verdict};
 
 impl Display for Tuning {

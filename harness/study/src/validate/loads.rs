@@ -4,10 +4,11 @@
 use std::f64::consts::LN_2;
 use std::time::Duration;
 
+use consensus_bench_data::scenario::{NetworkConfig, Scenario, StorageConfig, TransportKind};
+use consensus_bench_run::place::is_server;
+use consensus_bench_run::suite::Registration;
+
 use super::Quantity;
-use crate::place::is_server;
-use crate::scenario::{NetworkConfig, Scenario, StorageConfig, TransportKind};
-use crate::suite::Registration;
 
 /// How far virtual time may be from real time, as a share.
 const AIM_P50: f64 = 0.10;

@@ -13,11 +13,12 @@ use serde::{Deserialize, Serialize};
 pub use loads::{Load, LoadKind, loads};
 pub use text::{markdown, text};
 
+use consensus_bench_load::interrupt;
+use consensus_bench_run::place;
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::Registration;
+
 use crate::calibration::{Calibration, is_not_simulated};
-use crate::interrupt;
-use crate::place;
-use crate::run::RunError;
-use crate::suite::Registration;
 
 /// How thoroughly to validate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

@@ -3,20 +3,21 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{Effort, Load, LoadKind, Quantity};
-use crate::calibration::{Calibration, measure_rare_flushes, slowness};
-use crate::machine::CpuTimes;
-use crate::machine::run_delay_ns;
-use crate::place::is_server;
-use crate::progress::Progress;
-use crate::results::ScenarioResult;
-use crate::run::{ClosedStage, RunError, complete};
-use crate::scenario::{
+use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_data::machine::run_delay_ns;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{
     FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Phase, PhaseKind, Scenario, StorageConfig,
 };
-use crate::stats::Spread;
-use crate::suite::Registration;
-use crate::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::place::is_server;
+use consensus_bench_run::run::{ClosedStage, RunError, complete};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_stats::Spread;
+
+use super::{Effort, Load, LoadKind, Quantity};
+use crate::calibration::{Calibration, measure_rare_flushes, slowness};
 
 const ROUND_LIMIT: Duration = Duration::from_secs(60);
 const WARM_UP_S: f64 = 0.3;

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::scenario::{Arrivals, StorageConfig};
+use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_stats::{Spread, median, nearest_rank};
 use protocol_core::{Settings, SharedCores, SimulationSpec};
 
 use super::real::Block;
 use super::{Load, LoadKind, Quantity};
 use crate::calibration::{Calibration, CostModel, WorkCosts};
-use crate::run::{RunError, VirtualCluster, VirtualOpenLoop};
-use crate::scenario::{Arrivals, StorageConfig};
-use crate::stats::{Spread, median, nearest_rank};
-use crate::suite::Registration;
 
 const WARM_UP_COMMITS: u64 = 200;
 /// Times of flushes that stand for one spread of them.

@@ -1,7 +1,8 @@
 //! A validation as a table for terminals, and as Markdown.
 
+use consensus_bench_records::table::{empty_table, lines_of, quantity};
+
 use super::{Comparison, Validation};
-use crate::table::{empty_table, lines_of, quantity};
 
 const HEADS: [&str; 9] =
     ["protocol", "load", "quantity", "real", "range of blocks", "virtual", "error", "aim", ""];

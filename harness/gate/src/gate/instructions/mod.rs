@@ -14,6 +14,12 @@ use std::time::Instant;
 pub(crate) use program::count_work;
 pub use summary::{Counted, Per};
 
+use consensus_bench_data::child::PartError;
+use consensus_bench_data::exit::EXIT_UNSAFE;
+use consensus_bench_data::results::Better;
+use consensus_bench_records::compare::ExactValues;
+use consensus_bench_run::suite::Suite;
+
 use self::program::{Asked, USUAL_TIME};
 use self::summary::ROW_PREFIX;
 use super::error::GateError;
@@ -24,13 +30,8 @@ use super::sides::io;
 use super::source::{SAME_LAYOUT, workspace};
 use super::tiers::{Gate, broken_promise, not_run as tier_not_run, ran};
 use super::values::{Known, Reference, judge_values};
-use crate::child::PartError;
-use crate::compare::ExactValues;
-use crate::exit::EXIT_UNSAFE;
 use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
-use crate::results::Better;
-use crate::suite::Suite;
 
 /// How counts of this machine are committed.
 const COMMIT_THEM: &str = "cargo consensus-bench baseline instructions";

@@ -6,16 +6,16 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use consensus_bench_data::child::{PartError, QUICK, ask, ask_within};
+use consensus_bench_records::compare::ExactValues;
+use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
+use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
 use super::layout;
 use super::{InstructionsError, ROW_PREFIX, has_valgrind};
-use crate::child::{PartError, QUICK, ask, ask_within};
-use crate::compare::ExactValues;
 use crate::part::{CountedWork, Part};
-use crate::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
-use crate::suite::{Suite, SuiteError};
 
 /// Commits that are counted, and the fewest of a protocol whose commits take long.
 const COMMITS: u64 = 1_024;

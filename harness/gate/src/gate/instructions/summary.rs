@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_records::compare::ExactValues;
 use serde::{Deserialize, Serialize};
 
 use super::InstructionsError;
-use crate::compare::ExactValues;
 
 /// Of gungraun's summaries. Another one may mean other things by the same names.
 const SUMMARY_VERSION: &str = "7";

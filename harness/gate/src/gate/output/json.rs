@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use consensus_bench_data::files::{Document, FileError};
 use thiserror::Error;
 
-use crate::files::{Document, FileError};
 use crate::report::{GATE_SCHEMA_VERSION, GateReport};
 
 const REPORT: Document = Document { what: "report of a gate", version: GATE_SCHEMA_VERSION };

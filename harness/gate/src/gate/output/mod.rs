@@ -15,9 +15,9 @@ pub(super) mod samples;
 use std::path::Path;
 
 use clap::ValueEnum;
+use consensus_bench_data::files::{FileError, write_atomically};
 use thiserror::Error;
 
-use crate::files::{FileError, write_atomically};
 use crate::report::GateReport;
 
 pub use json::ReportError;

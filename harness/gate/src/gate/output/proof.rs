@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use clap::ValueEnum;
+use consensus_bench_data::files::{FileError, write_atomically};
 
 use super::markdown::text;
 use super::proof_words::{
     change, headline, measured_name, rests_on_less, sentences, size, thousands, values,
 };
 use super::wording::clean;
-use crate::files::{FileError, write_atomically};
 use crate::gate::prove::{Proof, ProofVerdict};
 use crate::report::{Side, Tier};
 

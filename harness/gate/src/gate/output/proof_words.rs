@@ -1,10 +1,11 @@
 //! What a proof says, in sentences for someone who has never seen one.
 
+use consensus_bench_data::results::Better;
+use consensus_bench_records::table::quantity;
+
 use super::wording::clean;
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
 use crate::report::{Finding, FindingVerdict};
-use crate::results::Better;
-use crate::table::quantity;
 
 /// Broken promises that are told; one is enough to refuse a change.
 const MOST_BROKEN: usize = 3;

@@ -1,12 +1,12 @@
 //! Reports that the tests of all formats start from.
 
+use consensus_bench_data::results::Better;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
 use crate::gate::prove::samples::machine;
 use crate::report::*;
-use crate::results::Better;
 
 fn finding(row: &str, metric: &str, unit: &str, verdict: FindingVerdict) -> Finding {
     Finding {

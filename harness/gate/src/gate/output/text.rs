@@ -2,10 +2,10 @@
 //! do the same again.
 
 use comfy_table::ContentArrangement;
+use consensus_bench_records::table::{empty_table, lines_of};
 
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
-use crate::table::{empty_table, lines_of};
 
 /// Columns of the terminal that is written for.
 const WIDTH: u16 = 100;

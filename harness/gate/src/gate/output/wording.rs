@@ -1,11 +1,12 @@
 //! Findings in words and numbers, the same in every format.
 
-use crate::output::printable;
+use consensus_bench_data::output::printable;
+use consensus_bench_records::table::quantity::{self, NOTHING};
+
 use crate::report::{
     Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, Shift, Side, Tier, TierReport,
     TierStatus,
 };
-use crate::table::quantity::{self, NOTHING};
 
 /// Number of metrics to name that differ between identical programs.
 const ALARMS_NAMED: usize = 5;
@@ -327,7 +328,7 @@ mod tests {
         #[test]
         fn any_text_becomes_one_line(text in any::<String>()) {
             let clean = clean(&text);
-            prop_assert!(!clean.chars().any(crate::output::is_unseen));
+            prop_assert!(!clean.chars().any(consensus_bench_data::output::is_unseen));
             prop_assert_eq!(&super::clean(&clean), &clean);
         }
     }

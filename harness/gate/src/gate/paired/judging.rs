@@ -3,6 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::results::Better;
+use consensus_bench_stats as stats;
+
 use super::{BASE, COPY, Contest, HEAD, Outcome, row};
 use crate::pair::{
     Blocks, Evidence, Judged, Noise, PAIRED_METRICS, Rules, Stage, is_quiet, judge, judge_all, pairs_of,
@@ -10,8 +13,6 @@ use crate::pair::{
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Tier};
-use crate::results::Better;
-use crate::stats;
 
 /// The metric that does not depend on who else used the machine's cores.
 const CPU_TIME: &str = "cpu_ns_per_commit";

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use consensus_bench_data::child::run_to_end;
 use serde::Serialize;
 
 use super::{ProveError, first_error};
-use crate::child::run_to_end;
 use crate::gate::source::cargo::flags;
 use crate::gate::source::metadata::{Metadata, Package};
 

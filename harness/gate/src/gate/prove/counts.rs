@@ -1,12 +1,13 @@
 //! What a commit costs in virtual time, by the programs of both sides, and which of these counts changed.
 
-use crate::compare::{ExactValues, row_of};
+use consensus_bench_data::results::{Better, Metric};
+use consensus_bench_records::compare::{ExactValues, row_of};
+
 use crate::gate::error::GateError;
 use crate::gate::exact::{Counted, counted_scenarios, judge_counts};
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, ran};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
-use crate::results::{Better, Metric};
 
 /// Room for the rounding of a ratio.
 const ROUNDING: f64 = 1e-9;

@@ -1,8 +1,9 @@
 //! Proofs that tests of verdicts and formats start from.
 
+use consensus_bench_data::results::{Better, Machine};
+
 use super::{Conformance, FailedTest, PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Side, Tier, TierReport, TierStatus};
-use crate::results::{Better, Machine};
 
 pub(in crate::gate) fn machine() -> Machine {
     Machine {

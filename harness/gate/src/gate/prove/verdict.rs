@@ -1,13 +1,13 @@
 //! What a proof is, as plain data, and what follows from it.
 
+use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
+use consensus_bench_data::results::Machine;
 use serde::Serialize;
 
 use super::conformance::Conformance;
 use super::counts::{ChangedCount, Role, changed_counts, is_worse};
 use super::library::Library;
-use crate::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
 use crate::report::{Effect, Finding, FindingVerdict, Shift, Side, TierReport};
-use crate::results::Machine;
 
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;

@@ -6,9 +6,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use consensus_bench_data::files::write_atomically;
 use serde::{Deserialize, Serialize};
-
-use crate::files::write_atomically;
 
 /// What is kept of a worktree.
 #[derive(Debug, Serialize, Deserialize)]

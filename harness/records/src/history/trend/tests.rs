@@ -1,9 +1,10 @@
 use std::path::Path;
 
+use consensus_bench_data::files;
+use consensus_bench_data::results::{Class, Metric, Outcome, RunResults, ScenarioResult};
+
 use super::*;
-use crate::files;
 use crate::history::{Filter, History, Retention, SeriesOptions};
-use crate::results::{Class, Metric, Outcome, RunResults, ScenarioResult};
 
 const P99: &str = "response_ns_p99";
 const COUNT: &str = "messages_per_commit";

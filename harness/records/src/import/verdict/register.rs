@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_run::safety::search::Effect;
+
 use super::timeline::{Finding, Refused, Timeline, Touch};
 use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Value, Values};
-use crate::safety::search::Effect;
 
 impl Judge {
     fn find(&mut self, name: &str, finding: Finding) {

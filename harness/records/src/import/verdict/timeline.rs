@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_run::safety::linearizable::{Broken, Register};
+use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
+
 use super::{Action, NIL, Operation, Value, Values};
-use crate::safety::linearizable::{Broken, Register};
-use crate::safety::search::{Effect, Found, Moment, search};
 
 /// What an operation did to a register, or saw there.
 #[derive(Clone, Copy)]

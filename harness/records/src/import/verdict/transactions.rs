@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Action, Judge, NIL, Operation, Outcome, Value, Values};
-use crate::safety::transactions::{
+use consensus_bench_run::safety::transactions::{
     Anomaly, AppendedTwice, Fate, Link, Promise, Step, Transaction, Why, check as check_all,
 };
+
+use super::{Action, Judge, NIL, Operation, Outcome, Value, Values};
 
 pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promise) {
     let leave = |judge: &mut Judge, why: String| judge.leave(format!("the transactions: {why}"));

@@ -1,7 +1,8 @@
 //! From values to places: scales, their ends, and ticks that people would choose.
 
+use consensus_bench_records::table::quantity;
+
 use super::chart::{Axis, Scale};
-use crate::table::quantity;
 
 /// Ticks on an axis, about.
 const TICKS: f64 = 5.0;

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
+
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::{Material, Rows};
-use crate::results::{ExactCell, ScenarioResult};
 
 const ABOUT: &str = "Counted in virtual time, and so the same on every machine. Dashed lines without marks are the \
                      floor of each protocol's kind: a line that lies on its floor sends the minimum.";

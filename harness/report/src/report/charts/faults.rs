@@ -1,9 +1,10 @@
 //! Faults: commits around each of them, and how long it took to come back.
 
+use consensus_bench_data::results::{FaultCycle, FaultResult, Metric, ScenarioResult};
+
 use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{View, card, ids, view};
 use crate::report::material::{Material, Rows};
-use crate::results::{FaultCycle, FaultResult, Metric, ScenarioResult};
 
 const OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched stretch is how long it lasts. \
                       A line at zero is an outage. The cycle with the median outage is shown.";

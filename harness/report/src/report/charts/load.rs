@@ -1,9 +1,10 @@
 //! Latency against throughput: how much a protocol holds before its latency leaves the ground.
 
+use consensus_bench_data::results::{CurvePoint, ThroughputSummary};
+
 use super::chart::{Axis, Card, ChartData, Point, Reference, Scale, Series, Style};
 use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
-use crate::results::{CurvePoint, ThroughputSummary};
 
 const ABOUT: &str = "Each mark is a fixed rate, offered for a while; to the right is more, below is faster. \
                      The last full mark of a line is its knee: the highest rate that held the target.";

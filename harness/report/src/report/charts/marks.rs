@@ -1,11 +1,11 @@
 //! What all pictures are made of: their frame, numbers, marks and titles.
 
+use consensus_bench_records::table::quantity;
 use maud::{Markup, html};
 
 use super::axes::{percentile, tick_label};
 use super::chart::{Axis, ChartData, Form, Point, Scale, Series};
 use crate::report::identity::{Look, Looks};
-use crate::table::quantity;
 
 /// The frame of a picture: its size, and what it says to those who don't see it.
 pub(super) fn picture(chart: &ChartData, width: f64, height: f64, inside: Markup) -> Markup {

@@ -1,9 +1,10 @@
 //! What happened when: commits, latency and failures of the load's intervals, and samples of resources.
 
+use consensus_bench_data::results::{Interval, ResourceSample, ScenarioResult};
+
 use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
 use super::{card, ids, view};
 use crate::report::material::{Material, Rows};
-use crate::results::{Interval, ResourceSample, ScenarioResult};
 
 const LOAD: &str = "Intervals of the load, all phases one after the other; phases are shaded. A line that \
                     leaves the dashed one is a system that no longer keeps up. A load that rises until \

@@ -1,10 +1,11 @@
 //! Where the time of a request goes: its parts, one after the other.
 
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_load::load::Part;
+
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
-use crate::load::Part;
 use crate::report::material::{Material, Rows};
-use crate::results::ScenarioResult;
 
 const ABOUT: &str = "Means of acknowledged requests, from the moment they were sent; the parts add up to the service \
                      time. What is longest is where to look first.";

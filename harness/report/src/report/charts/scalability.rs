@@ -1,9 +1,10 @@
 //! Throughput by clients and by replicas, with the law that was fitted to it.
 
+use consensus_bench_data::results::{Scalability, ScalabilityCell, ScenarioResult, UslFit};
+
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::{Material, Rows};
-use crate::results::{Scalability, ScalabilityCell, ScenarioResult, UslFit};
 
 const ABOUT: &str = "Closed loops: each client sends its next request when the last one is answered. Lines without \
                      marks are the Universal Scalability Law, fitted to the marks; where it bends, more clients only \

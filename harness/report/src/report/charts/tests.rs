@@ -1,15 +1,15 @@
 //! Golden pictures of the stored run, and what must hold for any data.
 
+use consensus_bench_data::results::RunResults;
+use consensus_bench_data::store::Store;
+use consensus_bench_records::history::{History, Retention};
 use maud::Render;
 use proptest::prelude::*;
 
 use super::chart::{Axis, Band, Form, Point, Reference, Scale, Series, Style};
 use super::*;
-use crate::history::{History, Retention};
 use crate::report::identity::Looks;
 use crate::report::samples;
-use crate::results::RunResults;
-use crate::store::Store;
 
 /// One element on a line, so that a change of a picture can be read.
 fn pretty(chart: &ChartData, looks: &Looks) -> String {

@@ -1,9 +1,10 @@
 //! Where replicas stood in virtual time.
 
+use consensus_bench_data::topology::{self, Topology};
+
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::Material;
-use crate::topology::{self, Topology};
 
 const ABOUT: &str =
     "One-way delays between places; distances on the map follow the delays, as far as a plane allows.";
@@ -49,9 +50,10 @@ fn chart(topology: &Topology) -> ChartData {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::scenario::{ExactPlan, Measure};
+
     use super::*;
     use crate::report::samples;
-    use crate::scenario::{ExactPlan, Measure};
 
     #[test]
     fn a_topology_of_a_file_is_drawn_as_it_was_and_each_once() {

@@ -1,10 +1,11 @@
 //! Metrics over earlier runs, and where their level changed.
 
+use consensus_bench_records::history::{Direction, Trend, timestamp};
+use consensus_bench_records::table::quantity;
+
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
-use crate::history::{Direction, Trend, timestamp};
 use crate::report::material::{Material, TRENDS_OF};
-use crate::table::quantity;
 
 const ABOUT: &str = "Earlier runs on this machine with the same scenario and settings, oldest first. A \
                      hollow mark begins a new level: a change that chance does not explain.";

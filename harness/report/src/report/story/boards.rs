@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::analysis::are_peers;
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words};
+
 use super::{Board, Group, is_rising, matrix, row};
-use crate::analysis::are_peers;
-use crate::output::printable;
 use crate::report::charts::ids;
 use crate::report::material::{Material, Rows};
-use crate::results::{Better, Metric, ScenarioResult, guarantee_in_words};
 
 /// Measures from which costs are taken, in this order: under one constant load costs compare best.
 const COSTS_FROM: [&str; 6] = ["resources", "load", "latency", "throughput", "exact", "scalability"];

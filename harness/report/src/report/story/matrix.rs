@@ -1,10 +1,11 @@
 //! Every protocol under every scenario: one number each, the one that the scenario is about.
 
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of};
+use consensus_bench_data::scenario::{Measure, Series};
+
 use super::{is_rising, metric_of, shown};
-use crate::output::printable;
 use crate::report::material::{Material, Rows};
-use crate::results::{ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of};
-use crate::scenario::{Measure, Series};
 
 /// A table of protocols and scenarios.
 #[derive(Clone, Debug)]

@@ -1,9 +1,9 @@
 //! Whether a protocol met what is asked of it: fast enough, with room on the machine, and without growing.
 
-use crate::results::{Better, Metric, Resource, ScenarioResult};
-use crate::scenario::{Measure, Target};
-use crate::table::{quantity, shows_numbers};
-use crate::threshold::{Kept, kept};
+use consensus_bench_data::results::{Better, Metric, Resource, ScenarioResult};
+use consensus_bench_data::scenario::{Measure, Target};
+use consensus_bench_data::threshold::{Kept, kept};
+use consensus_bench_records::table::{quantity, shows_numbers};
 
 /// Share of the machine's CPU that a load may take, at most.
 const CPU_AT_MOST: f64 = 0.8;

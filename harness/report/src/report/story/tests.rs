@@ -1,9 +1,10 @@
 //! Verdicts: who won, by how much, how sure.
 
+use consensus_bench_data::results::RunResults;
+use consensus_bench_data::threshold::Kept;
+
 use super::*;
 use crate::report::samples;
-use crate::results::RunResults;
-use crate::threshold::Kept;
 
 fn metric(value: f64) -> Metric {
     let run = samples::run();
@@ -277,7 +278,7 @@ fn what_one_scenario_does_not_have_is_taken_from_the_next() {
 fn one_protocol_under_two_networks_keeps_its_look_and_its_line() {
     let mut results = of_scenario("resources");
     let mut durable = results[0].clone();
-    durable.scenario.storage = crate::scenario::StorageConfig::Wal;
+    durable.scenario.storage = consensus_bench_data::scenario::StorageConfig::Wal;
     results.push(durable);
     let story = Story::of(&alone(results));
     let rows: Vec<(&str, &str)> = story.costs[0][0]

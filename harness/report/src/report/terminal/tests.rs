@@ -1,9 +1,10 @@
 //! The summary as a reader meets it.
 
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::scenario::StorageConfig;
+
 use super::*;
 use crate::report::samples;
-use crate::results::Outcome;
-use crate::scenario::StorageConfig;
 
 #[test]
 fn the_summary_is_eighty_columns_and_says_the_same_without_colours() {

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::load::{ClosedLoop, SpanTotals};
+
 use super::super::{Pair, RunError};
 use super::stage::Stage;
-use crate::load::{ClosedLoop, SpanTotals};
-use crate::results::Safety;
 use crate::safety::Claims;
-use crate::scenario::Scenario;
 
 /// A cluster with its closed loop.
 pub struct ClosedStage {

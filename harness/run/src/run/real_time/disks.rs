@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::scenario::DiskTrouble;
 use protocol_core::{Fault, Observation, ReplicaId, patient};
 
 use super::super::blow::{Blow, Setback};
 use super::super::standing::is_led;
 use super::scene::Scene;
 use crate::measure::DiskCycle;
-use crate::scenario::DiskTrouble;
 
 /// How long the cluster and the replica may take to come back by themselves, before the replica is restarted.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -3,13 +3,13 @@
 
 use std::cell::RefCell;
 
+use consensus_bench_data::results::FaultCycle;
+use consensus_bench_load::load::Ended;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
 use super::super::standing::{is_led, view};
-use crate::load::Ended;
 use crate::measure::{FaultMarks, Succession};
-use crate::results::FaultCycle;
 
 /// Time before the fault that is shown, and after the first answer.
 const AROUND_NS: u64 = 200_000_000;

@@ -5,6 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::scenario::{FaultPlan, Phase, PhaseKind, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Book, OpenLoop, Pacer, Trace, drain, run_phase};
+use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
 use super::super::{Pair, RunError};
@@ -12,12 +17,7 @@ use super::failover::Sights;
 use super::phases::await_first_commit;
 use super::scene::Scene;
 use super::stage::Stage;
-use crate::interrupt;
-use crate::load::{Book, OpenLoop, Pacer, Trace, drain, run_phase};
-use crate::machine::{Side, keep_to_cores_of};
-use crate::progress::Progress;
 use crate::safety::{Claims, Registers};
-use crate::scenario::{FaultPlan, Phase, PhaseKind, Scenario};
 
 /// The load is sent in phases of this length, until the last cycle is over.
 const SLICE_S: f64 = 1.0;

@@ -3,6 +3,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::files::{file_name, write_atomically};
+use consensus_bench_data::results::{FaultCycle, FaultResult, Metric, Outcome, Safety, ScenarioResult};
+use consensus_bench_data::scenario::{DiskTrouble, FaultKind, FaultPlan, PlannedFault, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Ended, Trace};
+use consensus_bench_load::progress::Progress;
 use protocol_core::{Observation, ReplicaId, check_size};
 
 use super::super::blow::Setback;
@@ -13,17 +19,11 @@ use super::failover::{Failover, Sights};
 use super::fault_load::under_load;
 use super::scene::{Scene, sleep, sleep_until, wait_for_next_look};
 use super::stage::Stage;
-use crate::files::{file_name, write_atomically};
-use crate::interrupt;
-use crate::load::{Ended, Trace};
 use crate::measure::{
     DiskCycle, FaultMarks, Succession, disk_metrics, fault_cycle, fault_metrics, fault_metrics_of_scenario,
     keep_one_timeline, read_metrics, restart_metric, succession_metrics,
 };
 use crate::place::{no_fault_of, runs_already};
-use crate::progress::Progress;
-use crate::results::{FaultCycle, FaultResult, Metric, Outcome, Safety, ScenarioResult};
-use crate::scenario::{DiskTrouble, FaultKind, FaultPlan, PlannedFault, Scenario};
 
 /// Gives every fault of the plan, and fills the result with what was measured.
 pub(crate) fn run(

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
+use consensus_bench_data::output::say;
+use consensus_bench_data::scenario::{Phase, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{
+    Book, OpenLoop, Others, Pacer, PartOfPhase, Recorder, Share, drain, run_phase_with_others,
+};
+use consensus_bench_load::progress::Progress;
 use protocol_core::{Cluster, IdSet};
 use protocol_live::said_to_us;
 use serde::{Deserialize, Serialize};
 
 use super::machine_record::MachineRecord;
-use crate::interrupt;
-use crate::load::{
-    Book, OpenLoop, Others, Pacer, PartOfPhase, Recorder, Share, drain, run_phase_with_others,
-};
-use crate::output::say;
-use crate::progress::Progress;
-use crate::scenario::{Phase, Scenario};
 use crate::suite::Suite;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 

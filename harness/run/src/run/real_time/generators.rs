@@ -8,6 +8,13 @@ use std::io;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::scenario::Phase;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{
+    OpenLoop, Others, Pacer, PhaseRecord, Recorder, Share, Turns, drain, run_phase_in_turns,
+    run_phase_with_others,
+};
 use protocol_core::{Cluster, patient};
 use protocol_live::Talk;
 use serde_json::json;
@@ -15,16 +22,9 @@ use serde_json::json;
 use super::super::{Pair, RunError};
 use super::generator::{Answer, GeneratorPart, Order};
 use super::machine_record::MachineRecord;
-use crate::interrupt;
-use crate::load::{
-    OpenLoop, Others, Pacer, PhaseRecord, Recorder, Share, Turns, drain, run_phase_in_turns,
-    run_phase_with_others,
-};
 use crate::measure::{GeneratorRecord, names_of_generators};
 use crate::place::ask_on_hosts;
-use crate::results::Metric;
 use crate::safety::Claims;
-use crate::scenario::Phase;
 
 /// Rounds in which the clocks of two processes are compared; the fastest counts.
 const ROUNDS: usize = 16;

@@ -1,7 +1,7 @@
 //! The highest rate that holds a target, by bisection over the offered rate.
 
-use crate::results::KneeLimit;
-use crate::scenario::{KneeSearch, Measure, Scenario};
+use consensus_bench_data::results::KneeLimit;
+use consensus_bench_data::scenario::{KneeSearch, Measure, Scenario};
 
 /// Confirming probes that may fail before the search gives up.
 const MOST_CONFIRMATIONS: usize = 12;
@@ -119,8 +119,9 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::scenario::parse;
+
     use super::*;
-    use crate::scenario::parse;
 
     const SEARCH: KneeSearch = KneeSearch {
         start_per_s: 1_000.0,

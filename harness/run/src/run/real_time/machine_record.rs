@@ -1,18 +1,17 @@
 //! What the control threads know of a phase.
 
+use consensus_bench_load::load::{Book, OutsideStalls, Pacer};
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
-
-use crate::load::{Book, OutsideStalls, Pacer};
 
 /// What the control threads know of a phase.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct MachineRecord {
     pub(super) outside_stalls: Vec<OutsideStalls>,
     /// How late they woke up.
-    #[serde(with = "crate::load::encoded")]
+    #[serde(with = "consensus_bench_load::load::encoded")]
     pub(super) delays: Histogram<u64>,
     /// Those of the CPU quota in the meantime.
     #[serde(default)]

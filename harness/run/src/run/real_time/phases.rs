@@ -5,6 +5,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::advice::bottlenecks;
+use consensus_bench_data::files::file_name;
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::results::{
+    CurvePoint, Knee, Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
+};
+use consensus_bench_data::scenario::{KneeSearch, Measure, Phase, PhaseKind, Ramp, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Book, OpenLoop, Pacer, PhaseRecord, Recorder, Turns, drain};
+use consensus_bench_load::progress::Progress;
 use hdrhistogram::Histogram;
 use protocol_core::{Answers, Cluster, Command, Floors, Reply, Request};
 
@@ -13,26 +23,16 @@ use super::generators::Generators;
 use super::knee::{self, Verdict};
 use super::machine_record::{MachineRecord, outside_stalls};
 use super::stage::Stage;
-use crate::advice::bottlenecks;
-use crate::files::file_name;
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
-use crate::interrupt;
-use crate::load::{Book, OpenLoop, Pacer, PhaseRecord, Recorder, Turns, drain};
-use crate::machine::{Side, keep_to_cores_of};
 use crate::measure::{
     GeneratorRecord, Steadiness, conduct_of_phase, derived_metrics, disturbances,
     disturbances_outside_stalls, interval, latency_metrics, metrics_outside_stalls, phase_metrics,
     reads_apart,
 };
 use crate::place::most_per_s;
-use crate::progress::Progress;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
-use crate::results::{
-    CurvePoint, Knee, Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
-};
 use crate::safety::{Claims, Registers};
-use crate::scenario::{KneeSearch, Measure, Phase, PhaseKind, Ramp, Scenario};
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
 /// How long a first command is waited for before another is sent.

@@ -3,6 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::results::{FaultResult, Safety};
+use consensus_bench_data::scenario::{FaultPlan, Procedure, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
 use protocol_core::{Change, ChangeError, Fault, Observation, ReplicaId, Standing};
 
 use super::super::operator::{Operated, Script};
@@ -11,11 +15,7 @@ use super::failover::Sights;
 use super::fault_load::under_load;
 use super::scene::{Scene, sleep};
 use super::stage::Stage;
-use crate::interrupt;
 use crate::measure::{change_metrics, fault_cycle, fault_metrics, transfer_floor};
-use crate::progress::Progress;
-use crate::results::{FaultResult, Safety};
-use crate::scenario::{FaultPlan, Procedure, Scenario};
 
 /// Carries it out in every cycle, with so many replicas.
 pub(crate) fn measure(

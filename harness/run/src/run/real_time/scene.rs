@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::Book;
 use protocol_core::{Fault, Observation, ReplicaId};
 
 use super::super::RunError;
 use super::super::blow::{Blow, Setback};
 use super::failover::Sights;
 use super::stage::Stage;
-use crate::interrupt;
-use crate::load::Book;
 
 /// How often the cluster is looked at while waiting for something …
 const LOOK_EVERY: Duration = Duration::from_millis(2);

@@ -7,6 +7,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
+use consensus_bench_data::machine::calibrate_fsync;
+use consensus_bench_data::results::{FsyncCalibration, Metric, OF, Safety};
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_load::interrupt;
 use protocol_core::{
     Cluster, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError, Observation, ReplicaId, Span,
 };
@@ -15,11 +19,7 @@ use tokio::runtime::Handle;
 
 use super::super::{Limits, Pair, RunError};
 use crate::host::{Host, HostError};
-use crate::interrupt;
-use crate::machine::calibrate_fsync;
-use crate::results::{FsyncCalibration, Metric, OF, Safety};
 use crate::safety::{Claims, settle_and_check_with, stopped};
-use crate::scenario::{Scenario, StorageConfig};
 
 /// A launched cluster. Dropping it stops the cluster and removes its logs.
 pub struct Stage {

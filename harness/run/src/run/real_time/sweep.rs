@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::analysis::{Rounds, scalability};
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, Sweep};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
 use protocol_core::check_size;
 
 use super::super::{Pair, RunError};
 use super::closed::ClosedStage;
-use crate::analysis::{Rounds, scalability};
-use crate::interrupt;
-use crate::progress::Progress;
-use crate::results::{Outcome, ScenarioResult};
-use crate::scenario::{Scenario, Sweep};
 
 /// A round may take this long before the cluster counts as hung.
 const ROUND_LIMIT: Duration = Duration::from_secs(60);

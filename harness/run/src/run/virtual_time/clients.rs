@@ -1,6 +1,7 @@
 //! The clients' side of a cluster in virtual time: requests go in, their ends come out, and what clients were
 //! promised is kept for the safety check. When to send what is up to the loads that are built on it.
 
+use consensus_bench_data::results::Safety;
 use protocol_core::{
     Answered, CommandId, CommandSource, IdSet, LaunchError, Protocol, Simulation, SimulationSpec, Time,
 };
@@ -9,7 +10,6 @@ use super::super::RunError;
 use super::simulated::SECOND_NS;
 use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
-use crate::results::Safety;
 use crate::safety::{Claims, Registers, check};
 
 /// A command that takes longer than this in virtual time is not waited for.

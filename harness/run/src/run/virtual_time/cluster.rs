@@ -3,6 +3,10 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::load::Schedule;
+use consensus_bench_stats::Spread;
 use protocol_core::simulation::waking_ns;
 use protocol_core::{Fault, Observation, Protocol, SimulationSpec, Time};
 use rand::{Rng, SeedableRng};
@@ -11,11 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use super::super::RunError;
 use super::clients::VirtualClients;
 use super::simulated::{NEVER, SETTLING_NS};
-use crate::load::Schedule;
 use crate::measure::{Latencies, Looks};
-use crate::results::Safety;
-use crate::scenario::Arrivals;
-use crate::stats::Spread;
 
 /// Looks at the cluster during an open loop.
 const LOOKS: u64 = 32;

@@ -2,6 +2,14 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{
+    ExactCell, ExactResult, Metric, Outcome, Places, Safety, ScenarioResult,
+};
+use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::topology;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
 use protocol_core::{ClientRule, CommandId, Fault, LaunchError, Observation, Order, SimulationSpec, Time};
 
 use super::super::{Pair, RunError};
@@ -10,17 +18,11 @@ use super::exact_open;
 use super::reads::costs_of_reads;
 use super::simulated::{NEVER, SETTLING_NS, spec, uniform_delay};
 use crate::costs::CostModel;
-use crate::interrupt;
 use crate::measure::{
     Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
     dissemination_metrics, exact_metrics, growth_fits, growth_metrics,
 };
-use crate::output::printable;
-use crate::progress::Progress;
 use crate::resources::ThreadHeapCounts;
-use crate::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety, ScenarioResult};
-use crate::scenario::ExactPlan;
-use crate::topology;
 
 /// Looks at the cluster while commands are counted.
 const LOOKS: u64 = 32;

@@ -1,15 +1,15 @@
 //! Open loops in virtual time at every offered rate of an exact plan, each on its own cluster.
 
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
 use protocol_core::SimulationSpec;
 
 use super::super::{Pair, RunError};
 use super::cluster::{VirtualCluster, VirtualOpenLoop};
-use crate::interrupt;
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics};
-use crate::output::printable;
-use crate::progress::Progress;
-use crate::results::{Class, ExactCell, ExactResult, Outcome, ScenarioResult};
-use crate::scenario::ExactPlan;
 
 /// Adds a cell per topology, size and rate to what was found of the closed loops. `spec` says what the
 /// cluster of a topology and a size is.

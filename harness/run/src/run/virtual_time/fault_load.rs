@@ -1,15 +1,15 @@
 //! An open loop in virtual time: several clients, each sending at equal distances whatever becomes of its
 //! requests, and the end of every single one.
 
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::{Scenario, VirtualFaultPlan};
+use consensus_bench_load::load::Ended;
 use protocol_core::{Protocol, SimulationSpec, Time};
 use rand::Rng;
 
 use super::super::RunError;
 use super::clients::VirtualClients;
 use super::simulated::{SECOND_NS, SETTLING_NS};
-use crate::load::Ended;
-use crate::results::Safety;
-use crate::scenario::{Scenario, VirtualFaultPlan};
 
 /// What became of one request, in nanoseconds of virtual time.
 struct Sent {

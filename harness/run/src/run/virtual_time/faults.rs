@@ -3,6 +3,10 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::results::{ExactResult, FaultCycle, FaultResult, Outcome, Safety, ScenarioResult};
+use consensus_bench_data::scenario::{DiskTrouble, PlannedFault, VirtualFaultPlan};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
 use protocol_core::{Fault, LaunchError, Observation, ReplicaId};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -13,14 +17,10 @@ use super::super::standing::{all_delivered, is_led, most_delivered, view};
 use super::super::{Pair, RunError};
 use super::fault_load::VirtualLoad;
 use super::simulated::{SECOND_NS, spec};
-use crate::interrupt;
 use crate::measure::{
     DiskCycle, FaultMarks, fault_cycle, fault_metrics_of_scenario, keep_one_timeline, virtual_disk_metrics,
     virtual_fault_metrics,
 };
-use crate::progress::Progress;
-use crate::results::{ExactResult, FaultCycle, FaultResult, Outcome, Safety, ScenarioResult};
-use crate::scenario::{DiskTrouble, PlannedFault, VirtualFaultPlan};
 
 /// Before the first look at a new cluster: what waited for its first leader is answered by then.
 const STARTED_NS: u64 = SECOND_NS / 10;

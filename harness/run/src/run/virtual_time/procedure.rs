@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::results::{FaultCycle, FaultResult, Metric, Safety};
+use consensus_bench_data::scenario::{Procedure, VirtualFaultPlan};
 use protocol_core::{
     Change, ChangeError, Fault, MessageKind, Observation, ReplicaId, SimulationSpec, Standing,
 };
@@ -13,8 +15,6 @@ use super::super::{Pair, RunError};
 use super::fault_load::VirtualLoad;
 use super::simulated::{spec, uniform_delay};
 use crate::measure::{change_floor, change_metrics, fault_cycle, transfer_floor, virtual_fault_metrics};
-use crate::results::{FaultCycle, FaultResult, Metric, Safety};
-use crate::scenario::{Procedure, VirtualFaultPlan};
 
 /// Virtual time that a cluster has for each step.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -1,5 +1,6 @@
 //! What a read costs an idle cluster, in each way that its protocol has of answering it.
 
+use consensus_bench_data::results::{Metric, Safety};
 use protocol_core::{MessageKind, Settings, SimulationSpec, Time};
 
 use super::super::{Pair, RunError};
@@ -7,7 +8,6 @@ use super::clients::VirtualClients;
 use super::simulated::{NEVER, SETTLING_NS};
 use crate::measure::Latencies;
 use crate::reading::{Reading, ways_of_reading};
-use crate::results::{Metric, Safety};
 
 /// Reads and writes before the reads that count, and those.
 const WARM_UP: u64 = 100;

@@ -1,10 +1,10 @@
 //! What every run in virtual time starts from.
 
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::topology::{self, Topology};
 use protocol_core::{SimulationSpec, Time, Timing};
 
 use super::super::{Pair, RunError};
-use crate::scenario::{Scenario, StorageConfig};
-use crate::topology::{self, Topology};
 
 pub(crate) const SECOND_NS: u64 = 1_000_000_000;
 /// Virtual time after the last request in which replicas that are behind catch up, whatever the delays.

@@ -7,14 +7,13 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
+use consensus_bench_load::interrupt;
 use protocol_core::simulation::Trace;
 use protocol_core::{
     Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError, DiskSeen, Fault,
     FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation, SimulationSpec,
     Standing, Time,
 };
-
-use crate::interrupt;
 
 /// About how long a simulation runs before it looks whether to go on.
 const LOOK_EVERY: Duration = Duration::from_millis(50);

@@ -1,9 +1,10 @@
 use std::path::Path;
 
+use consensus_bench_data::files;
+use consensus_bench_data::results::{Outcome, RunResults};
+use consensus_bench_records::history::{Filter, History, Retention};
+
 use super::*;
-use crate::files;
-use crate::history::{Filter, History, Retention};
-use crate::results::{Outcome, RunResults};
 
 /// 2026-11-21 11:46:00 UTC.
 const RECORDED: i64 = 1_795_261_560_000;

@@ -1,7 +1,8 @@
 //! What the search ends with: the best few points, each without the changes that make no difference.
 
+use consensus_bench_data::results::Better;
+
 use super::{PENALTY, Search};
-use crate::results::Better;
 use crate::trial::SettingValues;
 use crate::tune::space::Point;
 use crate::tune::{Tried, TuneError};
