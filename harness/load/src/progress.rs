@@ -5,13 +5,13 @@
 
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use protocol_core::ReplicaId;
+use protocol_core::{ReplicaId, locked};
 use serde::{Deserialize, Serialize};
 
 use crate::quantity;
@@ -66,7 +66,7 @@ pub struct LastInterval {
 static RUNNING: Mutex<Vec<(String, Progress)>> = Mutex::new(Vec::new());
 
 fn running() -> MutexGuard<'static, Vec<(String, Progress)>> {
-    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
+    locked(&RUNNING)
 }
 
 /// What is known of all measurements that run now, each with its name.
@@ -139,7 +139,7 @@ impl Progress {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 
     fn text(&self) -> String {

@@ -1,7 +1,7 @@
 //! The application above every protocol: it applies commands, remembers which and in which order,
 //! and so proves agreement.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use crate::change::Standing;
 use crate::client_rule::ClientRule;
 use crate::command::{Command, CommandId};
 use crate::id_set::IdSet;
+use crate::lock::locked;
 use crate::operation::Mix;
 use crate::registers::Registers;
 use crate::replica::{Change, Members, Slot, Time};
@@ -313,7 +314,7 @@ impl Application {
 
     /// The log, for as long as the guard lives. A panic of another holder does not hide it.
     pub fn log(&self) -> MutexGuard<'_, AppliedLog> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.log)
     }
 
     /// For an audit. `clone` itself would be compiled with every adapter.
@@ -360,7 +361,7 @@ impl Application {
     }
 
     fn noted(&self) -> MutexGuard<'_, Standing> {
-        self.standing.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.standing)
     }
 
     /// Whether the command took effect here.

@@ -82,6 +82,7 @@ mod id_set;
 mod ideal;
 mod launch_error;
 mod launch_spec;
+mod lock;
 mod mempool;
 mod network;
 mod on_store;
@@ -132,6 +133,7 @@ pub use id_set::IdSet;
 pub use ideal::IdealKey;
 pub use launch_error::LaunchError;
 pub use launch_spec::LaunchSpec;
+pub use lock::locked;
 pub use mempool::Mempool;
 pub use network::{
     Degradation, FRAME_HEADER_BYTES, Fate, Inbox, LinkSpec, LinkState, Network, NetworkKind, NetworkSpec,

@@ -2,9 +2,10 @@
 
 use std::future::Future;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::lock::locked;
 use crate::replica::ReplicaId;
 
 tokio::task_local! {
@@ -61,6 +62,6 @@ impl Seat {
     }
 
     pub(crate) fn take_listener(&self) -> Option<TcpListener> {
-        self.listener.lock().unwrap_or_else(PoisonError::into_inner).take()
+        locked(&self.listener).take()
     }
 }

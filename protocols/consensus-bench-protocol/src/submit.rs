@@ -1,13 +1,14 @@
 //! One command at a time, for tests and first steps; the harness has its own, faster ways.
 #![allow(clippy::disallowed_methods, reason = "a client of the real clock, not a replica")]
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
 use crate::cluster::{Answers, Cluster, Committed, Reply, Request, SubmitError};
 use crate::command::{Command, CommandId};
+use crate::lock::locked;
 
 /// How long [`submit_and_wait`] tries.
 pub const SUBMIT_DEADLINE: Duration = Duration::from_secs(10);
@@ -16,7 +17,7 @@ struct Once(Mutex<Option<oneshot::Sender<Result<Committed, SubmitError>>>>);
 
 impl Answers for Once {
     fn answer(&self, _: CommandId, outcome: Result<Committed, SubmitError>) {
-        if let Some(waiter) = self.0.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(waiter) = locked(&self.0).take() {
             waiter.send(outcome).ok();
         }
     }

@@ -10,7 +10,7 @@ use hotstuff_rs::app::{
 use hotstuff_rs::block_tree::pluggables::KVGet;
 use hotstuff_rs::types::crypto_primitives::{CryptoHasher, Digest};
 use hotstuff_rs::types::data_types::{BlockHeight, CryptoHash, Data, Datum};
-use protocol_core::{Batch, Command, CommandId, EffectQueues, Mempool, Wire};
+use protocol_core::{Batch, Command, CommandId, EffectQueues, Mempool, Wire, locked};
 
 use crate::outbox::{Outbox, Output};
 use crate::store::Store;
@@ -71,7 +71,7 @@ impl Commands {
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.ledger)
     }
 }
 

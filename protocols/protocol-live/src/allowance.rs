@@ -3,9 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol_core::{Command, Operation};
+use protocol_core::{Command, Operation, locked};
 
-use crate::held;
 use crate::members::Members;
 use crate::refusals::Refusals;
 use crate::service::Room;
@@ -75,7 +74,7 @@ impl Allowance {
         if matches!(operation, Operation::Read { .. }) {
             return true;
         }
-        let mut taken = held(&self.taken);
+        let mut taken = locked(&self.taken);
         let with_it = *taken + command.encoded().len() as u64 + ASIDE;
         if with_it > self.most {
             drop(taken);
@@ -105,7 +104,7 @@ impl Allowance {
         }
         // A node that does not answer may have grown.
         let Some(grown) = self.grown(now) else { return };
-        *held(&self.taken) = grown;
+        *locked(&self.taken) = grown;
         if grown > self.most {
             self.end();
         }

@@ -9,11 +9,11 @@ use async_trait::async_trait;
 use protocol_core::{
     AppliedLog, Cluster, Counters, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError, HostUse,
     HostsMeasured, MessageKind, Observation, Order, ProcessUse, ReplicaId, ReplicaStatus, Request, View,
+    locked,
 };
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::allowance::Allowance;
-use crate::held;
 use crate::hosts::{Answer, Order as HostOrder};
 use crate::members::Members;
 use crate::node::Node;
@@ -118,7 +118,7 @@ impl LiveCluster {
     }
 
     fn machinery(&self) -> Option<Arc<Machinery>> {
-        held(&self.machinery).clone()
+        locked(&self.machinery).clone()
     }
 
     /// Does something with what was started here, if anything was and still runs.
@@ -140,7 +140,7 @@ impl LiveCluster {
 
     /// Looks at all hosts, and notes which servers ended although nobody ended them.
     pub(crate) fn look(&self) -> Seen {
-        let mut looked = held(&self.looked);
+        let mut looked = locked(&self.looked);
         let are_elsewhere = self.members.nodes().any(Node::is_on_network);
         if let Some((at, seen)) = &*looked
             && are_elsewhere
@@ -265,7 +265,7 @@ impl Cluster for LiveCluster {
             Fault::Restart(id) => {
                 self.signal(fault, HostOrder::Again(id), id)?;
                 // What was seen before is not to end it again.
-                *held(&self.looked) = None;
+                *locked(&self.looked) = None;
                 let mut known = self.members.known(id);
                 (known.is_up, known.failure) = (true, None);
                 known.restarts += 1;
@@ -409,6 +409,6 @@ impl Cluster for LiveCluster {
         if self.owner == Owner::Others {
             self.clean_up().await;
         }
-        drop(held(&self.machinery).take());
+        drop(locked(&self.machinery).take());
     }
 }

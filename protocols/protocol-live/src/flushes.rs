@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use protocol_core::locked;
 
 /// Prints the calls of a process. Stopped only at those that are asked for, a server runs nearly as fast as without.
 pub(crate) const TRACER: &str = "strace";
@@ -50,7 +52,7 @@ impl Flushes {
 
     /// Flushes so far. Reads only what was written since the last time.
     pub(crate) fn count(&self) -> u64 {
-        let mut known = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = locked(&self.read);
         if let Ok(more) = read_from(&self.log, known.bytes) {
             known.bytes += more.len() as u64;
             known.calls += calls_in(&more);

@@ -5,12 +5,11 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use protocol_core::{LaunchError, ReplicaId, patient};
+use protocol_core::{LaunchError, ReplicaId, locked, patient};
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::allowance::{Allowance, in_mb};
 use crate::cluster::{LiveCluster, Owner};
-use crate::held;
 use crate::members::Members;
 use crate::refusals::Refusals;
 use crate::running::Limit;
@@ -146,7 +145,7 @@ async fn visit(
             return Err(refused(&why));
         }
     };
-    if held(&ANNOUNCED).insert(name) {
+    if locked(&ANNOUNCED).insert(name) {
         let stays = service.stays().map_or_else(String::new, |stays| format!("; what stays is {stays}"));
         let most = in_mb(allowance.most());
         eprintln!("{name}: a run writes at most {most}, and removes that at its end{stays}");

@@ -41,8 +41,6 @@ mod wiring;
 mod words;
 mod worth;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use assignment::{Assignment, Start};
 pub use distributed::{Distributed, serve};
 pub use hosts::{Agent, HostSpec, Hosts, Talk, said_to_us, serve_replicas};
@@ -59,8 +57,3 @@ pub use survey::{Survey, survey};
 pub use traced_disks::out_of_reach;
 pub use tunables::{CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, PROXY, set_by_name};
 pub use worth::Worth;
-
-/// What a lock protects, also after a panic of who held it.
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

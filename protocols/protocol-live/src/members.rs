@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
-use protocol_core::ReplicaId;
+use protocol_core::{ReplicaId, locked};
 use tokio::time::timeout;
 
 use crate::node::{Node, PATIENCE};
@@ -64,7 +64,7 @@ impl Members {
     }
 
     pub(crate) fn known(&self, id: ReplicaId) -> MutexGuard<'_, Known> {
-        self.members[id.index()].known.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.members[id.index()].known)
     }
 
     /// The leader, as far as it is known.

@@ -10,10 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 
-use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId};
+use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked};
 use serde::{Deserialize, Serialize};
-
-use crate::held;
 
 /// The root of our rules on a device, and its first class: everything that is not between nodes.
 const ROOT: &str = "cb:";
@@ -67,7 +65,7 @@ impl Netem {
         let netem = Netem { from: ways.from, device, link: ways.link, peers, guard };
         netem.tc(&words(&root_with(ways.to.len())))?;
         for (&(to, address, port), class) in ways.to.iter().zip(2..) {
-            netem.apply("add", held(&netem.peers)[&to])?;
+            netem.apply("add", locked(&netem.peers)[&to])?;
             // What goes to the peer's port, and answers from the own one.
             for end in [format!("dport {port}"), format!("sport {}", ways.port)] {
                 netem.tc(&words(&format!(
@@ -81,7 +79,7 @@ impl Netem {
 
     /// Does to the links from this host what a fault does.
     pub(crate) fn change(&self, fault: Fault) -> io::Result<()> {
-        let mut peers = held(&self.peers);
+        let mut peers = locked(&self.peers);
         for (&peer, way) in peers.iter_mut() {
             match fault {
                 Fault::Cut { from, to } if (from, to) == (self.from, peer) => way.cut = true,

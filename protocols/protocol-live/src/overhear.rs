@@ -7,10 +7,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use protocol_core::locked;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::held;
 use crate::listener::{Heard, Listener, Unknown};
 use crate::runtime::OwnRuntime;
 use crate::service::Service;
@@ -95,7 +95,7 @@ pub(crate) fn overhear(
                 continue;
             };
             let Some(listener) = service.listener() else { return };
-            held(&heard).0.connections += 1;
+            locked(&heard).0.connections += 1;
             tokio::spawn(pass_on(client, server.clone(), listener, (heard.clone(), started)));
         }
     });
@@ -104,7 +104,7 @@ pub(crate) fn overhear(
         std::thread::sleep(LOOK_EVERY);
     }
     drop(runtime);
-    Ok(std::mem::take(&mut *held(&all)))
+    Ok(std::mem::take(&mut *locked(&all)))
 }
 
 async fn pass_on(
@@ -126,8 +126,8 @@ async fn pass_on(
         }
         // The server has it already, so listening delays nobody.
         let at = started.elapsed();
-        listener.hear(&buffer[..length], &mut |heard| held(&all).0.note(at, &heard));
-        held(&all).1.include(listener.take_unknown());
+        listener.hear(&buffer[..length], &mut |heard| locked(&all).0.note(at, &heard));
+        locked(&all).1.include(listener.take_unknown());
     }
 }
 

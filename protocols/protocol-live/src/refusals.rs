@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use crate::held;
+use protocol_core::locked;
+
 use crate::words::{is_final, is_full, on_one_line};
 
 /// Kinds of errors that are counted separately; some servers name something else in each.
@@ -38,7 +39,7 @@ impl Refusals {
         if is_full(&words) || (is_final(&words) && !self.serves.load(Relaxed)) {
             self.end_with(&words);
         }
-        let mut kinds = held(&self.kinds);
+        let mut kinds = locked(&self.kinds);
         if kinds.len() < MOST_KINDS || kinds.contains_key(&words) {
             *kinds.entry(words).or_default() += 1;
         }
@@ -59,7 +60,7 @@ impl Refusals {
     /// No more requests are sent, for this reason unless there is one already.
     pub(crate) fn end_with(&self, why: &str) {
         if !self.are_excused() {
-            held(&self.end).get_or_insert_with(|| why.into());
+            locked(&self.end).get_or_insert_with(|| why.into());
         }
     }
 
@@ -74,12 +75,12 @@ impl Refusals {
 
     /// Why no more requests are sent, if none are.
     pub(crate) fn end(&self) -> Option<String> {
-        held(&self.end).clone()
+        locked(&self.end).clone()
     }
 
     /// The most frequent errors with their counts, a line each.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let mut kinds: Vec<(String, u64)> = held(&self.kinds).clone().into_iter().collect();
+        let mut kinds: Vec<(String, u64)> = locked(&self.kinds).clone().into_iter().collect();
         kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         kinds.truncate(SHOWN);
         let line = |(words, count)| match count {
@@ -119,7 +120,7 @@ mod tests {
         refusals.end_with("something later");
         assert_eq!(refusals.end().as_deref(), Some("etcdserver: mvcc: database space exceeded"));
         assert_eq!(refusals.lines().len(), SHOWN);
-        assert!(held(&refusals.kinds).len() <= MOST_KINDS);
+        assert!(locked(&refusals.kinds).len() <= MOST_KINDS);
     }
 
     #[test]

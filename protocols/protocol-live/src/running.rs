@@ -2,9 +2,11 @@
 
 use std::fmt::{self, Debug, Formatter};
 use std::path::PathBuf;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use protocol_core::locked;
 
 /// Variables that say who clients are. Secrets in arguments would be in every list of processes.
 const USER: &str = "CONSENSUS_BENCH_USER";
@@ -135,7 +137,7 @@ impl Limit {
     }
 
     fn admits_at(&self, now: Instant) -> bool {
-        let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spent = locked(&self.spent);
         let since = now.checked_sub(BURST).unwrap_or(now);
         let next = (*spent).max(since) + Duration::from_secs_f64(1.0 / self.per_s);
         if next > now {

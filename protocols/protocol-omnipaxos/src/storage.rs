@@ -4,11 +4,12 @@
 //! The library owns its storage and does not hand it back, so it shares it with the adapter.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{StopSign, Storage, StorageOp, StorageResult};
+use protocol_core::locked;
 
 use crate::messages::{Change, Proposal, Record, State};
 
@@ -79,7 +80,7 @@ impl LogStore {
     }
 
     fn log(&self) -> MutexGuard<'_, Log> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Makes changes that belong together.

@@ -14,10 +14,10 @@ use futures::future::BoxFuture;
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime;
+use protocol_core::locked;
 use tokio::runtime::Handle;
 
 use crate::environment::Tasks;
-use crate::network::held;
 
 tokio::task_local! {
     static GATE: Arc<Gate>;
@@ -40,7 +40,7 @@ impl Gate {
     /// Lets all tasks go on.
     pub(crate) fn open(&self) {
         let waiting = {
-            let mut waiting = held(&self.waiting);
+            let mut waiting = locked(&self.waiting);
             self.closed.store(false, Relaxed);
             std::mem::take(&mut *waiting)
         };
@@ -69,7 +69,7 @@ impl Gate {
         if !self.is_closed() {
             return Poll::Ready(());
         }
-        let mut waiting = held(&self.waiting);
+        let mut waiting = locked(&self.waiting);
         // It may have been opened in between, and nothing would wake this task.
         if !self.is_closed() {
             return Poll::Ready(());
@@ -211,7 +211,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert!(reports.try_recv().is_err());
-        assert_eq!(held(&gate.waiting).len(), 1, "the task was woken, and once is enough");
+        assert_eq!(locked(&gate.waiting).len(), 1, "the task was woken, and once is enough");
 
         gate.open();
         assert_eq!(reports.recv().await, Some(2));

@@ -9,12 +9,12 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
-use protocol_core::{CounterCell, FaultyDisk, Recovered, ReplicaId, Wal, Wire, WireError};
+use protocol_core::{CounterCell, FaultyDisk, Recovered, ReplicaId, Wal, Wire, WireError, locked};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -223,7 +223,7 @@ impl<E: Environment> LogStore<E> {
     }
 
     fn log(&self) -> MutexGuard<'_, Log<E>> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.log)
     }
 }
 

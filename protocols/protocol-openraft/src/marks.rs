@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::network::held;
+use protocol_core::locked;
+
 use crate::types::LogId;
 
 /// Marks kept when nothing looks them up, as while nothing is committed. The oldest go first; their
@@ -23,7 +24,7 @@ pub(crate) struct Marks(Mutex<VecDeque<(LogId, Instant)>>);
 impl Marks {
     /// Everything up to this entry has passed now. Nothing is noted when it had before.
     pub(crate) fn passed(&self, last: LogId) {
-        let mut marks = held(&self.0);
+        let mut marks = locked(&self.0);
         if marks.back().is_some_and(|&(known, _)| known >= last) {
             return;
         }
@@ -37,7 +38,7 @@ impl Marks {
     /// When this entry had passed, if it has. Entries are looked up in order: what is known of
     /// earlier ones is forgotten.
     pub(crate) fn time_of(&self, entry: LogId) -> Option<Instant> {
-        let mut marks = held(&self.0);
+        let mut marks = locked(&self.0);
         while marks.front().is_some_and(|&(last, _)| last < entry) {
             // The latest one stays: it shows what was noted before.
             if marks.len() == 1 {
@@ -85,7 +86,7 @@ mod tests {
     fn marks_that_no_one_looks_up_are_few() {
         let marks = Marks::default();
         (0..2 * KEPT_MARKS as u64).for_each(|index| marks.passed(log_id(1, index)));
-        assert_eq!(held(&marks.0).len(), KEPT_MARKS);
+        assert_eq!(locked(&marks.0).len(), KEPT_MARKS);
         assert!(marks.time_of(log_id(1, 2 * KEPT_MARKS as u64 - 1)).is_some());
     }
 }

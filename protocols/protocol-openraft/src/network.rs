@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, OptionalSend, RPCTypes};
-use protocol_core::ReplicaId;
+use protocol_core::{ReplicaId, locked};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::append_stream::{Incoming, Outgoing, Reply};
@@ -94,10 +94,10 @@ impl<E: Environment> Endpoint<E> {
     /// Sends and takes nothing any more.
     pub(crate) fn close(&self) {
         self.open.store(false, Relaxed);
-        held(&self.asked).clear();
-        held(&self.outgoing).clear();
-        held(&self.incoming).clear();
-        held(&self.backlog).clear();
+        locked(&self.asked).clear();
+        locked(&self.outgoing).clear();
+        locked(&self.incoming).clear();
+        locked(&self.backlog).clear();
     }
 
     /// Runs a task of this replica.
@@ -125,7 +125,7 @@ impl<E: Environment> Endpoint<E> {
     /// Takes a message. Called on the network's tasks and threads.
     pub(crate) fn receive(self: &Arc<Self>, from: ReplicaId, message: Rpc<E>) {
         if self.waits.load(Relaxed) {
-            let mut backlog = held(&self.backlog);
+            let mut backlog = locked(&self.backlog);
             if self.waits.load(Relaxed) {
                 backlog.push_back((from, message));
                 return;
@@ -155,7 +155,7 @@ impl<E: Environment> Endpoint<E> {
                 });
             }
             Rpc::Answer { number, answer } => {
-                let asker = held(&self.asked).remove(&number);
+                let asker = locked(&self.asked).remove(&number);
                 if let Some(asker) = asker {
                     asker.send(answer).ok();
                 }
@@ -172,7 +172,7 @@ impl<E: Environment> Endpoint<E> {
     ) {
         let Some(raft) = self.raft.get() else { return };
         let unbroken = {
-            let mut incoming = held(&self.incoming);
+            let mut incoming = locked(&self.incoming);
             if incoming.get(&from).is_none_or(|current| current.stream < stream) {
                 incoming.insert(from, Incoming::start(self, from, stream, raft));
             }
@@ -188,7 +188,7 @@ impl<E: Environment> Endpoint<E> {
     }
 
     fn pass_to_stream(&self, stream: u64, reply: Reply<E>) {
-        if let Some(waiting) = held(&self.outgoing).get(&stream) {
+        if let Some(waiting) = locked(&self.outgoing).get(&stream) {
             waiting.send(reply).ok();
         }
     }
@@ -216,13 +216,13 @@ impl<E: Environment> Endpoint<E> {
         let (sender, replies) = mpsc::unbounded_channel();
         let stream = self.next_number();
         if self.open.load(Relaxed) {
-            held(&self.outgoing).insert(stream, sender);
+            locked(&self.outgoing).insert(stream, sender);
         }
         (stream, replies)
     }
 
     pub(crate) fn close_stream(&self, stream: u64) {
-        held(&self.outgoing).remove(&stream);
+        locked(&self.outgoing).remove(&stream);
     }
 }
 
@@ -243,7 +243,7 @@ impl Endpoint<RealTime> {
         self.tasks.gate.open();
         loop {
             let waited = {
-                let mut backlog = held(&self.backlog);
+                let mut backlog = locked(&self.backlog);
                 if backlog.is_empty() {
                     self.waits.store(false, Relaxed);
                     return true;
@@ -255,10 +255,6 @@ impl Endpoint<RealTime> {
             }
         }
     }
-}
-
-pub(crate) fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Makes the links of one replica to its peers.
@@ -291,7 +287,7 @@ impl<E: Environment> Link<E> {
         let endpoint = &self.endpoint;
         let number = endpoint.next_number();
         let (asker, answer) = oneshot::channel();
-        held(&endpoint.asked).insert(number, asker);
+        locked(&endpoint.asked).insert(number, asker);
         // The library drops calls that it lost interest in.
         let _forget = Forget { endpoint, number };
         endpoint.send(self.to, Rpc::Ask { number, question });
@@ -333,7 +329,7 @@ struct Forget<'a, E: Environment> {
 
 impl<E: Environment> Drop for Forget<'_, E> {
     fn drop(&mut self) {
-        held(&self.endpoint.asked).remove(&self.number);
+        locked(&self.endpoint.asked).remove(&self.number);
     }
 }
 

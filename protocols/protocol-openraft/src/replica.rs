@@ -10,7 +10,7 @@ use openraft::errors::Fatal;
 use openraft::{Config, Instant as _};
 use protocol_core::{
     Application, Change, CounterCell, Fault, FaultError, FaultyDisk, Inbox, LaunchError, Network, Offer,
-    ReplicaId, ReplicaStatus, Request, SharedClient,
+    ReplicaId, ReplicaStatus, Request, SharedClient, locked,
 };
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -20,7 +20,7 @@ use crate::changes::Changes;
 use crate::environment::{RealTime, Tasks};
 use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
-use crate::network::{Carriage, Endpoint, Links, held};
+use crate::network::{Carriage, Endpoint, Links};
 use crate::reads::Reads;
 use crate::responder::Waiting;
 use crate::state_machine::StateMachine;
@@ -51,7 +51,7 @@ impl Node {
     pub(crate) fn inbox(self: &Arc<Self>) -> Inbox<Rpc> {
         let node = self.clone();
         Box::new(move |from, message| {
-            let endpoint = held(&node.endpoint).clone();
+            let endpoint = locked(&node.endpoint).clone();
             if let Some(endpoint) = endpoint {
                 endpoint.receive(from, message);
             }
@@ -60,18 +60,18 @@ impl Node {
 
     /// Begins a change; none when the replica is down.
     pub(crate) fn change(&self, change: Change) -> Option<()> {
-        let endpoint = held(&self.endpoint).clone()?;
-        held(&self.changes).as_ref()?.begin(change, &endpoint.tasks);
+        let endpoint = locked(&self.endpoint).clone()?;
+        locked(&self.changes).as_ref()?.begin(change, &endpoint.tasks);
         Some(())
     }
 
     pub(crate) fn application(&self) -> Application {
-        held(&self.application).clone()
+        locked(&self.application).clone()
     }
 
     /// The term and the leader that this replica knows, while it lives.
     pub(crate) fn leader(&self) -> Option<(u64, ReplicaId)> {
-        let raft = held(&self.raft).clone()?;
+        let raft = locked(&self.raft).clone()?;
         let metrics = raft.server_metrics();
         let metrics = metrics.borrow_watched();
         Some((metrics.vote.leader_id.term, ReplicaId(metrics.current_leader? as u32)))
@@ -89,12 +89,12 @@ impl Node {
             restarts: self.starts.load(Relaxed).saturating_sub(1),
             suspects: Vec::new(),
             misbehaviour: Vec::new(),
-            failure: held(&self.failure).clone(),
+            failure: locked(&self.failure).clone(),
         }
     }
 
     fn post(&self, request: Request) -> Result<(), Request> {
-        match &*held(&self.requests) {
+        match &*locked(&self.requests) {
             Some(requests) => requests.send(request).map_err(|error| error.0),
             None => Err(request),
         }
@@ -103,10 +103,10 @@ impl Node {
     /// From here on nothing reaches the replica, and it is known to be down.
     fn shut(&self) {
         self.live.store(false, Relaxed);
-        *held(&self.requests) = None;
-        *held(&self.raft) = None;
-        *held(&self.changes) = None;
-        if let Some(endpoint) = held(&self.endpoint).take() {
+        *locked(&self.requests) = None;
+        *locked(&self.raft) = None;
+        *locked(&self.changes) = None;
+        if let Some(endpoint) = locked(&self.endpoint).take() {
             endpoint.close();
         }
     }
@@ -179,12 +179,12 @@ impl Life {
             log.flushed(),
         ));
         let (sender, requests) = mpsc::unbounded_channel();
-        *held(&node.changes) = Some(Changes::new(raft.clone(), application.clone()));
-        *held(&node.application) = application;
-        *held(&node.failure) = None;
-        *held(&node.raft) = Some(raft.clone());
-        *held(&node.endpoint) = Some(endpoint.clone());
-        *held(&node.requests) = Some(sender);
+        *locked(&node.changes) = Some(Changes::new(raft.clone(), application.clone()));
+        *locked(&node.application) = application;
+        *locked(&node.failure) = None;
+        *locked(&node.raft) = Some(raft.clone());
+        *locked(&node.endpoint) = Some(endpoint.clone());
+        *locked(&node.requests) = Some(sender);
         node.starts.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
         let lease = Duration::from_millis(origin.config.election_timeout_max);
@@ -339,7 +339,7 @@ impl LookAfter {
             Err(fatal) => fatal.to_string(),
         };
         self.node.shut();
-        *held(&self.node.failure) = Some(failure);
+        *locked(&self.node.failure) = Some(failure);
         self.waiting.hand_back_all(None);
     }
 }

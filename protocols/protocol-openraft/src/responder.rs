@@ -6,14 +6,14 @@
 //! the replica crashes, or when it can no longer commit.
 #![expect(clippy::disallowed_methods, reason = "the adapter measures real time")]
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use openraft::OptionalSend;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use protocol_core::{
-    Application, Committed, Flush, Milestones, ReplicaId, Request, SharedClient, Slot, SubmitError,
+    Application, Committed, Flush, Milestones, ReplicaId, Request, SharedClient, Slot, SubmitError, locked,
 };
 
 use crate::environment::{Environment, RealTime, Ticket};
@@ -135,7 +135,7 @@ impl Waiting {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.table)
     }
 }
 

@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use protocol_core::locked;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -40,7 +41,7 @@ async fn answer(mut stream: TcpStream, port: u16, ports: Ports) -> io::Result<()
     let mut question = vec![0; length.into()];
     stream.read_exact(&mut question).await?;
     let answer = {
-        let mut ports = ports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ports = locked(&ports);
         answer_to(&question, port, &mut ports)
     };
     stream.write_all(&answer).await?;

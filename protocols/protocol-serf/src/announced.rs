@@ -1,9 +1,9 @@
 //! Which events the agents have announced.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
-use protocol_core::{Command, CommandId, ReplicaId};
+use protocol_core::{Command, CommandId, ReplicaId, locked};
 use tokio::sync::oneshot;
 
 /// The events of a cluster, by node.
@@ -33,7 +33,7 @@ impl Announced {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 
     /// Whether nobody watches this node yet; from now on the caller does.

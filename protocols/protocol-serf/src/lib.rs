@@ -6,11 +6,11 @@ mod announced;
 use std::collections::BTreeMap;
 use std::io;
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use protocol_core::{Command as Entry, Family, Operation, Order, Slot, Timing, no_quorums};
+use protocol_core::{Command as Entry, Family, Operation, Order, Slot, Timing, locked, no_quorums};
 use protocol_live::{Client, Failure, Kept, Node, Product, Service, Status, Wiring, Worth};
 use rmpv::Value;
 
@@ -30,7 +30,7 @@ pub struct Serf {
 
 impl Serf {
     fn announced_to(&self, node: &Node) -> Arc<Announced> {
-        let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clusters = locked(&self.clusters);
         clusters.entry(node.cluster).or_insert_with(|| Arc::new(Announced::to(node.peers.len()))).clone()
     }
 }

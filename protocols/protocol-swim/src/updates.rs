@@ -1,10 +1,10 @@
 //! Clients' updates inside the library, as its custom broadcasts.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use foca::{BroadcastHandler, Invalidates};
-use protocol_core::{Command, CommandId, IdSet, WireError};
+use protocol_core::{Command, CommandId, IdSet, WireError, locked};
 
 use crate::identity::Member;
 
@@ -39,12 +39,12 @@ impl Updates {
 
 impl Received {
     fn push(&self, command: Command) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(command);
+        locked(&self.0).push(command);
     }
 
     /// Takes them, oldest first.
     pub fn take(&self) -> Vec<Command> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *locked(&self.0))
     }
 }
 

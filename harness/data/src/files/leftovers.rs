@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
+
+use protocol_core::locked;
 
 /// What names of temporary files and folders begin with; `tempfile` adds random letters and digits.
 const PREFIXES: [&str; 2] = [".tmp", ".side-by-side-"];
@@ -36,7 +38,7 @@ pub fn hold(folder: &Path) -> Option<File> {
 
 /// Holds a folder until this process ends, and cleans it up first if nobody else holds it.
 pub fn hold_until_the_end(folder: &Path) {
-    let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut held = locked(&HELD);
     if !held.contains_key(folder) {
         remove_leftovers(folder);
         held.extend(hold(folder).map(|lock| (folder.to_path_buf(), lock)));

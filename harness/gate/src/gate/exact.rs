@@ -17,7 +17,7 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_records::compare::{ExactValues, row_of};
 use consensus_bench_run::run::{Limits, Pair, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use protocol_core::LaunchError;
+use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
 use super::options::BASE;
@@ -242,7 +242,7 @@ pub fn count(
             let run = || pair.run(Path::new("."), &Progress::default());
             let result = stoppable(limit, run).unwrap_or_else(|_| without_time(pair));
             progress(&pair.id());
-            done.lock().unwrap_or_else(PoisonError::into_inner).push((index, result));
+            locked(&done).push((index, result));
         }
     };
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get);

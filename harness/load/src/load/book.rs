@@ -3,11 +3,11 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use protocol_core::{Answers, CommandId, Committed, IdSet, SubmitError};
+use protocol_core::{Answers, CommandId, Committed, IdSet, SubmitError, locked};
 
 use super::outside_stalls::{OutsideStalls, Response, Windows};
 use super::share::Share;
@@ -335,7 +335,7 @@ impl Book {
     }
 
     fn pages(&self) -> MutexGuard<'_, Pages> {
-        self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.pages)
     }
 }
 

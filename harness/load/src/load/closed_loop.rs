@@ -1,11 +1,12 @@
 //! The closed loop: c clients, each with one request in flight. A client is no task: its next
 //! request is sent where its last was answered, so the loop costs almost nothing.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use protocol_core::{
     Answers, Cluster, Command, CommandId, CommandSource, Committed, IdSet, Reply, Request, SubmitError,
+    locked,
 };
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -231,7 +232,7 @@ impl ClosedLoop {
 
 impl Shared {
     fn round(&self) -> MutexGuard<'_, Round> {
-        self.round.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.round)
     }
 
     fn submit(&self, command: Command) {

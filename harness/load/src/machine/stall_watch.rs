@@ -2,8 +2,10 @@
 //! uses, and is late when it does not get that core back (Gil Tene's jHiccup does the same for a virtual machine).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
+
+use protocol_core::locked;
 
 use super::quota::{CpuQuota, Periods};
 use super::stalls::{Stalls, WakeUp};
@@ -79,7 +81,7 @@ impl StallWatch {
     /// like one on a stalled machine, but it is the quota that it waits for.
     pub fn take_periods(&self) -> Periods {
         let now = self.quota.periods();
-        let mut before = self.periods.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut before = locked(&self.periods);
         let since = now.iter().zip(before.iter()).map(|(now, before)| now.since(*before));
         let worst = since.reduce(Periods::worse).unwrap_or_default();
         *before = now;

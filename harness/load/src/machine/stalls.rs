@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use hdrhistogram::Histogram;
+use protocol_core::locked;
 
 /// A wake-up that is this many times as late as the usual one is a stall. Delays have two humps with little
 /// between them: some ten microseconds, and the milliseconds for which a scheduler gives a core away.
@@ -121,13 +122,13 @@ impl Stalls {
 
     /// Lets control threads rest, or go on.
     pub fn rest(&self, rests: bool) {
-        *self.rests.lock().unwrap_or_else(PoisonError::into_inner) = rests;
+        *locked(&self.rests) = rests;
         self.goes_on.notify_all();
     }
 
     /// Returns once control threads are to go on; whether they rested until now.
     pub fn wait_while_resting(&self) -> bool {
-        let rests = self.rests.lock().unwrap_or_else(PoisonError::into_inner);
+        let rests = locked(&self.rests);
         let rested = *rests;
         drop(self.goes_on.wait_while(rests, |rests| *rests).unwrap_or_else(PoisonError::into_inner));
         rested
@@ -144,7 +145,7 @@ impl Stalls {
     }
 
     fn found(&self) -> MutexGuard<'_, Found> {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.found)
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 use consensus_bench_run::run::{stoppable, time_limit};
-use protocol_core::{Protocol, Settings, check_size};
+use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
 
 use super::repeat::{VARIES, differs_again};
@@ -99,7 +99,7 @@ pub fn sweep(
                 next.store(sweep.seeds, Relaxed);
                 return;
             };
-            let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tally = locked(&tally);
             match ran {
                 Ok(outcome) => {
                     tally.seeds += 1;

@@ -1,11 +1,12 @@
 //! Gathers the answers of several replicas to one command into one answer to its client.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::votes::{Verdict, Votes};
 use crate::client_rule::ClientRule;
 use crate::cluster::{Answers, Committed, Reply, Request, SubmitError};
 use crate::command::CommandId;
+use crate::lock::locked;
 
 /// One command on its way to several replicas.
 struct Gather {
@@ -23,7 +24,7 @@ struct Open {
 impl Gather {
     /// A panic of another holder does not hide what was gathered.
     fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.open)
     }
 }
 

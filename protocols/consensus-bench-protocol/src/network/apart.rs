@@ -1,7 +1,7 @@
 //! Connections of one replica whose peers have processes of their own, which may end and come back.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
@@ -9,6 +9,7 @@ use tokio::net::TcpListener;
 
 use super::codec::{Inboxes, Outbox};
 use super::frames::{connect, greeted, read_frames, write};
+use crate::lock::locked;
 use crate::replica::ReplicaId;
 
 /// Between two attempts to reach a peer that does not listen.
@@ -42,7 +43,7 @@ impl Peers {
     /// Waits until all peers of a replica are connected, but not long: some may be down.
     pub(super) async fn gather(&self, own: ReplicaId) {
         let all_are_up = || {
-            let up = self.up.lock().unwrap_or_else(PoisonError::into_inner);
+            let up = locked(&self.up);
             up.iter().enumerate().all(|(peer, counts)| {
                 peer == own.index() || counts.iter().all(|&connections| connections > 0)
             })
@@ -58,7 +59,7 @@ impl Peers {
     /// Counts a connection more or less. Between two of them one more may have begun than ended.
     fn count(&self, peer: ReplicaId, direction: Direction, begins: bool) {
         let changed = {
-            let mut up = self.up.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut up = locked(&self.up);
             let peer = &mut up[peer.index()];
             let was_up = peer.iter().all(|&connections| connections > 0);
             let connections = &mut peer[direction as usize];

@@ -8,12 +8,13 @@ use std::sync::atomic::{
     AtomicBool,
     Ordering::{Acquire, Relaxed, Release},
 };
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::link::{Degradation, Fate, LinkSpec, LinkState};
+use crate::lock::locked;
 use crate::replica::ReplicaId;
 
 /// One directed link.
@@ -85,7 +86,7 @@ impl Links {
 
     /// One link; what is passed and handed to the delay line under this guard stays in order.
     pub(super) fn link(&self, from: ReplicaId, to: ReplicaId) -> MutexGuard<'_, Link> {
-        held(&self.links[self.index(from, to)])
+        locked(&self.links[self.index(from, to)])
     }
 
     /// A message of this link left the delay line and was carried.
@@ -101,7 +102,7 @@ impl Links {
     }
 
     pub(super) fn cut(&self, from: ReplicaId, to: ReplicaId) {
-        let mut faults = held(&self.faults);
+        let mut faults = locked(&self.faults);
         *faults = true;
         self.cuts[self.index(from, to)].store(true, Relaxed);
         self.troubled.store(true, Release);
@@ -123,7 +124,7 @@ impl Links {
 
     /// Degrades a link, replacing an earlier degradation. The delay line must be there.
     pub(super) fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) {
-        let mut faults = held(&self.faults);
+        let mut faults = locked(&self.faults);
         *faults = true;
         self.link(from, to).spec = self.base.degraded(by);
         self.troubled.store(true, Release);
@@ -132,12 +133,12 @@ impl Links {
     /// Ends all cuts and degradations, and returns the links that carried nothing.
     pub(super) fn heal(&self) -> Vec<(ReplicaId, ReplicaId)> {
         let cut = {
-            let mut faults = held(&self.faults);
+            let mut faults = locked(&self.faults);
             *faults = false;
             let revived: Vec<bool> = self
                 .links
                 .iter()
-                .map(|link| std::mem::replace(&mut held(link).spec, self.base).is_dead())
+                .map(|link| std::mem::replace(&mut locked(link).spec, self.base).is_dead())
                 .collect();
             let pairs = ReplicaId::all(self.replicas)
                 .flat_map(|from| ReplicaId::all(self.replicas).map(move |to| (from, to)));
@@ -153,10 +154,10 @@ impl Links {
 
     /// Takes the flag down once no fault lasts and nothing is held any more.
     fn settle(&self) {
-        let faults = held(&self.faults);
+        let faults = locked(&self.faults);
         // With no fault a link that holds nothing will hold nothing, so that looking at one after the
         // other is enough.
-        if !*faults && self.links.iter().all(|link| held(link).held == 0) {
+        if !*faults && self.links.iter().all(|link| locked(link).held == 0) {
             self.troubled.store(false, Release);
         }
     }
@@ -164,10 +165,6 @@ impl Links {
     fn index(&self, from: ReplicaId, to: ReplicaId) -> usize {
         from.index() * self.replicas + to.index()
     }
-}
-
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

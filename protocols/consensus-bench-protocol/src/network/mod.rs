@@ -14,7 +14,7 @@ mod tcp;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 pub(crate) use delay_line::DelayLine;
@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::counters::CounterCell;
 use crate::launch_error::LaunchError;
+use crate::lock::locked;
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
 use crate::wire::Message;
@@ -175,7 +176,7 @@ impl<M: Message> Network<M> {
 
     fn start_line(&self) -> io::Result<()> {
         let shared = &*self.shared;
-        let _starting = shared.starting.lock().unwrap_or_else(PoisonError::into_inner);
+        let _starting = locked(&shared.starting);
         if shared.line.get().is_none() {
             let (carrier, links) = (shared.carrier.clone(), shared.links.clone());
             let line = DelayLine::start(shared.epoch, move |hop: Hop<M>| {

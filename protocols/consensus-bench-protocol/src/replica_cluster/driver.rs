@@ -9,12 +9,13 @@ use tokio::time::Sleep;
 
 use super::linger::Linger;
 use super::waiting::Waiting;
-use super::{DriverOptions, Event, Node, held};
+use super::{DriverOptions, Event, Node};
 use crate::applied::Application;
 use crate::client::SharedClient;
 use crate::cluster::{Committed, Request, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::held::Held;
+use crate::lock::locked;
 use crate::network::Network;
 use crate::operation::Mix;
 use crate::replica::{
@@ -247,7 +248,7 @@ impl<R: Replica> Driver<R> {
             self.node.counters.computed(std::mem::take(&mut self.effects.cryptography));
         }
         if !self.effects.misbehaviour.is_empty() || !self.effects.suspicions.is_empty() {
-            held(&self.node.accusations).take(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
+            locked(&self.node.accusations).take(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
         }
         self.reply();
         self.deliver()?;

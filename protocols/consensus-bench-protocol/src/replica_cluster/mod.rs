@@ -33,6 +33,7 @@ use crate::descriptor::{Descriptor, Particulars};
 use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
 use crate::launch_error::LaunchError;
 use crate::launch_spec::LaunchSpec;
+use crate::lock::locked;
 use crate::network::{Degradation, Inbox, Network, NetworkSpec};
 use crate::operation::Mix;
 use crate::replica::{Change, Replica, ReplicaId, Time, View};
@@ -43,7 +44,7 @@ use crate::storage::{FaultyDisk, StorageSpec, Store, Wal};
 use crate::tunable::{LiveError, Tunable};
 use driver::{Driver, refuse_all};
 use linger::Linger;
-use node::{Event, NO_LEADER, Node, held};
+use node::{Event, NO_LEADER, Node};
 use waiting::Waiting;
 
 /// What a replica is made from.
@@ -230,14 +231,14 @@ impl<R: Replica> ReplicaCluster<R> {
             .clone()
             .try_lock_owned()
             .map_err(|_| LaunchError::Library(format!("replica {id} has not ended its last life")))?;
-        *held(&node.application) = application.clone();
-        *held(&node.failure) = None;
-        held(&node.accusations).forget_suspects();
+        *locked(&node.application) = application.clone();
+        *locked(&node.failure) = None;
+        locked(&node.accusations).forget_suspects();
         // What came while the replica was down is lost, but clients' requests are not.
         refuse_all(id, &mut events, &self.client);
         let life = node.lives.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
-        for &(name, value) in held(&self.live).all() {
+        for &(name, value) in locked(&self.live).all() {
             node.post(Event::Tune(name, value)).ok();
         }
         let driver = Driver {
@@ -450,7 +451,7 @@ impl<R: Replica> Cluster for ReplicaCluster<R> {
     }
 
     fn standing(&self, id: ReplicaId) -> Standing {
-        self.nodes.get(id.index()).map(|node| held(&node.application).standing()).unwrap_or_default()
+        self.nodes.get(id.index()).map(|node| locked(&node.application).standing()).unwrap_or_default()
     }
 
     fn set_live(&self, name: &str, value: f64) -> Result<(), LiveError> {
@@ -463,7 +464,7 @@ impl<R: Replica> Cluster for ReplicaCluster<R> {
             };
             return self.linger.set(value).map_err(refused);
         }
-        held(&self.live).insert(tunable.name, value);
+        locked(&self.live).insert(tunable.name, value);
         // One that is down is notified after its restart.
         self.nodes.iter().for_each(|node| drop(node.post(Event::Tune(tunable.name, value))));
         Ok(())
@@ -487,7 +488,7 @@ impl<R: Replica> Cluster for ReplicaCluster<R> {
         ReplicaId::all(self.nodes.len())
             .zip(self.nodes.iter())
             .filter(|(_, node)| node.live.load(Relaxed) && !node.corrupted.load(Relaxed))
-            .map(|(id, node)| (id, held(&node.application).copy_of_log()))
+            .map(|(id, node)| (id, locked(&node.application).copy_of_log()))
             .collect()
     }
 

@@ -1,7 +1,7 @@
 //! What outsiders know of one replica, and how they reach it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Wake;
 
 use tokio::sync::mpsc;
@@ -12,6 +12,7 @@ use crate::applied::Application;
 use crate::behaviour::Behaviour;
 use crate::cluster::{ReplicaStatus, Request};
 use crate::counters::CounterCell;
+use crate::lock::locked;
 use crate::replica::{Change, Replica, ReplicaId, SyncToken, Time};
 
 /// What happens to a replica, from outside its task.
@@ -85,18 +86,18 @@ impl<R: Replica> Node<R> {
 
     pub(super) fn fail(&self, failure: String) {
         self.live.store(false, Relaxed);
-        *held(&self.failure) = Some(failure);
+        *locked(&self.failure) = Some(failure);
     }
 
     pub(super) fn status(&self) -> ReplicaStatus {
-        let application = held(&self.application).clone();
-        let status = held(&self.accusations).status(&application);
+        let application = locked(&self.application).clone();
+        let status = locked(&self.accusations).status(&application);
         ReplicaStatus {
             live: self.live.load(Relaxed),
             corrupted: self.corrupted.load(Relaxed),
             counters: self.counters.read(),
             restarts: self.lives.load(Relaxed).saturating_sub(1),
-            failure: held(&self.failure).clone(),
+            failure: locked(&self.failure).clone(),
             ..status
         }
     }
@@ -106,8 +107,4 @@ impl<R: Replica> Wake for Node<R> {
     fn wake(self: Arc<Self>) {
         self.post(Event::Wake).ok();
     }
-}
-
-pub(super) fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::disk_fault::{DiskFault, DiskSeen};
+use crate::lock::locked;
 
 /// The disk of one replica, in all its lives. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -131,6 +132,6 @@ impl FaultyDisk {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.state)
     }
 }

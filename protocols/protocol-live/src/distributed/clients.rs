@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use protocol_core::{
     AppliedLog, ClientRule, Cluster, Fault, FaultError, Observation, ReplicaId, Request, SharedClient, View,
+    locked,
 };
 use serde::{Deserialize, Serialize};
 
 use super::link::{Connection, Link};
-use crate::held;
 use crate::runtime::OwnRuntime;
 
 /// How often waiting requests are searched for passed deadlines.
@@ -112,7 +112,7 @@ impl Cluster for Guest {
     }
 
     async fn stop(&self) {
-        drop(held(&self.clients).take());
+        drop(locked(&self.clients).take());
         for (id, link) in ReplicaId::all(self.links.len()).zip(&**self.links) {
             link.went_down(id, &self.connected.client);
         }

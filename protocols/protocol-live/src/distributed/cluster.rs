@@ -13,7 +13,8 @@ use async_trait::async_trait;
 use protocol_core::{
     AppliedLog, Change, ChangeError, ClientRule, Cluster, Descriptor, DiskFault, DiskFaultError, DiskSeen,
     Fault, FaultError, HostUse, HostsMeasured, LaunchError, LaunchSpec, LiveError, Mix, NetworkKind,
-    Observation, ProcessUse, ReplicaId, ReplicaStatus, Request, SharedClient, Standing, StorageSpec, patient,
+    Observation, ProcessUse, ReplicaId, ReplicaStatus, Request, SharedClient, Standing, StorageSpec, locked,
+    patient,
 };
 use tokio::sync::oneshot;
 
@@ -21,7 +22,6 @@ use super::Assignment;
 use super::clients::{Connected, Invitation, connect, leader};
 use super::link::{Connection, Link};
 use super::wire::{Report, Task};
-use crate::held;
 use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, Order, Reached};
 use crate::runtime::OwnRuntime;
 
@@ -148,7 +148,7 @@ impl DistributedCluster {
     }
 
     fn machinery(&self) -> Option<Arc<Machinery>> {
-        held(&self.machinery).clone()
+        locked(&self.machinery).clone()
     }
 
     /// Has a replica do something, and waits until it has.
@@ -211,11 +211,11 @@ impl DistributedCluster {
             replica.link.serve(assignment.replica, connection, &self.client);
         }
         replica.restarts.fetch_add(1, Relaxed);
-        *held(&replica.failure) = None;
-        let tunables = held(&self.live).clone().into_iter();
+        *locked(&replica.failure) = None;
+        let tunables = locked(&self.live).clone().into_iter();
         let changed = tunables.map(|(name, value)| Task::SetLive { name, value });
-        let cut = held(&self.link_faults).clone().into_iter().map(Task::Inject);
-        let disk = held(&self.disk_faults).get(&assignment.replica).copied();
+        let cut = locked(&self.link_faults).clone().into_iter().map(Task::Inject);
+        let disk = locked(&self.disk_faults).get(&assignment.replica).copied();
         let broken = disk.map(|fault| Task::BreakDisk(assignment.replica, fault));
         for task in changed.chain(cut).chain(broken) {
             self.tell(assignment.replica, task).await.map_err(refused)?;
@@ -257,7 +257,7 @@ impl Replica {
 
     fn status(&self, machinery: Option<&Machinery>) -> ReplicaStatus {
         let (id, live) = (self.assignment.replica, self.link.is_up() && !self.has_stopped());
-        let mut failure = held(&self.failure);
+        let mut failure = locked(&self.failure);
         if let (false, None, Some(machinery)) = (live, &*failure, machinery)
             && let Ok(Answer::Ended(how)) = machinery.fleet.host(id).tell(Order::Ended(id))
         {
@@ -288,11 +288,11 @@ impl Cluster for DistributedCluster {
             Fault::Pause(id) => self.pause(fault, replica(id), true),
             Fault::Resume(id) => self.pause(fault, replica(id), false),
             Fault::Cut { .. } | Fault::Degrade { .. } => {
-                held(&self.link_faults).push(fault);
+                locked(&self.link_faults).push(fault);
                 self.tell_all(fault).await
             }
             Fault::Heal => {
-                held(&self.link_faults).clear();
+                locked(&self.link_faults).clear();
                 self.tell_all(fault).await
             }
             Fault::Corrupt(id, behaviour) => {
@@ -309,9 +309,9 @@ impl Cluster for DistributedCluster {
         };
         let refused = |why: String| DiskFaultError::new(fault, id, why);
         match fault {
-            DiskFault::Heal => drop(held(&self.disk_faults).remove(&id)),
+            DiskFault::Heal => drop(locked(&self.disk_faults).remove(&id)),
             DiskFault::FailOnce | DiskFault::PowerFailure => {}
-            lasting => drop(held(&self.disk_faults).insert(id, lasting)),
+            lasting => drop(locked(&self.disk_faults).insert(id, lasting)),
         }
         // Where it is down it has to hear of nothing.
         if fault != DiskFault::Heal || replica.link.is_up() {
@@ -340,7 +340,7 @@ impl Cluster for DistributedCluster {
 
     fn set_live(&self, name: &str, value: f64) -> Result<(), LiveError> {
         LiveError::check(self.descriptor.tunables, name, value)?;
-        held(&self.live).insert(name.into(), value);
+        locked(&self.live).insert(name.into(), value);
         for replica in self.replicas.iter() {
             replica.link.ask(Task::SetLive { name: name.into(), value }, drop);
         }
@@ -407,7 +407,7 @@ impl Cluster for DistributedCluster {
     }
 
     async fn stop(&self) {
-        drop(held(&self.machinery).take());
+        drop(locked(&self.machinery).take());
         // Nobody answers any more what still waits.
         for replica in self.replicas.iter() {
             replica.link.went_down(replica.assignment.replica, &self.client);

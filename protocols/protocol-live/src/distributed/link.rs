@@ -6,14 +6,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use protocol_core::{CommandId, ReplicaId, Request, SharedClient, SubmitError};
+use protocol_core::{CommandId, ReplicaId, Request, SharedClient, SubmitError, locked};
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::wire::{Answer, Order, Report, State, Task, read, write};
-use crate::held;
 
 type Done = Box<dyn FnOnce(Report) + Send>;
 
@@ -35,17 +34,17 @@ struct Open {
 impl Link {
     /// What it said last.
     pub(super) fn state(&self) -> State {
-        held(&self.state).clone()
+        locked(&self.state).clone()
     }
 
     pub(super) fn is_up(&self) -> bool {
-        held(&self.open).orders.is_some()
+        locked(&self.open).orders.is_some()
     }
 
     /// Hands a command to the replica, or gives it back when that is down.
     #[allow(clippy::disallowed_methods, reason = "a client of the real clock")]
     pub(super) fn offer(&self, request: Request) -> Result<(), Request> {
-        let mut open = held(&self.open);
+        let mut open = locked(&self.open);
         let Some(orders) = &open.orders else { return Err(request) };
         let patience = request.deadline.saturating_duration_since(Instant::now());
         let (command, watches) = (request.command.clone(), request.watches);
@@ -58,7 +57,7 @@ impl Link {
 
     /// Has the replica do something; false when it is down. `done` is dropped when it goes down before.
     pub(super) fn ask(&self, task: Task, done: impl FnOnce(Report) + Send + 'static) -> bool {
-        let mut open = held(&self.open);
+        let mut open = locked(&self.open);
         let asked = open.orders.as_ref().is_some_and(|orders| orders.send(Order::Task(task)).is_ok());
         if asked {
             open.tasks.push_back(Box::new(done));
@@ -70,7 +69,7 @@ impl Link {
     pub(super) fn expire(&self, now: Instant) {
         let expired: Vec<Request> = {
             let late = |_: &CommandId, request: &mut Request| request.deadline <= now;
-            held(&self.open).requests.extract_if(late).map(|(_, request)| request).collect()
+            locked(&self.open).requests.extract_if(late).map(|(_, request)| request).collect()
         };
         expired.into_iter().for_each(|request| request.reply.answer(Err(SubmitError::TimedOut)));
     }
@@ -79,8 +78,8 @@ impl Link {
     pub(super) fn serve(self: &Arc<Self>, id: ReplicaId, connection: Connection, client: &Arc<SharedClient>) {
         let Connection { mut answers, writer, state } = connection;
         let (orders, outgoing) = unbounded_channel();
-        *held(&self.state) = state;
-        held(&self.open).orders = Some(orders);
+        *locked(&self.state) = state;
+        locked(&self.open).orders = Some(orders);
         let (link, client) = (self.clone(), client.clone());
         tokio::spawn(async move {
             let reading = async {
@@ -99,7 +98,7 @@ impl Link {
     fn take(&self, id: ReplicaId, answer: Answer, client: &SharedClient) {
         match answer {
             Answer::Command(command, outcome) => {
-                let Some(request) = held(&self.open).requests.remove(&command) else { return };
+                let Some(request) = locked(&self.open).requests.remove(&command) else { return };
                 match outcome {
                     Err(SubmitError::Redirected { leader }) => client.refused(id, request, leader),
                     Err(SubmitError::Unavailable) => client.refused(id, request, None),
@@ -108,14 +107,14 @@ impl Link {
                 }
             }
             Answer::Report(Report::State(state)) => {
-                let last = std::mem::replace(&mut *held(&self.state), *state.clone());
+                let last = std::mem::replace(&mut *locked(&self.state), *state.clone());
                 // Said once: a leader that is cut off goes on believing in itself.
                 if state.leader == Some(id) && (last.leader, last.view) != (state.leader, state.view) {
                     client.leader_is(id);
                 }
             }
             Answer::Report(report) => {
-                let done = held(&self.open).tasks.pop_front();
+                let done = locked(&self.open).tasks.pop_front();
                 if let Some(done) = done {
                     done(report);
                 }
@@ -125,7 +124,7 @@ impl Link {
 
     /// Gives back what waits for the replica.
     pub(super) fn went_down(&self, id: ReplicaId, client: &SharedClient) {
-        let Open { requests, .. } = std::mem::take(&mut *held(&self.open));
+        let Open { requests, .. } = std::mem::take(&mut *locked(&self.open));
         requests.into_values().for_each(|request| client.lost(id, request));
     }
 }

@@ -6,14 +6,13 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use protocol_core::{ReplicaId, StorageSpec};
+use protocol_core::{ReplicaId, StorageSpec, locked};
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
 use super::{Answer, Host, Order, Programs, clock, network};
 use crate::assignment::{Assignment, Start};
 use crate::folder::{DataFolder, is_full};
-use crate::held;
 use crate::look::{look, usable_cores};
 use crate::netem::Netem;
 use crate::ports;
@@ -61,7 +60,7 @@ impl ThisHost {
     }
 
     fn folder(&self) -> io::Result<PathBuf> {
-        let folder = held(&self.folder);
+        let folder = locked(&self.folder);
         folder
             .as_ref()
             .map(|folder| folder.path().to_owned())
@@ -105,7 +104,7 @@ impl ThisHost {
     }
 
     fn with_servers<T>(&self, act: impl FnOnce(&Servers) -> io::Result<T>) -> io::Result<T> {
-        held(&self.servers).as_ref().map_or_else(|| Err(io::Error::other("it has no servers")), act)
+        locked(&self.servers).as_ref().map_or_else(|| Err(io::Error::other("it has no servers")), act)
     }
 }
 
@@ -113,7 +112,7 @@ impl Host for ThisHost {
     fn tell(&self, order: Order) -> io::Result<Answer> {
         match (order, &self.crew) {
             (Order::Prepare { durable, ports, part }, _) => {
-                let mut folder = held(&self.folder);
+                let mut folder = locked(&self.folder);
                 // With a folder it is the machine of who asks.
                 let has = if folder.is_none() { Some(self.crew.programs()?) } else { None };
                 if folder.is_none() {
@@ -128,7 +127,7 @@ impl Host for ThisHost {
             }
             (Order::Servers(setup), Crew::Servers(installed)) => {
                 let servers = Servers::start(installed, &self.folder()?, *setup, self.processes.clone())?;
-                *held(&self.servers) = Some(servers);
+                *locked(&self.servers) = Some(servers);
                 Ok(Answer::Done)
             }
             (Order::Replica(_) | Order::Servers(_), _) => Err(io::Error::other("it runs something else")),
@@ -140,11 +139,11 @@ impl Host for ThisHost {
             (Order::Ended(id), _) => Ok(Answer::Ended(self.ended(id))),
             (Order::Words(id), _) => self.words(id).map(Answer::Words),
             (Order::Ways(ways), _) => {
-                *held(&self.netem) = Some(Netem::start(&ways)?);
+                *locked(&self.netem) = Some(Netem::start(&ways)?);
                 Ok(Answer::Done)
             }
             (Order::Links(fault), _) => {
-                let changed = match &*held(&self.netem) {
+                let changed = match &*locked(&self.netem) {
                     Some(netem) => netem.change(fault),
                     None => self.with_servers(|all| all.change_links(fault)),
                 };
@@ -153,10 +152,10 @@ impl Host for ThisHost {
             (Order::BreakDisk(id, fault), _) => {
                 let process = self.processes.all().into_iter().find(|(name, _)| *name == (id.index(), 0));
                 let (_, process) = process.ok_or_else(|| io::Error::other("its process is gone"))?;
-                self.with_servers(|all| held(&self.disks).give((id, fault), process, all.traceable(id)?))
+                self.with_servers(|all| locked(&self.disks).give((id, fault), process, all.traceable(id)?))
                     .map(|()| Answer::Done)
             }
-            (Order::DiskSeen(id), _) => Ok(Answer::Disk(held(&self.disks).seen(id))),
+            (Order::DiskSeen(id), _) => Ok(Answer::Disk(locked(&self.disks).seen(id))),
             (Order::Bypass, _) => self.with_servers(|all| Ok(Answer::Bypass(all.bypass()))),
             (Order::Look, _) => {
                 let mut seen = self.with_servers(|all| Ok(all.look()))?;

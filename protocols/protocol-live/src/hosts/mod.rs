@@ -13,12 +13,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol_core::{DiskFault, DiskSeen, Fault, ProcessUse, ReplicaId, StorageSpec, patient};
+use protocol_core::{DiskFault, DiskSeen, Fault, ProcessUse, ReplicaId, StorageSpec, locked, patient};
 use serde::{Deserialize, Serialize};
 
 use crate::assignment::Assignment;
 use crate::folder::DataFolder;
-use crate::held;
 use crate::look::HostSurvey;
 use crate::netem::Ways;
 use crate::ports::Part;
@@ -226,7 +225,7 @@ struct OtherHost {
 
 impl Host for OtherHost {
     fn tell(&self, order: Order) -> io::Result<Answer> {
-        let talk = held(&self.talk);
+        let talk = locked(&self.talk);
         talk.say(&serde_json::to_string(&order)?)?;
         let answer = talk.hear(order.patience())?;
         match serde_json::from_str(&answer) {

@@ -7,8 +7,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use protocol_core::locked;
+
 use super::{Agent, HostSpec};
-use crate::held;
 
 /// How long it may take to end when it is asked to.
 const END: Duration = Duration::from_secs(20);
@@ -49,7 +50,7 @@ impl Talk {
         let input = Arc::new(Mutex::new(Some(input)));
         let still_here = input.clone();
         std::thread::spawn(move || {
-            while held(&still_here).as_mut().is_some_and(|input| writeln!(input).is_ok()) {
+            while locked(&still_here).as_mut().is_some_and(|input| writeln!(input).is_ok()) {
                 std::thread::sleep(ALIVE_EVERY);
             }
         });
@@ -69,14 +70,14 @@ impl Talk {
 
     /// Sends a line.
     pub fn say(&self, line: &str) -> io::Result<()> {
-        let mut input = held(&self.input);
+        let mut input = locked(&self.input);
         let said = input.as_mut().map(|input| writeln!(input, "{line}").and_then(|()| input.flush()));
         if matches!(said, Some(Ok(()))) { Ok(()) } else { Err(self.is_gone()) }
     }
 
     /// The next line, if one comes in time.
     pub fn hear(&self, patience: Duration) -> io::Result<String> {
-        let heard = held(&self.lines).recv_timeout(patience);
+        let heard = locked(&self.lines).recv_timeout(patience);
         heard.map_err(|error| match error {
             RecvTimeoutError::Timeout => {
                 io::Error::other(format!("{}: no answer within {patience:?}", self.name))
@@ -86,7 +87,7 @@ impl Talk {
     }
 
     fn is_gone(&self) -> io::Error {
-        let errors = held(&self.errors);
+        let errors = locked(&self.errors);
         // The last word may take a moment longer than the end.
         let first = errors.recv_timeout(Duration::from_secs(1)).ok();
         let mut all: Vec<String> = first.into_iter().chain(errors.try_iter()).collect();
@@ -102,8 +103,8 @@ impl Talk {
 impl Drop for Talk {
     fn drop(&mut self) {
         // Without its input the other side ends, and with it what it started; the program between us follows.
-        drop(held(&self.input).take());
-        let (mut child, deadline) = (held(&self.child), Instant::now() + END);
+        drop(locked(&self.input).take());
+        let (mut child, deadline) = (locked(&self.child), Instant::now() + END);
         while child.try_wait().is_ok_and(|ended| ended.is_none()) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(10));
         }

@@ -1,10 +1,10 @@
 //! One direction between two nodes.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use protocol_core::{Degradation, LinkSpec, LinkState};
+use protocol_core::{Degradation, LinkSpec, LinkState, locked};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::sync::watch;
@@ -65,7 +65,7 @@ impl Link {
     pub(super) fn arrival(&self, bytes: usize) -> Instant {
         let spec = self.now();
         let now_ns = self.epoch.elapsed().as_nanos() as u64;
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = locked(&self.state);
         let (link, chance) = &mut *state;
         // On a link that loses everything they wait for its end.
         self.epoch + Duration::from_nanos(link.pass(&spec, now_ns, bytes, chance).arrival.unwrap_or(now_ns))

@@ -12,13 +12,12 @@ use openraft_rt_sim::SimRuntime;
 use protocol_core::simulation::{Clients, Disk, Events, Flushed, Flushes, Links, Pending, waking_ns};
 use protocol_core::{
     Answered, ClientRule, Costs, DiskFault, DiskFaultError, FRAME_HEADER_BYTES, Message, ReplicaId,
-    SharedCores, SimulationSpec, Slot, StorageSpec, SubmitError, SyncToken, Time, Wire,
+    SharedCores, SimulationSpec, Slot, StorageSpec, SubmitError, SyncToken, Time, Wire, locked,
 };
 
 use super::body::{Body, Done, Item};
 use super::environment::{VirtualTicket, VirtualTime};
 use crate::log_store::Record;
-use crate::network::held;
 use crate::types::Rpc;
 
 /// Items handed over at one wake-up, at most.
@@ -77,7 +76,7 @@ impl World {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        held(&self.state)
+        locked(&self.state)
     }
 
     /// Polls of replicas' tasks so far.

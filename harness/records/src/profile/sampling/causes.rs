@@ -2,10 +2,10 @@
 //! signatures, and the number of all.
 
 use std::cell::Cell;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
-use std::sync::{Mutex, PoisonError};
 
-use protocol_core::{Caused, ignore_causes, watch_causes};
+use protocol_core::{Caused, ignore_causes, locked, watch_causes};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -143,7 +143,7 @@ impl Causes {
     /// Stops; what was seen, of each kind that was.
     pub fn stop(self) -> Vec<SeenCauses> {
         ignore_causes();
-        let looks = std::mem::take(&mut *LOOKED.lock().unwrap_or_else(PoisonError::into_inner));
+        let looks = std::mem::take(&mut *locked(&LOOKED));
         let totals: Vec<[u64; 2]> =
             KINDS.iter().map(|kind| [kind.all.load(Relaxed), kind.bytes.load(Relaxed)]).collect();
         let mut named = Named::default();
@@ -200,12 +200,7 @@ fn look(what: Caused) {
             addresses.push(frame.ip() as usize);
             addresses.len() < DEEPEST
         });
-        LOOKED.lock().unwrap_or_else(PoisonError::into_inner).push(Look {
-            kind,
-            stands_for,
-            bytes,
-            addresses,
-        });
+        locked(&LOOKED).push(Look { kind, stands_for, bytes, addresses });
     }
     LOOKS_NOW.with(|looks| looks.set(false));
 }

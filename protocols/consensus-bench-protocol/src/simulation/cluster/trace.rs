@@ -2,7 +2,7 @@
 //! replica that does something else the second time can be neither replayed nor counted, and its author has to be
 //! shown where.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -10,6 +10,7 @@ use super::super::node::Item;
 use super::SimulatedCluster;
 use crate::cluster::Observation;
 use crate::command::Command;
+use crate::lock::locked;
 use crate::replica::{Delivery, EffectQueues, Replica, ReplicaId, Time, TimerChange};
 use crate::wire::Wire;
 
@@ -97,7 +98,7 @@ impl Trace {
     }
 
     fn lock(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.record)
     }
 }
 
