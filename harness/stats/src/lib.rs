@@ -6,7 +6,6 @@ mod harmonic;
 mod hodges_lehmann;
 mod holm;
 mod jackknife;
-mod lawson_hanson;
 mod median;
 mod non_negative;
 mod order;

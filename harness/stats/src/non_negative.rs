@@ -3,11 +3,15 @@
 
 use nalgebra::{DMatrix, DVector};
 
-/// Columns, at most: every subset of them is tried.
+/// Columns of [`fit_non_negative`], at most.
 pub const MOST_COLUMNS: usize = 12;
 
-/// Singular values below this share of the largest count as zero.
-const RANK_TOLERANCE: f64 = 1e-10;
+/// Added to the diagonal of the normal equations, whose columns have length 1: what can't be distinguished
+/// shares its part instead of growing without end.
+const RIDGE: f64 = 1e-9;
+
+/// A column that would lower the sum of squares by less than this slope stays out.
+const SLOPE_TOLERANCE: f64 = 1e-8;
 
 /// The best fit.
 #[derive(Clone, Debug, PartialEq)]
@@ -20,56 +24,123 @@ pub struct NonNegativeFit {
 
 /// Finds coefficients ≥ 0 that minimise the sum of (fitted ÷ measured − 1)² over all rows.
 ///
-/// Deviations are relative, so that work of half and of double the size weighs the same. At the minimum
-/// the positive coefficients are those of ordinary least squares on their columns alone (Karush–Kuhn–
-/// Tucker; Lawson and Hanson, *Solving Least Squares Problems*, 1974, chapter 23), so the best of all
-/// subsets whose coefficients came out positive is the minimum, found without iterating. Columns that
-/// can't be distinguished share their cost evenly in proportion to their size.
+/// Deviations are relative, so that work of half and of double the size weighs the same. Of columns that can't be
+/// distinguished, one may get the cost of all.
 ///
-/// None without rows, with rows of different lengths, with more than [`MOST_COLUMNS`] columns, or when
+/// None without rows or columns, with rows of different lengths, with more than [`MOST_COLUMNS`] columns, or when
 /// a total is not positive or any number not finite.
 pub fn fit_non_negative(rows: &[Vec<f64>], measured: &[f64]) -> Option<NonNegativeFit> {
-    let columns = rows.first()?.len();
-    let usable = columns <= MOST_COLUMNS
-        && rows.len() == measured.len()
-        && rows.iter().all(|row| row.len() == columns && row.iter().all(|value| value.is_finite()))
-        && measured.iter().all(|&total| total > 0.0 && total.is_finite());
-    if !usable {
+    if rows.first()?.len() > MOST_COLUMNS {
         return None;
     }
-    let relative = DMatrix::from_fn(rows.len(), columns, |row, column| rows[row][column] / measured[row]);
-    // Columns of one size, so that bytes and messages are on one scale.
-    let scales: Vec<f64> = relative.column_iter().map(|column| column.norm()).collect();
-    let scaled = DMatrix::from_fn(rows.len(), columns, |row, column| {
-        if scales[column] > 0.0 { relative[(row, column)] / scales[column] } else { 0.0 }
-    });
-    let ones = DVector::from_element(rows.len(), 1.0);
-    let mut best = (ones.norm_squared(), vec![0.0; columns]);
-    for subset in 1_usize..1 << columns {
-        let chosen: Vec<usize> =
-            (0..columns).filter(|&column| subset >> column & 1 == 1 && scales[column] > 0.0).collect();
-        if chosen.is_empty() {
-            continue;
-        }
-        let part = scaled.select_columns(&chosen);
-        let Ok(solution) = part.clone().svd(true, true).solve(&ones, RANK_TOLERANCE) else { continue };
-        if solution.iter().any(|&coefficient| coefficient < 0.0) {
-            continue;
-        }
-        let squares = (&part * &solution - &ones).norm_squared();
-        if squares < best.0 {
-            let mut coefficients = vec![0.0; columns];
-            for (&column, &coefficient) in chosen.iter().zip(solution.iter()) {
-                coefficients[column] = coefficient / scales[column];
-            }
-            best = (squares, coefficients);
-        }
-    }
-    let coefficients = best.1;
+    let coefficients = non_negative_least_squares(rows, measured)?;
     let fitted =
         |row: &Vec<f64>| row.iter().zip(&coefficients).map(|(value, cost)| value * cost).sum::<f64>();
     let deviations = rows.iter().zip(measured).map(|(row, total)| fitted(row) / total - 1.0).collect();
     Some(NonNegativeFit { coefficients, deviations })
+}
+
+/// The coefficients alone, of any number of columns: the active-set method of Lawson and Hanson, *Solving Least Squares
+/// Problems* (1974), chapter 23, on normal equations of scaled columns.
+pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) -> Option<Vec<f64>> {
+    let columns = rows.first()?.len();
+    let usable = rows.len() == measured.len()
+        && rows.iter().all(|row| row.len() == columns && row.iter().all(|value| value.is_finite()))
+        && measured.iter().all(|&total| total > 0.0 && total.is_finite());
+    if !usable || columns == 0 {
+        return None;
+    }
+    let (normal, target, scales) = normal_equations(rows, measured);
+    let mut solution = vec![0.0; columns];
+    let mut active = vec![false; columns];
+    // Each round takes in a column; the method ends long before, and this bounds what rounding could do.
+    for _ in 0..3 * columns {
+        let Some(best) = steepest(&normal, &target, &solution, &active) else { break };
+        active[best] = true;
+        settle(&normal, &target, &mut solution, &mut active)?;
+    }
+    let unscaled = solution.iter().zip(&scales);
+    Some(unscaled.map(|(value, scale)| if *scale > 0.0 { value / scale } else { 0.0 }).collect())
+}
+
+/// AᵀA and Aᵀ1 for columns of length 1, and the lengths that they had.
+fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (DMatrix<f64>, DVector<f64>, Vec<f64>) {
+    let columns = rows[0].len();
+    let mut normal = DMatrix::zeros(columns, columns);
+    let mut target = DVector::zeros(columns);
+    for (row, total) in rows.iter().zip(measured) {
+        for first in 0..columns {
+            let share = row[first] / total;
+            target[first] += share;
+            for second in 0..=first {
+                normal[(first, second)] += share * row[second] / total;
+            }
+        }
+    }
+    let scales: Vec<f64> = (0..columns).map(|column| f64::sqrt(normal[(column, column)])).collect();
+    for first in 0..columns {
+        target[first] = if scales[first] > 0.0 { target[first] / scales[first] } else { 0.0 };
+        for second in 0..=first {
+            let scale = scales[first] * scales[second];
+            let value = if scale > 0.0 { normal[(first, second)] / scale } else { 0.0 };
+            (normal[(first, second)], normal[(second, first)]) = (value, value);
+        }
+        normal[(first, first)] += RIDGE;
+    }
+    (normal, target, scales)
+}
+
+/// The column outside that would lower the sum of squares most; none when none would.
+fn steepest(
+    normal: &DMatrix<f64>,
+    target: &DVector<f64>,
+    solution: &[f64],
+    active: &[bool],
+) -> Option<usize> {
+    let slope = |column: usize| {
+        target[column]
+            - solution.iter().enumerate().map(|(j, value)| normal[(column, j)] * value).sum::<f64>()
+    };
+    let outside = (0..solution.len()).filter(|&column| !active[column]).map(|column| (column, slope(column)));
+    let best = outside.max_by(|(_, a), (_, b)| a.total_cmp(b))?;
+    (best.1 > SLOPE_TOLERANCE).then_some(best.0)
+}
+
+/// Solves for the active columns, and takes out those that would become negative on the way there.
+fn settle(
+    normal: &DMatrix<f64>,
+    target: &DVector<f64>,
+    solution: &mut [f64],
+    active: &mut [bool],
+) -> Option<()> {
+    loop {
+        let chosen: Vec<usize> = (0..solution.len()).filter(|&column| active[column]).collect();
+        if chosen.is_empty() {
+            return Some(());
+        }
+        let part = DMatrix::from_fn(chosen.len(), chosen.len(), |i, j| normal[(chosen[i], chosen[j])]);
+        let wanted = DVector::from_fn(chosen.len(), |i, _| target[chosen[i]]);
+        let solver = part.cholesky()?;
+        let mut free = solver.solve(&wanted);
+        // The ridge has made the solution smaller; one step gives that back where the rows determine it.
+        free += solver.solve(&(RIDGE * &free));
+        // How far the way goes until the first column would leave the allowed side.
+        let mut step = 1.0;
+        for (index, &column) in chosen.iter().enumerate() {
+            if free[index] <= 0.0 {
+                step = f64::min(step, solution[column] / (solution[column] - free[index]));
+            }
+        }
+        for (index, &column) in chosen.iter().enumerate() {
+            solution[column] += step * (free[index] - solution[column]);
+            if free[index] <= 0.0 && solution[column] <= SLOPE_TOLERANCE {
+                (solution[column], active[column]) = (0.0, false);
+            }
+        }
+        if step >= 1.0 {
+            return Some(());
+        }
+    }
 }
 
 #[cfg(test)]

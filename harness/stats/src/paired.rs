@@ -120,28 +120,8 @@ pub(super) fn ways_to_sign(ranks: &[usize]) -> Vec<u64> {
 fn approximate_p(n: f64, positive: f64, tie_correction: f64) -> f64 {
     let variance = n * (n + 1.0) * (2.0 * n + 1.0) / 24.0 - tie_correction / 48.0;
     let beyond = ((positive - n * (n + 1.0) / 4.0).abs() - 0.5).max(0.0);
-    // The error function's own error must not make it more than certain.
-    complementary_error(beyond / (2.0 * variance).sqrt()).min(1.0)
-}
-
-/// erfc for x ≥ 0, to a relative 1.2e-7 (Press et al., *Numerical Recipes in C*, 2nd ed., 6.2).
-/// Twice the upper tail of the normal distribution beyond z is erfc(z / √2).
-fn complementary_error(x: f64) -> f64 {
-    const COEFFICIENTS: [f64; 10] = [
-        -1.26551223,
-        1.00002368,
-        0.37409196,
-        0.09678418,
-        -0.18628806,
-        0.27886807,
-        -1.13520398,
-        1.48851587,
-        -0.82215223,
-        0.17087277,
-    ];
-    let t = 1.0 / (1.0 + 0.5 * x);
-    let polynomial = COEFFICIENTS.iter().rev().fold(0.0, |sum, coefficient| sum * t + coefficient);
-    t * (polynomial - x * x).exp()
+    // Twice the upper tail of the normal distribution beyond z is erfc(z / √2).
+    libm::erfc(beyond / (2.0 * variance).sqrt()).min(1.0)
 }
 
 #[cfg(test)]
@@ -220,8 +200,7 @@ mod tests {
         // Thirty equal differences of one sign: variance 30·31·61/24 − (30³ − 30)/48.
         let equal = signed_rank_p(&[1.0; 30]);
         let z = (465.0 / 2.0 - 0.5) / (2_363.75f64 - 561.875).sqrt();
-        assert!((equal / complementary_error(z / 2f64.sqrt()) - 1.0).abs() < 1e-12);
-        assert!((complementary_error(1.959_963_985 / 2f64.sqrt()) - 0.05).abs() < 1e-7);
+        assert!((equal / libm::erfc(z / 2f64.sqrt()) - 1.0).abs() < 1e-12);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::lawson_hanson::non_negative_least_squares;
+use super::non_negative::non_negative_least_squares;
 
 /// y = (Σ wⱼ tⱼ^m)^(1/m), with every weight at least 0.
 ///
