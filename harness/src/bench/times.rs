@@ -1,7 +1,7 @@
 //! Times per commit of the closed loops, as a target prints them.
 
 use consensus_bench_records::table::quantity::{self, NOTHING};
-use consensus_bench_records::table::{empty_table, lines_of};
+use consensus_bench_records::table::{NO_BREAK, empty_table, lines_of, wrapped};
 
 use super::samples::Time;
 
@@ -40,8 +40,11 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
     let note = note.filter(|_| times.iter().any(|one| one.stored.is_some())).unwrap_or_default();
     if clients.len() == 1 {
         let about = format!("{scenario}: time per commit in a closed loop, {}{note}:", in_words(*first));
-        let all: Vec<String> = protocols.iter().map(|name| format!("{name} {}", of(name, *first))).collect();
-        return wrapped(&about, &all);
+        let all: Vec<String> = protocols
+            .iter()
+            .map(|name| format!("{name} {}", of(name, *first)).replace(' ', NO_BREAK))
+            .collect();
+        return wrapped(&format!("{about} {}", all.join(", ")), "", COLUMNS).join("\n");
     }
     let heads: Vec<String> = clients.iter().map(|&clients| in_words(clients)).collect();
     let heads: Vec<&str> = std::iter::once("protocol").chain(heads.iter().map(String::as_str)).collect();
@@ -63,24 +66,6 @@ pub(super) fn shown(timed: &Timed) -> String {
     let spread = quantity::spread(ns, lower, upper).map(|spread| format!(" {spread}")).unwrap_or_default();
     let stored = timed.stored.as_ref().map(|stored| format!(" ({})", time(stored))).unwrap_or_default();
     format!("{}{spread}{stored}", time(&timed.time))
-}
-
-/// Parts after their head, with commas between them, on lines of at most [`COLUMNS`] characters.
-fn wrapped(head: &str, parts: &[String]) -> String {
-    let mut text = head.to_string();
-    let mut width = text.chars().count();
-    for (index, part) in parts.iter().enumerate() {
-        let part = if index + 1 < parts.len() { format!("{part},") } else { part.clone() };
-        let wide = part.chars().count();
-        if width + 1 + wide > COLUMNS {
-            text += "\n ";
-            width = 1;
-        }
-        text += " ";
-        text += &part;
-        width += 1 + wide;
-    }
-    text
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ pub use scalability::scalability_table;
 pub use series::{sheet_of, sheet_table};
 pub use sheet::{Sheet, SheetLine};
 pub use throughput::search_ended_by;
-pub use width::fit_terminal;
+pub use width::{NO_BREAK, fit_terminal, wrapped};
 mod resources;
 
 use notes::notes;

@@ -1,8 +1,9 @@
-//! Tables in a terminal that is narrower than they are.
+//! Tables and text in a terminal that is narrower than they are.
 
 use std::sync::OnceLock;
 
 use comfy_table::{ContentArrangement, Row, Table};
+use textwrap::{Options, WordSplitter};
 
 /// Columns of the terminal; unset where tables are as wide as they want.
 static COLUMNS: OnceLock<u16> = OnceLock::new();
@@ -12,6 +13,22 @@ pub fn fit_terminal() {
     if let Some((width, _)) = terminal_size::terminal_size_of(std::io::stdout()) {
         COLUMNS.set(width.0).ok();
     }
+}
+
+/// A space at which [`wrapped`] does not break a line. It comes out as an ordinary one.
+pub const NO_BREAK: &str = "\u{a0}";
+
+/// Text in lines of at most `columns`, fewer in a narrower terminal. All lines begin with `indent`, and all but the first
+/// with two more spaces. A longer word, such as a path, stays whole.
+pub fn wrapped(text: &str, indent: &str, columns: usize) -> Vec<String> {
+    let columns = COLUMNS.get().map_or(columns, |&terminal| columns.min(terminal.into()));
+    let hanging = format!("{indent}  ");
+    let options = Options::new(columns)
+        .initial_indent(indent)
+        .subsequent_indent(&hanging)
+        .word_splitter(WordSplitter::NoHyphenation)
+        .break_words(false);
+    textwrap::wrap(text, options).iter().map(|line| line.replace(NO_BREAK, " ")).collect()
 }
 
 /// The table as the terminal can show it.
@@ -80,6 +97,15 @@ mod tests {
             let cell = format!("100 {}", quantity::spread(100.0, lower, upper).unwrap());
             assert_eq!(without_intervals(&cell), "100", "{cell}");
         }
+    }
+
+    #[test]
+    fn text_is_broken_between_words_only() {
+        let text = format!("raft-rs takes 5{NO_BREAK}% more in a/very/long/path/of/files");
+        assert_eq!(
+            wrapped(&text, " ", 16),
+            [" raft-rs takes", "   5 % more in", "   a/very/long/path/of/files"]
+        );
     }
 
     #[test]

@@ -6,7 +6,7 @@ use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_data::threshold::Kept;
-use consensus_bench_records::table::quantity;
+use consensus_bench_records::table::{quantity, wrapped};
 use consensus_bench_stats::median;
 
 use super::material::{Material, Rows};
@@ -75,15 +75,15 @@ fn board_lines(board: &Board, paint: &Paint) -> Vec<String> {
     let longest = values.fold(f64::MIN_POSITIVE, f64::max);
     for group in &board.groups {
         if board.groups.len() > 1 && !group.title.is_empty() {
-            lines.extend(wrapped(&format!("{}:", group.title), 2));
+            lines.extend(paragraph(&format!("{}:", group.title), 2));
         }
         if group.rows.len() > 1 {
-            lines.extend(wrapped(&format!("{}.", group.verdict), 2));
+            lines.extend(paragraph(&format!("{}.", group.verdict), 2));
         }
         lines.extend(rows_of(group, longest));
     }
     if !board.note.is_empty() {
-        lines.extend(wrapped(&board.note, 2));
+        lines.extend(paragraph(&board.note, 2));
     }
     lines
 }
@@ -189,7 +189,7 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
 /// What did not end, targets that were missed, and results that are not to be trusted.
 fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut say = |text: String| lines.extend(wrapped(&text, 2));
+    let mut say = |text: String| lines.extend(paragraph(&text, 2));
     for run in material.runs.iter().filter(|run| !run.complete) {
         say(format!("✗ the run {} did not finish", run.run_id));
     }
@@ -257,7 +257,7 @@ fn next(material: &Material, paint: &Paint) -> Vec<String> {
             .into(),
         None => "Try next: `cargo consensus-bench recommend` says what to change, and why".into(),
     };
-    let mut lines = wrapped(&with_own_command(text), 0);
+    let mut lines = paragraph(&with_own_command(text), 0);
     if let Some(line) = lines.first_mut() {
         *line = line.replacen("Try next:", &paint.bold("Try next:"), 1);
     }
@@ -276,23 +276,10 @@ fn cut(text: &str, most: usize) -> String {
     text.chars().take(most - 1).chain(['…']).collect()
 }
 
-/// Lines of at most [`COLUMNS`] characters, indented.
-fn wrapped(text: &str, indent: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        let word = cut(word, COLUMNS - indent - 2);
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < COLUMNS => {
-                line.push(' ');
-                line.push_str(&word);
-            }
-            _ => {
-                let more = if lines.is_empty() { 0 } else { 2 };
-                lines.push(format!("{}{word}", " ".repeat(indent + more)));
-            }
-        }
-    }
-    lines
+/// Lines of at most [`COLUMNS`] characters, indented; longer words are cut.
+fn paragraph(text: &str, indent: usize) -> Vec<String> {
+    let words: Vec<String> = text.split_whitespace().map(|word| cut(word, COLUMNS - indent - 2)).collect();
+    if words.is_empty() { Vec::new() } else { wrapped(&words.join(" "), &" ".repeat(indent), COLUMNS) }
 }
 
 #[cfg(test)]

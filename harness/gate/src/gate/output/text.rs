@@ -2,7 +2,7 @@
 //! do the same again.
 
 use comfy_table::ContentArrangement;
-use consensus_bench_records::table::{empty_table, lines_of};
+use consensus_bench_records::table::{NO_BREAK, empty_table, lines_of, wrapped};
 
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
@@ -12,16 +12,16 @@ const WIDTH: u16 = 100;
 
 pub(super) fn text(report: &GateReport) -> String {
     let mut parts = vec![
-        format!("{}\n{}", wording::headline(report), wrapped(&wording::sides(report), "")),
+        format!("{}\n{}", wording::headline(report), paragraph(&wording::sides(report), "")),
         tiers(report),
     ];
     for tier in &report.tiers {
         parts.extend(changes(tier));
         let control = tier.control.as_ref().map(wording::control);
-        parts.extend(control.map(|control| wrapped(&format!("{}: {control}", tier.tier), "")));
+        parts.extend(control.map(|control| paragraph(&format!("{}: {control}", tier.tier), "")));
     }
     parts.extend(inconclusive(report));
-    let notes = report.notes.iter().map(|note| wrapped(&wording::clean(note), ""));
+    let notes = report.notes.iter().map(|note| paragraph(&wording::clean(note), ""));
     parts.extend(notes);
     // Unwrapped, so that it can be copied.
     parts.push(format!("To reproduce:\n  {}", wording::command(report)));
@@ -43,7 +43,7 @@ fn tiers(report: &GateReport) -> String {
     for tier in &report.tiers {
         let notes = tier.notes.iter().map(|note| wording::clean(note));
         for line in wording::why_not(tier).into_iter().chain(notes) {
-            lines.push(wrapped(&format!("{}: {line}", tier.tier), "  "));
+            lines.push(paragraph(&format!("{}: {line}", tier.tier), "  "));
         }
     }
     lines.join("\n")
@@ -72,7 +72,7 @@ fn of_row(tier: &TierReport, found: &[&Finding]) -> String {
     let (whole, metrics): (Vec<&Finding>, Vec<&Finding>) =
         found.iter().partition(|finding| finding.metric.is_empty());
     let mut lines: Vec<String> =
-        whole.iter().map(|finding| wrapped(&wording::sentence(tier.tier, finding), "  ")).collect();
+        whole.iter().map(|finding| paragraph(&wording::sentence(tier.tier, finding), "  ")).collect();
     if !metrics.is_empty() {
         if wording::has_base(tier.tier) {
             let heads = ["metric", "base", "head", "change", "verdict"];
@@ -118,7 +118,7 @@ fn remarks(found: &[&Finding], name: impl Fn(&Finding) -> String) -> Vec<String>
     }
     of_findings.retain(|(remark, _)| !remark.is_empty());
     let said =
-        |(remark, names): (String, Vec<String>)| wrapped(&format!("{}: {remark}", names.join(", ")), "  ");
+        |(remark, names): (String, Vec<String>)| paragraph(&format!("{}: {remark}", names.join(", ")), "  ");
     of_findings.into_iter().map(said).collect()
 }
 
@@ -161,7 +161,7 @@ fn inconclusive(report: &GateReport) -> Option<String> {
     let of_tier = |tier: &TierReport| {
         let line = |finding| {
             let about = format!("{}: {}", wording::name(finding), wording::sentence(tier.tier, finding));
-            wrapped(&format!("{}: {about}", tier.tier), "  ")
+            paragraph(&format!("{}: {about}", tier.tier), "  ")
         };
         wording::inconclusive(tier).map(line).collect::<Vec<_>>()
     };
@@ -170,21 +170,9 @@ fn inconclusive(report: &GateReport) -> Option<String> {
 }
 
 /// Text in lines that fit the terminal, where its words are short enough.
-fn wrapped(text: &str, indent: &str) -> String {
-    let mut lines = vec![String::new()];
-    for word in text.replace(" %", "\u{a0}%").split(' ') {
-        let length = lines.last().map_or(0, |line| line.chars().count());
-        let own = word.chars().count();
-        let fits = length == 0 || indent.len() + length + 1 + own <= usize::from(WIDTH);
-        match lines.last_mut().filter(|_| fits) {
-            Some(line) if line.is_empty() => line.push_str(word),
-            Some(line) => *line += &format!(" {word}"),
-            None => lines.push(format!("  {word}")),
-        }
-    }
+fn paragraph(text: &str, indent: &str) -> String {
     // A number and its sign stay together.
-    let lines = lines.iter().map(|line| format!("{indent}{}", line.replace('\u{a0}', " ")));
-    lines.collect::<Vec<_>>().join("\n")
+    wrapped(&text.replace(" %", &format!("{NO_BREAK}%")), indent, WIDTH.into()).join("\n")
 }
 
 #[cfg(test)]

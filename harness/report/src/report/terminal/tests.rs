@@ -68,6 +68,6 @@ fn a_sparkline_shows_an_outage() {
 
 #[test]
 fn long_words_are_cut_and_lines_are_wrapped() {
-    let lines = wrapped(&format!("{} {}", "word ".repeat(40), "x".repeat(200)), 2);
+    let lines = paragraph(&format!("{} {}", "word ".repeat(40), "x".repeat(200)), 2);
     assert!(lines.len() > 2 && lines.iter().all(|line| line.chars().count() <= COLUMNS), "{lines:?}");
 }
