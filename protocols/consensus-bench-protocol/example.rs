@@ -1,53 +1,53 @@
 use protocol_core::*;
 
 #[derive(Clone)]
-enum Wire1 { Accept(u64, Command), Accepted(u64) }
+enum Packet { Accept(u64, Command), Accepted(u64) }
 
-impl Wire for Wire1 {
+impl Wire for Packet {
     fn encode(&self, buffer: &mut Vec<u8>) {
-        let (Wire1::Accept(slot, _) | Wire1::Accepted(slot)) = self;
+        let (Packet::Accept(slot, _) | Packet::Accepted(slot)) = self;
         buffer.extend_from_slice(&slot.to_le_bytes());
-        if let Wire1::Accept(_, command) = self { command.encode(buffer) }
+        if let Packet::Accept(_, command) = self { command.encode(buffer) }
     }
     fn decode(mut bytes: bytes::Bytes) -> Result<Self, WireError> {
         use bytes::Buf;
         let short = WireError::Truncated { what: "slot", need: 8, have: bytes.len() };
         let slot = bytes.try_get_u64_le().map_err(|_| short)?;
-        if bytes.is_empty() { return Ok(Wire1::Accepted(slot)) }
-        Ok(Wire1::Accept(slot, Command::from_encoded(bytes)?))
+        if bytes.is_empty() { return Ok(Packet::Accepted(slot)) }
+        Ok(Packet::Accept(slot, Command::from_encoded(bytes)?))
     }
     fn encoded_len(&self) -> usize {
-        match self { Wire1::Accept(_, command) => 8 + command.encoded_len(), Wire1::Accepted(_) => 8 }
+        match self { Packet::Accept(_, command) => 8 + command.encoded_len(), Packet::Accepted(_) => 8 }
     }
 }
-impl Message for Wire1 {}
+impl Message for Packet {}
 
 const PRIMARY: ReplicaId = ReplicaId(0);
 
 struct Backup { id: ReplicaId, replicas: usize, open: Vec<(Command, usize)>, delivered: usize }
 
 impl Replica for Backup {
-    type Message = Wire1;
+    type Message = Packet;
     type Record = Command; // never persisted: this toy forgets everything in a crash
     const FIFO: bool = true; // nor is it made for messages that overtake each other, come twice or get lost
 
-    fn step(&mut self, _now: Time, input: Input<Wire1>, effects: &mut Effects<Self>) {
+    fn step(&mut self, _now: Time, input: Input<Packet>, effects: &mut Effects<Self>) {
         match input {
             Input::Start => effects.new_view(View(0), Some(PRIMARY)),
             Input::Requests(commands) if self.id == PRIMARY => for command in commands {
                 let slot = self.open.len() as u64;
                 effects.proposed();
-                effects.broadcast(self.id, self.replicas, &Wire1::Accept(slot, command.clone()));
+                effects.broadcast(self.id, self.replicas, &Packet::Accept(slot, command.clone()));
                 self.open.push((command, 1));
             },
             Input::Requests(commands) => for command in commands {
                 effects.reject(Rejection { command: command.id(), leader: Some(PRIMARY) });
             },
-            Input::Message { message: Wire1::Accept(slot, command), .. } => {
+            Input::Message { message: Packet::Accept(slot, command), .. } => {
                 effects.deliver(Slot(slot), command);
-                effects.send(PRIMARY, Wire1::Accepted(slot));
+                effects.send(PRIMARY, Packet::Accepted(slot));
             }
-            Input::Message { message: Wire1::Accepted(slot), .. } => {
+            Input::Message { message: Packet::Accepted(slot), .. } => {
                 self.open[slot as usize].1 += 1;
                 while self.open.get(self.delivered).is_some_and(|open| open.1 == self.replicas) {
                     effects.deliver(Slot(self.delivered as u64), self.open[self.delivered].0.clone());

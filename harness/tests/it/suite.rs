@@ -10,7 +10,7 @@ use consensus_bench::run::Limits;
 use consensus_bench::scenario::{self, Scenario};
 use consensus_bench::suite::Suite;
 
-use crate::primary_backup::{PrimaryBackup, Slip};
+use crate::primary_backup::{Slip, WithSlip};
 use crate::toys::{Conduct, Toy};
 
 fn scenarios() -> Vec<Scenario> {
@@ -81,7 +81,7 @@ fn a_fault_that_fails_takes_no_numbers_from_the_others() {
     let text =
         ["slow", "crash", "pause"].map(fault).iter().fold(text.to_string(), |text, fault| text + fault);
     let scenarios = scenario::parse("test", &text).unwrap();
-    let suite = Suite::of([Arc::new(PrimaryBackup(Slip::PromisesTooMuch)) as Arc<_>]).unwrap();
+    let suite = Suite::of([Arc::new(WithSlip(Slip::PromisesTooMuch)) as Arc<_>]).unwrap();
     let pairs = suite.pairs(&scenarios, Limits::default()).unwrap();
     let result = pairs[0].run(std::path::Path::new("unused"), &Progress::default());
     let Outcome::Failed { reason } = &result.outcome else { panic!("{:?}", result.outcome) };

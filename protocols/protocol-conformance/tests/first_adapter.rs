@@ -5,26 +5,26 @@
 mod toy;
 
 use protocol_conformance::conformance::{failure, is_tried, is_tried_virtually, replay, size, tolerance};
-use toy::{InRealTimeOnly, PrimaryBackup, Slip};
+use toy::{InRealTimeOnly, Slip, WithSlip};
 
-protocol_conformance::crash_tolerant_log!(PrimaryBackup(Slip::None));
+protocol_conformance::crash_tolerant_log!(WithSlip(Slip::None));
 
 mod in_real_time_only {
     use super::*;
 
-    protocol_conformance::crash_tolerant_log!(InRealTimeOnly(PrimaryBackup(Slip::None)));
+    protocol_conformance::crash_tolerant_log!(InRealTimeOnly(WithSlip(Slip::None)));
 }
 
 /// What registers are checked for holds for a log too.
 mod registers_in_real_time_only {
     use super::*;
 
-    protocol_conformance::registers!(InRealTimeOnly(PrimaryBackup(Slip::None)));
+    protocol_conformance::registers!(InRealTimeOnly(WithSlip(Slip::None)));
 }
 
 #[test]
 fn only_checks_in_virtual_time_are_left_out_without_it() {
-    let toy = || PrimaryBackup(Slip::None);
+    let toy = || WithSlip(Slip::None);
     let check = ("counts", "what_replicas_count_adds_up");
     assert!(is_tried_virtually(&toy(), check.0, check.1));
     assert!(!is_tried_virtually(&InRealTimeOnly(toy()), check.0, check.1));
@@ -34,7 +34,7 @@ fn only_checks_in_virtual_time_are_left_out_without_it() {
 #[test]
 #[ignore = "it fails, and the next test looks at what it says"]
 fn a_check_that_fails() {
-    let protocol = PrimaryBackup(Slip::PromisesTooMuch);
+    let protocol = WithSlip(Slip::PromisesTooMuch);
     failure::run(&protocol, "a_check_that_fails", tolerance::the_tolerated_crashes_stop_no_one);
 }
 
@@ -59,8 +59,8 @@ fn a_failed_check_says_why_where_and_how_to_repeat_it_in_one_paragraph() {
 /// Three are the fewest of most protocols. One that bears a fault only with more is given more.
 #[test]
 fn checks_with_faults_have_enough_replicas_to_bear_one() {
-    assert_eq!(size(&PrimaryBackup(Slip::None)), 3);
-    assert_eq!(size(&InRealTimeOnly(PrimaryBackup(Slip::BearsFaultsFrom5))), 5);
+    assert_eq!(size(&WithSlip(Slip::None)), 3);
+    assert_eq!(size(&InRealTimeOnly(WithSlip(Slip::BearsFaultsFrom5))), 5);
 }
 
 /// What a check panics with.
@@ -71,9 +71,8 @@ fn cause(check: impl FnOnce() + std::panic::UnwindSafe) -> String {
 
 #[test]
 fn a_random_order_is_named_with_the_first_event_that_differs() {
-    let check = || {
-        replay::the_same_seed_gives_the_same_run_and_another_seed_another(&PrimaryBackup(Slip::RandomOrder))
-    };
+    let check =
+        || replay::the_same_seed_gives_the_same_run_and_another_seed_another(&WithSlip(Slip::RandomOrder));
     let failure = cause(check);
     let expected =
         ["this replica is not deterministic", "replica 0, given clients' commands", "the second time"];

@@ -147,7 +147,7 @@ mod tests {
     use consensus_bench_gate::gate::count;
     use consensus_bench_gate::gate::policy::Policy;
 
-    use super::toy::{PrimaryBackup, Slip};
+    use super::toy::{Slip, WithSlip};
     use super::*;
 
     const POLICY: &str = "[exact]\nscenarios = [\"cost\"]\nseeds = []\nseeded_scenarios = []\n";
@@ -170,7 +170,7 @@ mod tests {
         for (name, slip) in
             [("good", Slip::None), ("fails", Slip::NoClusterOf(7)), ("varies", Slip::RandomOrder)]
         {
-            suite.register(name, Arc::new(PrimaryBackup(slip)), BTreeMap::new()).unwrap();
+            suite.register(name, Arc::new(WithSlip(slip)), BTreeMap::new()).unwrap();
         }
         suite
     }

@@ -3,7 +3,7 @@
 use consensus_bench::explore::{Plan, Promise, Schedule, Sweep, run, sweep};
 use protocol_core::Settings;
 
-use crate::primary_backup::{PrimaryBackup, Slip};
+use crate::primary_backup::{Slip, WithSlip};
 
 fn options(seeds: u64) -> Sweep {
     Sweep { plan: Plan::default(), seeds, shrink_budget: 200 }
@@ -12,7 +12,7 @@ fn options(seeds: u64) -> Sweep {
 /// It survives no crash and says so; all else that a schedule holds it does survive.
 #[test]
 fn a_protocol_that_tolerates_no_fault_gets_no_crash() {
-    let report = sweep(&PrimaryBackup(Slip::None), &Settings::default(), &options(100), || {}).unwrap();
+    let report = sweep(&WithSlip(Slip::None), &Settings::default(), &options(100), || {}).unwrap();
     assert_eq!(report.findings, []);
     assert_eq!(report.acknowledged, 100 * (report.plan.commands as u64 + 3));
 }
@@ -20,7 +20,7 @@ fn a_protocol_that_tolerates_no_fault_gets_no_crash() {
 /// Whether a promise breaks may depend on the order, and then no smaller schedule is to be had.
 #[test]
 fn what_goes_differently_each_time_is_named_and_not_shrunk() {
-    let (toy, settings) = (PrimaryBackup(Slip::DiesInSomeOrders), Settings::default());
+    let (toy, settings) = (WithSlip(Slip::DiesInSomeOrders), Settings::default());
     let schedule = Schedule::draw(&Plan::default());
     assert!(run(&toy, &settings, &schedule).unwrap().breaks(Promise::Health));
     let report = sweep(&toy, &settings, &options(3), || {}).unwrap();
