@@ -29,7 +29,7 @@ jobs:
         run: npm ci --prefix ci/browser
       - name: Gate
         run: ci/check
-      # Last and apart: a new advisory is no fault of the change under test.
+      # Last and apart: a new advisory is not a fault of the change under test.
       - name: Advisories
         if: ${{ !cancelled() }}
         run: cargo deny check advisories

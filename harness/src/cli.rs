@@ -294,7 +294,7 @@ fn with_own_examples(mut command: clap::Command) -> clap::Command {
     names.into_iter().fold(command, |command, name| command.mut_subcommand(name, with_own_examples))
 }
 
-/// A line on standard error that says what runs now; hidden when standard error is no terminal.
+/// A line on standard error that says what runs now; hidden when standard error is not a terminal.
 fn step_line() -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();

@@ -49,7 +49,7 @@ pub struct Baselines {
     pub save: Option<String>,
     /// Compare with the results of this name.
     pub compare: Option<String>,
-    /// A baseline that is missing is no error.
+    /// A baseline that is missing is not an error.
     pub lenient: bool,
 }
 

@@ -160,7 +160,7 @@ fn of_own_tool(
     addresses: &[String],
     (clients, commands): (usize, u64),
 ) -> Result<Speed, String> {
-    let leader = cluster.observe().leader.ok_or("nobody leads")?;
+    let leader = cluster.observe().leader.ok_or("there is no leader")?;
     let (host, port) = addresses[leader.index()].rsplit_once(':').unwrap_or_default();
     let arguments = (tool.arguments)(host, port, clients, commands);
     let output =

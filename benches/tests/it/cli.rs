@@ -447,15 +447,18 @@ fn a_history_that_can_not_be_written_fails_the_run_and_loses_nothing_else() {
     let place = place();
     let home = place.path().join("home");
     std::fs::create_dir(&home).unwrap();
-    std::fs::write(home.join("history.sqlite"), "this is no database, and long enough not to be a new one")
-        .unwrap();
+    std::fs::write(
+        home.join("history.sqlite"),
+        "this is not a database, and long enough not to be a new one",
+    )
+    .unwrap();
     let output = place.run("run -q --file scenarios.toml --scenario brief --protocol raft-rs");
     assert_eq!(output.status.code(), Some(1));
     let error = text(&output.stderr);
     assert!(error.contains("FAILED history: ") && error.contains("history.sqlite"), "{error}");
     assert_eq!(results_in(&place)["results"][0]["outcome"]["status"], "completed");
     let untouched = std::fs::read_to_string(home.join("history.sqlite")).unwrap();
-    assert!(untouched.starts_with("this is no database"));
+    assert!(untouched.starts_with("this is not a database"));
 }
 
 #[cfg(unix)]

@@ -441,7 +441,7 @@ fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
 }
 
 #[test]
-fn a_base_that_does_not_build_is_no_pass_and_leaves_no_worktree() {
+fn a_base_that_does_not_build_is_not_a_pass_and_leaves_no_worktree() {
     let repository = Repository::new();
     let (code, reported) = repository.gate("--tier paired --base HEAD");
     assert_eq!(code, Some(5), "{reported}");
@@ -465,7 +465,7 @@ fn programs_are_measured_against_each_other() {
     let cpu = &findings[0];
     assert_eq!((&cpu["row"], &cpu["metric"]), (&"commit/raft-rs".into(), &"cpu_ns_per_commit".into()));
     assert!(cpu["base"].as_f64().unwrap() > 0.0 && cpu["shift"]["pairs"].as_u64().unwrap() >= 5);
-    // Twice the CPU time is tolerated here: noise that makes even that of a program and itself is no noise.
+    // Twice the CPU time is tolerated here: noise between a program and itself stays below that.
     assert_eq!(cpu["verdict"], "passed", "{cpu}");
     assert_eq!(report["tiers"][0]["control"]["alarms"], serde_json::json!([]));
     assert!(report["tiers"][0]["control"]["judged"].as_u64().unwrap() >= 1);

@@ -96,7 +96,7 @@ fn the_first_pair_is_no_slower_than_the_default_in_the_simulator_too() {
 }
 
 #[test]
-fn pairs_that_the_protocol_refuses_are_no_choices() {
+fn pairs_that_the_protocol_refuses_are_not_choices() {
     let suite = consensus_bench_suite::suite();
     let spec = spec_at("wan5", 5, 1).unwrap();
     let wishes = Wishes { replicas: 5, read_share: 0.5, tolerate: 0, leader: None, seed: 1 };

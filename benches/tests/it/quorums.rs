@@ -150,7 +150,7 @@ fn the_list_of_protocols_shows_quorums_of_the_sizes_that_each_can_have() {
 }
 
 #[test]
-fn liars_make_clients_wait_for_more_equal_answers() {
+fn byzantine_replicas_make_clients_wait_for_more_equal_answers() {
     let suite = consensus_bench_suite::suite();
     let replies = |name: &str, replicas, tentative| {
         let protocol = suite.get(name).unwrap().protocol.descriptor();

@@ -62,7 +62,7 @@ fn a_setting_known_to_be_bad_is_worse_and_undoing_it_is_better_again() {
 }
 
 #[test]
-fn a_change_to_what_is_set_already_is_no_change() {
+fn a_change_to_what_is_set_already_is_not_a_change() {
     let trial = trial("raft-rs", &counted(StorageConfig::Memory, vec![]), Goal::MaxThroughput);
     let same =
         compared(&trial, &[("max_inflight_messages", 256.0), ("linger_us", 0.0), ("group_commit_flag", 1.0)]);

@@ -193,7 +193,7 @@ pub enum PolicyError {
     /// There is no such file, or it can't be read.
     #[error("policy {}: {source}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// The text is no policy.
+    /// The text is not a policy.
     #[error("policy {}: {reason}", path.display())]
     NotUnderstood {
         path: PathBuf,
@@ -243,7 +243,7 @@ impl Policy {
         let own: Table = table(text)?;
         let mut whole: Table = table(SHIPPED)?;
         let shipped = whole.clone();
-        // What ships for one metric is no exception to what someone says of the whole tier.
+        // What ships for one metric is not an exception to what someone says of the whole tier.
         if own.get("paired").is_some_and(|paired| paired.get("tolerance").is_some())
             && let Some(Value::Array(rules)) = whole.get_mut("rule")
         {

@@ -61,7 +61,7 @@ pub fn share(value: f64) -> String {
 }
 
 /// An interval in per cent of its value: `±4.0 %`, or `-8 +41 %` when one side is more than twice
-/// the other; ± gives the wider side. None when the value is no measure for it.
+/// the other; ± gives the wider side. None when the value is not a measure for it.
 pub fn spread(value: f64, lower: f64, upper: f64) -> Option<String> {
     let (below, above) = ((value - lower) / value, (upper - value) / value);
     // Written so that what is not a number is none either.

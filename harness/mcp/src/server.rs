@@ -162,7 +162,7 @@ fn internal(error: std::io::Error) -> ErrorData {
     ErrorData::internal_error(format!("the program can't be run: {error}"), None)
 }
 
-/// What a command said, for a reader with little time. A verdict is no error, whatever its exit code.
+/// What a command said, for a reader with little time. A verdict is not an error, whatever its exit code.
 fn answer(said: &Said) -> CallToolResult {
     let (output, errors) = (said.output.trim(), said.errors.trim());
     if output.is_empty() {

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_argument_never_becomes_an_option() {
+    fn what_is_not_an_argument_never_becomes_an_option() {
         for (tool, given, expected) in [
             ("run", json!({}), "needs `scenarios`"),
             ("run", json!({ "scenarios": ["--live"] }), "is not a name"),

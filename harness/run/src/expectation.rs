@@ -182,7 +182,7 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
             (expected.outage_s, measured("crash_leader_unavailability_ns"))
         {
             lines.push(format!(
-                "`check` expected {} to serve nobody for {expected:.2} s after its leader's death; measured: {:.2} s, × {:.2}",
+                "`check` expected {} to have an outage of {expected:.2} s after its leader's death; measured: {:.2} s, × {:.2}",
                 result.protocol,
                 outage / 1e9,
                 outage / 1e9 / expected

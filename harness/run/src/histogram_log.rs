@@ -41,7 +41,7 @@ pub enum LogError {
     /// The file can't be read.
     #[error("{}: can't be read: {source}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// The file is no log of histograms.
+    /// The file is not a log of histograms.
     #[error("{}: not a histogram log: {reason}", path.display())]
     Malformed {
         path: PathBuf,
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_log_is_an_error_of_one_line() {
+    fn what_is_not_a_log_is_an_error_of_one_line() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("phase.hlog");
         assert!(read(&path, "response").unwrap_err().to_string().contains("can't be read"));

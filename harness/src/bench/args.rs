@@ -41,7 +41,7 @@ pub struct BenchArgs {
     pub save_baseline: Option<String>,
     /// Compare with the results of this name.
     pub baseline: Option<String>,
-    /// A baseline that is missing is no error.
+    /// A baseline that is missing is not an error.
     pub lenient: bool,
     /// Run everything once, and briefly.
     pub test: bool,
@@ -108,7 +108,7 @@ fn in_one_line(error: &regex::Error) -> String {
     let text = error.to_string();
     let cause = text.lines().last().unwrap_or_default();
     let cause = cause.strip_prefix("error: ").unwrap_or(cause);
-    format!("the filter is no regular expression: {cause}; a `\\` before a sign takes it as it is")
+    format!("the filter is not a regular expression: {cause}; a `\\` before a sign takes it as it is")
 }
 
 /// What else the harness has to know of Criterion's flags.
@@ -259,13 +259,13 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_that_is_no_regular_expression_is_explained_in_one_line() {
+    fn a_filter_that_is_not_a_regular_expression_is_explained_in_one_line() {
         let error = BenchArgs::parse(["--bench", "raft(", "--exact"].map(String::from));
         assert!(error.is_ok(), "an id is taken as it is");
         let error = BenchArgs::parse(["--bench", "raft("].map(String::from)).unwrap_err();
         assert_eq!(
             in_one_line(&error),
-            "the filter is no regular expression: unclosed group; a `\\` before a sign takes it as it is"
+            "the filter is not a regular expression: unclosed group; a `\\` before a sign takes it as it is"
         );
     }
 

@@ -159,7 +159,7 @@ pub fn criterion() -> Criterion {
 
 /// The same with other defaults, which the command line overrides.
 fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criterion {
-    // Criterion panics where a filter is no regular expression.
+    // Criterion panics where a filter is not a regular expression.
     BenchArgs::from_env();
     args::hide_baseline_from_criterion();
     // It complains that gnuplot is missing before anyone could choose what draws.
@@ -260,7 +260,7 @@ fn session_options(
     Ok(SessionOptions {
         baselines: if measures { Baselines::from(args) } else { Baselines::default() },
         verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
-        // A mere test is no measurement to remember.
+        // A mere test is not a measurement to remember.
         history: if args.test { None } else { Some(Retention::from_environment()?) },
         // Nor does it take the place of one on the page of all targets.
         call: if args.test || args.list { None } else { Call::of_this_process() },

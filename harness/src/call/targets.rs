@@ -238,7 +238,7 @@ path = "elsewhere.rs"
         let last = |line: &str, own: &str| asked(line)?.ends_with(own, folder.path());
         for (line, own, expected) in [
             ("cargo bench", "cost", Some(false)),
-            // `wan` comes later, `zebra` is not one of ours, and `long` is no part of a plain call.
+            // `wan` comes later, `zebra` is not one of ours, and `long` is not part of a plain call.
             ("cargo bench", "found", Some(false)),
             ("cargo bench", "wan", Some(true)),
             ("cargo +nightly --offline bench -p suite -- openraft", "wan", Some(true)),

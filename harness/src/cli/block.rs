@@ -1,5 +1,5 @@
 //! `consensus-bench block`: one block of a paired run, as a line of JSON. Another process of the same harness
-//! calls it; it is no part of the command line that people use.
+//! calls it; it is not part of the command line that people use.
 
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;

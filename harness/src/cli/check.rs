@@ -22,7 +22,7 @@ use super::failure::Failure;
 use super::names::Trimmed;
 use crate::place::{Place, survey_hosts, use_hosts};
 
-/// etcd's documents ask for flushes below this, for 99 of 100.
+/// etcd's documents ask for a p99 of flushes below this.
 const FLUSH: Duration = Duration::from_millis(10);
 /// A hypervisor that gives more than this to others is felt.
 const STOLEN: f64 = 0.02;
@@ -93,7 +93,7 @@ impl Check {
     fn tell(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
         let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
         let mut hosts =
-            empty_table(&["host", "cores", "flush", "99 of 100", "longest", "stood still", "stolen"], false);
+            empty_table(&["host", "cores", "flush", "p99", "longest", "stood still", "stolen"], false);
         for (name, host) in &survey.hosts {
             hosts.add_row([
                 name.clone(),
@@ -149,7 +149,7 @@ fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
         return;
     }
     let length = quantity::in_unit(longest_flush(survey).as_nanos() as f64, "ns");
-    let mut table = empty_table(&["protocol", "nobody is served for"], false);
+    let mut table = empty_table(&["protocol", "outage"], false);
     for (name, &outage) in stalls {
         let outage = if outage == 0 { "no time".into() } else { quantity::in_unit(outage as f64, "ns") };
         table.add_row([name.to_string(), outage]);

@@ -2,7 +2,7 @@
 
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::{say, with_own_command};
-use consensus_bench_data::results::{ClusterQuorums, quorums_in_words};
+use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Order, Settings};
@@ -57,7 +57,7 @@ fn print_protocol(registration: &Registration) {
     let protocol = registration.protocol.descriptor();
     let (low, high) = protocol.cluster_sizes;
     say!("{} ({}): {}", registration.name, protocol.family.name(), protocol.implementation);
-    say!("  commit: {}", protocol.commit_means);
+    say!("  commit: {}", guarantee_in_words(protocol.commit_means));
     // They were checked when the protocol was registered.
     let settings = Settings::checked(registration.settings.clone(), &protocol).unwrap_or_default();
     let mut sizes = [3, 5].map(|replicas| protocol.size_for(replicas)).to_vec();

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn blanks_after_commas_are_no_part_of_a_name() {
+    fn blanks_after_commas_are_not_part_of_a_name() {
         let Subcommands::Run(run) = parsed("c|run|--protocol|raft-rs, pbft|--scenario|a , b") else {
             panic!()
         };

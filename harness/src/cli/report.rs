@@ -94,7 +94,7 @@ impl Report {
         match self.format {
             ReportFormat::Html => self.write(&page(material), self.output.as_deref().unwrap_or(path))?,
             ReportFormat::Text => {
-                // A file is no terminal, whatever standard output is.
+                // A file is not a terminal, whatever standard output is.
                 let colours = self.file().is_none() && terminal::colours();
                 self.print(&terminal::summary(material, colours))?;
             }

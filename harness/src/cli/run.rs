@@ -34,7 +34,7 @@ pub(super) struct Run {
     /// Hosts for `--place ssh` and `kubernetes`, as NAME or NAME=ADDRESS, separated by commas
     #[arg(long, value_name = "HOSTS")]
     hosts: Option<String>,
-    /// Processes that send the load of phases together, on this machine or by turns on the hosts of the replicas
+    /// Processes that send the load of phases together, on this machine or in turn on the hosts of the replicas
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=MOST_GENERATORS))]
     generators: Option<u64>,
     #[command(flatten)]

@@ -27,7 +27,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_none_of_nothing_or_of_what_is_no_rate() {
+    fn there_is_none_of_nothing_or_of_what_is_not_a_rate() {
         for odd in [&[][..], &[1.0, -1.0], &[f64::NAN], &[f64::INFINITY, 1.0]] {
             assert_eq!(harmonic_mean(odd), None, "{odd:?}");
         }

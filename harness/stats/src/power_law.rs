@@ -28,7 +28,7 @@ pub fn power_law(points: &[(f64, f64)]) -> Option<PowerLaw> {
         |of: &dyn Fn(f64, f64) -> f64| -> f64 { logs.iter().map(|(x, y)| of(x - mean_x, y - mean_y)).sum() };
     let (xx, xy, yy) = (sum(&|x, _| x * x), sum(&|x, y| x * y), sum(&|_, y| y * y));
     let exponent = xy / xx;
-    // What rounding leaves of equal values is no variance.
+    // What rounding leaves of equal values is not variance.
     let flat = yy <= count * (f64::EPSILON * mean_y.abs().max(1.0)).powi(2);
     let r_squared = if flat { 1.0 } else { xy * xy / (xx * yy) };
     (xx > 0.0).then(|| PowerLaw { exponent, factor: (mean_y - exponent * mean_x).exp(), r_squared })

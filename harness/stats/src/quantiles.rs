@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_descends_or_has_no_ends_is_no_spread() {
+    fn what_descends_or_has_no_ends_is_not_a_spread() {
         let spread = |quantiles_ns: &[(f64, f64)]| Spread { n: 1, quantiles_ns: quantiles_ns.into() };
         assert!(!spread(&[]).is_valid() && !spread(&[(0.0, 1.0), (0.5, 2.0)]).is_valid());
         assert!(!spread(&[(0.0, 2.0), (1.0, 1.0)]).is_valid());

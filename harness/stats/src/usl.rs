@@ -13,8 +13,8 @@ use super::bootstrap::percentile_interval;
 use super::harmonic::harmonic_mean;
 
 /// How far beyond the data the law is believed: a peak at more than this many times the largest
-/// load measured is no peak, and a limit of more than this many times the highest throughput
-/// measured is no limit. Either is then a guess from a curve that was still rising.
+/// load measured is not a peak, and a limit of more than this many times the highest throughput
+/// measured is not a limit. Either is then a guess from a curve that was still rising.
 pub const BEYOND_DATA: f64 = 100.0;
 
 /// Three parameters need three different loads.

@@ -23,7 +23,7 @@ fn each_way_to_take_memory_is_counted_once_for_the_thread_that_took_it() {
     assert_eq!(spent.thread_allocated_bytes, 100 + 1_000 + 10 + 500);
     assert!(spent.allocations >= 4 && spent.allocated_bytes >= 1_610);
     drop((boxed, zeroed, grown));
-    assert_eq!((now() - before).thread_allocations, 4, "giving back is no allocation");
+    assert_eq!((now() - before).thread_allocations, 4, "giving back is not an allocation");
 }
 
 #[test]

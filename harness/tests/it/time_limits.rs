@@ -1,4 +1,4 @@
-//! Virtual time that takes too long of the real one: it is cut off, and what was cut off is no result.
+//! Virtual time that takes too long of the real one: it is cut off, and what was cut off is not a result.
 
 use std::time::{Duration, Instant};
 

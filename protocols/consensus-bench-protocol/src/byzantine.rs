@@ -226,17 +226,17 @@ mod tests {
     const LATE: Duration = Duration::from_nanos(100);
 
     /// What replica 0 of 4 says when it speaks once more at a time.
-    fn speak(liar: &mut Byzantine<Speaker>, at: u64, input: Input<Word>) -> Effects<Speaker> {
+    fn speak(corrupted: &mut Byzantine<Speaker>, at: u64, input: Input<Word>) -> Effects<Speaker> {
         let mut effects = Effects::<Speaker>::default();
-        liar.step(Time(at), input, &mut effects);
-        liar.flush(Time(at), &mut effects);
+        corrupted.step(Time(at), input, &mut effects);
+        corrupted.flush(Time(at), &mut effects);
         effects
     }
 
-    fn liar(behaviour: Behaviour) -> Byzantine<Speaker> {
-        let mut liar = Byzantine::new(Speaker(0), ReplicaId(0), 4, LATE);
-        speak(&mut liar, 0, Input::Corrupt(behaviour));
-        liar
+    fn corrupted(behaviour: Behaviour) -> Byzantine<Speaker> {
+        let mut corrupted = Byzantine::new(Speaker(0), ReplicaId(0), 4, LATE);
+        speak(&mut corrupted, 0, Input::Corrupt(behaviour));
+        corrupted
     }
 
     fn words(effects: &Effects<Speaker>) -> Vec<(u32, &'static str, u64)> {
@@ -255,7 +255,7 @@ mod tests {
             (Behaviour::LyingViewChange, to_all("history")),
             (Behaviour::SelectiveSending, vec![(1, "true", 1)]),
         ] {
-            let said = speak(&mut liar(behaviour), 1, Input::Timer(TimerId(0)));
+            let said = speak(&mut corrupted(behaviour), 1, Input::Timer(TimerId(0)));
             assert_eq!(words(&said), expected, "{behaviour:?}");
             assert_eq!(said.mute, behaviour == Behaviour::Silent);
             assert_eq!(!said.replies.is_empty(), behaviour == Behaviour::Equivocate);
@@ -264,21 +264,21 @@ mod tests {
 
     #[test]
     fn a_slow_replica_says_everything_in_the_end() {
-        let mut liar = liar(Behaviour::Slow);
-        assert!(words(&speak(&mut liar, 1, Input::Timer(TimerId(0)))).is_empty());
-        assert!(words(&speak(&mut liar, 100, Input::Timer(RELEASE))).is_empty());
-        assert_eq!(words(&speak(&mut liar, 101, Input::Timer(RELEASE))).len(), 3);
-        speak(&mut liar, 102, Input::Timer(TimerId(0)));
-        let honest = speak(&mut liar, 103, Input::Corrupt(Behaviour::Honest));
+        let mut corrupted = corrupted(Behaviour::Slow);
+        assert!(words(&speak(&mut corrupted, 1, Input::Timer(TimerId(0)))).is_empty());
+        assert!(words(&speak(&mut corrupted, 100, Input::Timer(RELEASE))).is_empty());
+        assert_eq!(words(&speak(&mut corrupted, 101, Input::Timer(RELEASE))).len(), 3);
+        speak(&mut corrupted, 102, Input::Timer(TimerId(0)));
+        let honest = speak(&mut corrupted, 103, Input::Corrupt(Behaviour::Honest));
         assert!(words(&honest).is_empty(), "what was held back stays late");
-        assert_eq!(words(&speak(&mut liar, 202, Input::Timer(RELEASE))).len(), 3);
+        assert_eq!(words(&speak(&mut corrupted, 202, Input::Timer(RELEASE))).len(), 3);
     }
 
     #[test]
     fn replays_are_old_words_beside_new_ones() {
-        let mut liar = liar(Behaviour::Replay);
-        let first = speak(&mut liar, 1, Input::Timer(TimerId(0)));
-        let second = speak(&mut liar, 2, Input::Timer(TimerId(0)));
+        let mut corrupted = corrupted(Behaviour::Replay);
+        let first = speak(&mut corrupted, 1, Input::Timer(TimerId(0)));
+        let second = speak(&mut corrupted, 2, Input::Timer(TimerId(0)));
         let count =
             |said: &Effects<Speaker>, number| words(said).iter().filter(|word| word.2 == number).count();
         assert!(count(&first, 1) > 3, "its own first words count as old");

@@ -16,7 +16,7 @@ pub enum ClientRule {
     /// The replica that leads, and its answer; redirects are followed. Raft and Paxos.
     #[default]
     Leader,
-    /// One replica, by turns, and its answer; another one while that is down. What a replica had taken up
+    /// One replica, in turn, and its answer; another one while that is down. What a replica had taken up
     /// when it went down is [lost](crate::SubmitError::Lost): it may or may not take effect, and sent
     /// again it might take effect twice, with another's in between. Quorum protocols.
     Coordinator,
@@ -26,7 +26,7 @@ pub enum ClientRule {
         /// Answers of the same slot and output.
         matching: usize,
     },
-    /// One replica, by turns; answered once every live replica has delivered the command. This client
+    /// One replica, in turn; answered once every live replica has delivered the command. This client
     /// sees all replicas, which none on a network could: it measures dissemination. Gossip.
     Broadcast,
 }

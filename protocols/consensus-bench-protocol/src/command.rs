@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_too_short_for_an_id_is_no_command() {
+    fn an_entry_too_short_for_an_id_is_not_a_command() {
         assert!(Command::from_encoded(Bytes::from_static(b"seven..")).is_err());
         assert_eq!(Command::from_encoded(Bytes::from_static(&[0; 8])).unwrap().payload(), b"");
     }

@@ -129,7 +129,7 @@ pub struct Particulars {
     /// Whether a replica may come back without what it knew, because nothing was promised to last longer
     /// than its process. Gossip without a log.
     pub forgets_safely: bool,
-    /// Whether what it takes from the heap is no exact count: its library's hash tables have a random seed, or
+    /// Whether what it takes from the heap is not an exact count: its library's hash tables have a random seed, or
     /// it does more in builds for debugging.
     pub heap_varies: bool,
     /// Which sizes of cluster it can use, of those between the smallest and the largest; none when it can

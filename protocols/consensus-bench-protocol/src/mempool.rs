@@ -107,7 +107,7 @@ mod tests {
         let batch = mempool.batch(1, |id| id.0 == 0);
         assert_eq!(batch.0, [command(2, b"y")]);
         assert!(mempool.accepts(&batch));
-        assert!(!mempool.accepts(&Batch(vec![command(2, b"n")])), "the id of one that waits is no proof");
+        assert!(!mempool.accepts(&Batch(vec![command(2, b"n")])), "the id of one that waits proves nothing");
 
         mempool.execute(&batch, &mut effects);
         mempool.execute(&batch, &mut effects);

@@ -1,5 +1,5 @@
 //! Time limits on a machine that does other things too: what gets a third of a core takes three times as long, and that
-//! is no sign of a cluster that hangs.
+//! is not a sign of a cluster that hangs.
 
 use std::num::NonZero;
 use std::sync::OnceLock;

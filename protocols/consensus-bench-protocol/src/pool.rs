@@ -1,4 +1,4 @@
-//! Clients' commands where every replica is given all of them, because some may lie.
+//! Clients' commands where every replica is given all of them, because some may be Byzantine.
 
 use std::collections::BTreeMap;
 

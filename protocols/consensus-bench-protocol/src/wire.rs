@@ -51,7 +51,7 @@ impl MessageKind {
     }
 }
 
-/// Bytes that are no encoding of the expected type.
+/// Bytes that are not an encoding of the expected type.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[allow(missing_docs)]
 pub enum WireError {

@@ -8,7 +8,7 @@
 //! | macro | for |
 //! |---|---|
 //! | [`crash_tolerant_log`] | one order of all commands, while replicas crash |
-//! | [`byzantine_log`] | one order of all commands, while replicas lie |
+//! | [`byzantine_log`] | one order of all commands, tolerating Byzantine replicas |
 //! | [`registers`] | reads and writes of registers, without an order |
 //! | [`broadcast`] | updates that reach all replicas, in no order |
 

@@ -147,7 +147,7 @@ impl Service for Etcd {
             let who = AuthenticateRequest { name, password };
             let known: AuthenticateResponse = connection.ask("/etcdserverpb.Auth/Authenticate", who).await?;
             connection.token =
-                Some(known.token.parse().map_err(|_| Failure::Refused("the token is no text".into()))?);
+                Some(known.token.parse().map_err(|_| Failure::Refused("the token is not text".into()))?);
         }
         Ok(Box::new(connection))
     }

@@ -36,7 +36,7 @@ pub(crate) struct Calls {
     unknown: Unknown,
 }
 
-/// Services whose calls are no load on data.
+/// Services whose calls are not a load on data.
 const ASIDE: [&str; 4] =
     ["/etcdserverpb.Auth/", "/etcdserverpb.Cluster/", "/etcdserverpb.Maintenance/", "/grpc.health"];
 

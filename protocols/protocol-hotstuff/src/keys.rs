@@ -1,4 +1,4 @@
-//! The keys of replicas and clients. They follow from the seed, and so are no secret.
+//! The keys of replicas and clients. They follow from the seed, and so are not secret.
 
 use bytes::Bytes;
 use ed25519_dalek::{SIGNATURE_LENGTH, Signature, Signer, SigningKey, Verifier, VerifyingKey};

@@ -307,7 +307,7 @@ impl Cluster for LiveCluster {
 
     async fn answers_reads(&self, id: ReplicaId) -> Option<bool> {
         let (machinery, node) = (self.machinery()?, self.members.nodes().nth(id.index()).cloned()?);
-        // What all nodes agreed on is no answer of this one, and to read a queue is to take from it.
+        // What all nodes agreed on is not an answer of this one, and to read a queue is to take from it.
         if !self.order.shows_in_logs() || self.service.product().kept == Kept::ByAll {
             return None;
         }

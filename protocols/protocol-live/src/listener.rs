@@ -20,7 +20,7 @@ pub struct Heard {
 
 /// Understands what one client says, in pieces as they come.
 pub trait Listener: Send {
-    /// Calls `heard` with every request that is complete now. What is no request for data is skipped.
+    /// Calls `heard` with every request that is complete now. What is not a request for data is skipped.
     fn hear(&mut self, bytes: &[u8], heard: &mut dyn FnMut(Heard));
 
     /// Takes the requests that it did not understand since this was asked last.

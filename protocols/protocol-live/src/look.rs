@@ -23,7 +23,7 @@ const WORK: u64 = 20_000_000;
 pub struct Times {
     /// Median.
     pub p50_ns: u64,
-    /// 99 of 100 are shorter.
+    /// The 99th percentile.
     pub p99_ns: u64,
     /// The longest.
     pub most_ns: u64,

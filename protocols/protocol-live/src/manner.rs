@@ -5,10 +5,7 @@ use protocol_core::{CommandId, Constraint, Role, Scale, Settings, Situation, Tun
 /// Locks that commands share.
 const LOCKS: u64 = 16;
 
-const WATCHED: Tunable = share(
-    "watched_percent",
-    "of 100 commands, so many are acknowledged once a client that watches them was notified",
-);
+const WATCHED: Tunable = share("watched_percent", "percentage of writes that wait for a watch notification");
 const LEASED: Tunable = share(
     "leased_percent",
     "of 100 commands, so many are written by a client that registers for it, with a lease that would end with it",
@@ -50,7 +47,7 @@ const fn share(name: &'static str, about: &'static str) -> Tunable {
 pub enum Manner {
     /// Just so.
     Plain,
-    /// Acknowledged once a client that watches it was notified.
+    /// Acknowledged after a watch notification.
     Watched,
     /// While an entry exists that would end with its client.
     Leased,

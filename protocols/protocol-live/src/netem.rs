@@ -157,7 +157,7 @@ fn device_to(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
     let mut devices = Vec::new();
     for (_, address, _) in peers {
         if !address.is_ipv4() {
-            return Err(io::Error::other(format!("{address} is no address of IPv4")));
+            return Err(io::Error::other(format!("{address} is not an IPv4 address")));
         }
         let route = run("ip", &["-o", "route", "get", &address.to_string()])?;
         devices.push(device_in(&route).ok_or_else(|| io::Error::other(format!("no way to {address}")))?);

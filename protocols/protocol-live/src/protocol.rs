@@ -136,7 +136,7 @@ impl Server {
         Server { name, registers: true, tunables, ..self.clone() }
     }
 
-    /// The same servers with their nodes on these hosts by turns, where `agent` [starts them](Server::serve). A cluster
+    /// The same servers with their nodes on these hosts in turn, where `agent` [starts them](Server::serve). A cluster
     /// that others run stays where it is.
     pub fn on_hosts(&self, agent: Agent, hosts: Arc<Hosts>) -> Server {
         Server { elsewhere: Some((agent, hosts)), ..self.clone() }

@@ -158,7 +158,7 @@ impl Servers {
                 proxy.degrade(from, to, Degradation { extra_delay, loss });
             }
             Fault::Heal => proxy.heal(),
-            _ => return Err(io::Error::other("that is no fault of links")),
+            _ => return Err(io::Error::other("that is not a fault of links")),
         }
         Ok(())
     }

@@ -126,7 +126,7 @@ pub struct Room {
 /// What clusters of three nodes did with the product's defaults, on a machine that they had to themselves.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Usual {
-    /// Time of all cores for a command, clients included, at the highest rate that holds 100 ms for 99 of 100 requests.
+    /// Time of all cores for a command, clients included, at the highest rate with p99 < 100 ms.
     pub core_ns_per_commit: f64,
     /// What [`HostSurvey::work_ns`](crate::HostSurvey) was there.
     pub work_ns: f64,
@@ -146,7 +146,7 @@ pub enum DiskStall {
 }
 
 impl DiskStall {
-    /// For how long nobody is served when it stands still for so long.
+    /// The outage when it stands still for so long.
     pub fn outage(self, stall: Duration) -> Duration {
         match self {
             DiskStall::OthersServe => Duration::ZERO,

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_published_is_heard_and_payloads_are_no_lines() {
+    fn what_is_published_is_heard_and_payloads_are_not_lines() {
         let said = b"CONNECT {}\r\nSUB _INBOX.1 1\r\nPUB orders _INBOX.1 7\r\nPUB a 1\r\nPUB $JS.API.INFO 0\r\n\r\nPUB $JS.API.CONSUMER.MSG.NEXT.s.c _INBOX.2 1\r\n1\r\nHPUB logs 12 14\r\nNATS/1.0\r\n\r\nhi\r\n";
         for piece in [1, 9, said.len()] {
             let (mut lines, mut all) = (Lines::default(), Vec::new());

@@ -142,10 +142,10 @@ mod tests {
 
     #[test]
     fn what_only_one_claims_to_have_seen_takes_more_view_changes() {
-        let liar = change(3, Some((5, 9)), &[(5, 9)]);
+        let corrupted = change(3, Some((5, 9)), &[(5, 9)]);
         let nothing = |replica| change(replica, None, &[]);
-        assert_eq!(chosen(&[nothing(0), nothing(1), liar.clone()]), None, "it may be true");
-        assert_eq!(chosen(&[nothing(0), nothing(1), nothing(2), liar]), Some(vec![]));
+        assert_eq!(chosen(&[nothing(0), nothing(1), corrupted.clone()]), None, "it may be true");
+        assert_eq!(chosen(&[nothing(0), nothing(1), nothing(2), corrupted]), Some(vec![]));
     }
 
     #[test]
@@ -158,7 +158,7 @@ mod tests {
     }
 
     proptest! {
-        /// Batch 1 was committed in view 2: three of four prepared it there, one of whom may lie about it;
+        /// Batch 1 was committed in view 2: three of four prepared it there, one of which may deny it;
         /// any later claim is the Byzantine replica's alone. No three or four view changes may choose
         /// anything else.
         #[test]

@@ -46,9 +46,9 @@ fn disagreement(
     }
     let mut simulation = Pbft::MAC.simulate_with(&spec, setup).unwrap();
     simulation.limit_events(200_000);
-    let liar = ReplicaId((next(&mut random) % 4) as u32);
+    let corrupted = ReplicaId((next(&mut random) % 4) as u32);
     simulation
-        .inject(Fault::Corrupt(liar, behaviours[next(&mut random) as usize % behaviours.len()]))
+        .inject(Fault::Corrupt(corrupted, behaviours[next(&mut random) as usize % behaviours.len()]))
         .unwrap();
     for id in 0..12 {
         let at = Time(next(&mut random) % 300_000_000);
@@ -62,7 +62,7 @@ fn disagreement(
             0 | 1 if from != to && look < 16 => simulation.inject(Fault::Cut { from, to }).unwrap(),
             2 | 3 => simulation.inject(Fault::Heal).unwrap(),
             // A crash makes a Byzantine replica honest, and one that is down can't crash.
-            4 if to != liar && down.is_none() => {
+            4 if to != corrupted && down.is_none() => {
                 simulation.inject(Fault::Crash(to)).unwrap();
                 down = Some(to);
             }

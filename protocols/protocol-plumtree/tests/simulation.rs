@@ -18,7 +18,7 @@ fn redundancy(before: &Observation, after: &Observation, updates: u64) -> (f64, 
     (messages(MessageKind::Protocol) / deliveries, messages(MessageKind::Control) / deliveries)
 }
 
-/// Fifty updates to shape the tree, then a hundred that count, from one replica or from all by turns.
+/// Fifty updates to shape the tree, then a hundred that count, from one replica or from all in turn.
 fn measure(replicas: usize, one_source: bool, seed: u64) -> (Vec<u64>, f64, f64) {
     let mut simulation = launch(&Plumtree, replicas, seed);
     let ids = |range: std::ops::Range<u64>| {

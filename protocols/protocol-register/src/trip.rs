@@ -111,7 +111,7 @@ impl Trip {
     }
 
     /// Commands that can still be given back to the client: reads, and writes of which nothing was
-    /// stored. They are no part of this trip any more.
+    /// stored. They are not part of this trip any more.
     pub(crate) fn give_back(&mut self) -> Vec<CommandId> {
         let mut given: Vec<CommandId> = self.reads.drain(..).map(|(id, _)| id).collect();
         given.extend(self.writes.drain(..).map(|(command, _)| command.id()));

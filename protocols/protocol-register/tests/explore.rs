@@ -103,7 +103,7 @@ fn each_planted_slip_is_found_and_its_schedule_shrinks() {
 }
 
 #[test]
-#[ignore = "prints how often each slip shows, for whoever tunes schedules"]
+#[ignore = "prints how often each slip shows, for tuning schedules"]
 fn how_often_each_slip_shows() {
     let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(2_000);
     let only = std::env::var("ONLY").unwrap_or_default();

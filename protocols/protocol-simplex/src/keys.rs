@@ -1,5 +1,5 @@
 //! Signatures of replicas and clients, counted: the library's Ed25519 in real time, ideal ones in virtual time. Keys follow
-//! from the seed, and so are no secret.
+//! from the seed, and so are not secret.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -58,7 +58,7 @@ fn request(record: &[u8]) -> Result<Heard, i32> {
     found.ok_or(kind)
 }
 
-/// Several operations count as one request: the first of them that is no condition.
+/// Several operations count as one request: the first of them that is not a condition.
 fn first_of(mut rest: &[u8]) -> Option<Heard> {
     loop {
         let (kind, _) = number(rest)?;

@@ -269,7 +269,7 @@ impl Facts {
                 .metric("memory_growth_bytes_per_s")
                 .and_then(|metric| metric.lower),
             // The phase's own is exact over the phase; samples cover what lies within it.
-            // Where the machine's stalls are left out of the numbers, waits for a core are no symptom. Those for the next
+            // Where the machine's stalls are left out of the numbers, waits for a core are not a symptom. Those for the next
             // period of a CPU quota are one of their own.
             run_delay_share: match result.left_out_share().or(result.throttled_share()) {
                 Some(_) if result.disturbed.is_empty() => None,
@@ -319,7 +319,7 @@ impl Facts {
     }
 }
 
-/// Metrics by name; not a number is no number.
+/// Metrics by name; NaN counts as absent.
 fn value_in(metrics: &[Metric]) -> impl Fn(&str) -> Option<f64> {
     move |name| {
         let found = metrics.iter().find(|metric| metric.name == name)?;

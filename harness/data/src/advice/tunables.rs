@@ -44,7 +44,7 @@ impl Knob {
         }
     }
 
-    /// Its value as a time in nanoseconds; none when its unit is no unit of time.
+    /// Its value as a time in nanoseconds; none when its unit is not a unit of time.
     pub fn nanoseconds(&self) -> Option<f64> {
         let unit = self.name.rsplit('_').next()?;
         let scale = match unit {

@@ -27,7 +27,7 @@ type Rates = BTreeMap<(usize, usize), Vec<f64>>;
 /// there is more than one number of them, so each occurs once.
 ///
 /// Rounds of the same size and clients are one cell; a cell without a round is none, and a round that
-/// is no rate is no round. The seed makes the intervals repeatable.
+/// is not a rate is left out. The seed makes the intervals repeatable.
 ///
 /// The throughput of a cell is the harmonic mean of its rounds: as each commits the same number of
 /// commands, it is all commits over all time. A median would be steadier, but hide that every tenth

@@ -30,11 +30,12 @@ pub fn shown_as(name: &str) -> &str {
     name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
 }
 
-/// What a protocol guarantees, as it is shown. Results are compared by what they have stored.
+/// What a protocol guarantees or calls a commit, as it is shown. Results are compared by what they have stored.
 pub fn guarantee_in_words(promise: &str) -> String {
     promise
         .replace("though replicas crash", "tolerating crashes")
         .replace("though replicas lie", "tolerating Byzantine replicas")
+        .replace("that lives and lived when it was sent", "that has been up since it was sent")
 }
 
 fn named<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {

@@ -199,7 +199,7 @@ pub enum ScenarioError {
     /// The file can't be read.
     #[error("{}: {source}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// The file is no scenario file.
+    /// The file is not a scenario file.
     #[error("{file}: {reason}")]
     Syntax {
         file: String,

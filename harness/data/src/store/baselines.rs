@@ -233,7 +233,7 @@ fn alone(run: &RunResults, result: &ScenarioResult) -> RunResults {
     }
 }
 
-/// Why a result is no side of a comparison, and so of no use in a baseline; none when it is.
+/// Why a result is not a side of a comparison, and so of no use in a baseline; none when it is.
 pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
     if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return Some(format!("it was not measured: {why}"));

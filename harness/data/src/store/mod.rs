@@ -342,7 +342,7 @@ fn names_in(folder: &Path) -> Result<Vec<String>, StoreError> {
     };
     let mut names = Vec::new();
     for entry in entries {
-        // A name that is no text is none of ours.
+        // A name that is not text is none of ours.
         names.extend(entry.map_err(failed)?.file_name().into_string());
     }
     names.sort();

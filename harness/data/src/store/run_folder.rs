@@ -55,7 +55,7 @@ impl RunFolder {
         }
     }
 
-    /// When the run of this id started, to the millisecond; none when it is no run's id.
+    /// When the run of this id started, to the millisecond; none when it is not a run's id.
     pub fn started(id: &str) -> Option<SystemTime> {
         if !is_id(id) {
             return None;
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn other_folders_are_no_runs() {
+    fn other_folders_are_not_runs() {
         for name in [
             "baselines",
             "20261121T114500.123Z",

@@ -98,7 +98,7 @@ fn the_latest_run_is_the_newest_that_can_be_read() {
     assert_eq!(store.latest().unwrap().run_id, "20261121T114500.123Z-quick");
     assert_eq!(store.load("latest").unwrap().name, "20261121T114500.123Z-quick");
 
-    // A mere test is no run.
+    // A mere test is not a run.
     let test = store.create_test("quick").unwrap();
     fs::write(test.results_path(), files::SAMPLE).unwrap();
     assert_eq!(store.latest().unwrap().run_id, "20261121T114500.123Z-quick");
@@ -272,7 +272,7 @@ proptest! {
 }
 
 #[test]
-fn counts_of_instructions_are_kept_by_machine_and_are_no_baseline_of_rows() {
+fn counts_of_instructions_are_kept_by_machine_and_are_not_a_baseline_of_rows() {
     let folder = scratch();
     let store = store(&folder);
     assert_eq!(store.instructions_baseline().unwrap(), None);

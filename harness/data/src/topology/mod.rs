@@ -105,7 +105,7 @@ pub enum TopologyError {
     /// The file can't be read.
     #[error("{}: {source}; give a topology file, or one of: {}", path.display(), known())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// The file is no topology.
+    /// The file is not a topology.
     #[error("{file}: {reason}")]
     Syntax {
         file: String,

@@ -63,7 +63,7 @@ pub enum GateError {
     /// There is nothing to compare with.
     #[error("{0}")]
     NothingToCompare(String),
-    /// Someone stopped it: what was not judged is no verdict.
+    /// Someone stopped it: what was not judged has no verdict.
     #[error("interrupted: there is no verdict")]
     Interrupted,
     /// A folder can't be made.

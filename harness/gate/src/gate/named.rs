@@ -41,7 +41,7 @@ pub fn run_named_pair(
     Ok(report_of(options, tiers, Some(side(base)), side(head), Vec::new()))
 }
 
-/// How often a server would be said to differ from itself: in so many of the matches that are drawn from rounds of it on
+/// The rate of false alarms of a server against itself, in matches that are drawn from rounds of it on
 /// this machine. Why not, if it can't be run.
 pub fn false_verdicts(
     server: &Registration,

@@ -17,7 +17,7 @@ pub(super) const HEAD: &str = "head";
 pub struct GateOptions {
     /// Tiers to run, in order.
     pub tiers: Vec<Tier>,
-    /// Whether someone named them: then one without anything to compare with is no pass.
+    /// Whether someone named them: then one without anything to compare with does not pass.
     pub tiers_named: bool,
     /// Protocols to judge; none given means all, those that are gone included.
     pub protocols: Vec<String>,

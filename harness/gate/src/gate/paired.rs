@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_names_a_build_is_no_difference_and_one_other_byte_is() {
+    fn what_names_a_build_is_not_a_difference_and_one_other_byte_is() {
         let program = |folder: &str, id: u8, code: u8| {
             let text = format!("/x/gate/{folder}/harness");
             [b"elf", BUILD_ID, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()].concat()

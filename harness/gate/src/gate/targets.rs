@@ -194,7 +194,11 @@ mod tests {
         let (_, found) = judge_targets(&[disturbed], &policy);
         assert_eq!(found[0].verdict, FindingVerdict::Inconclusive);
         assert_eq!(found[0].reason.as_deref(), Some("target: at most 100 ns; disturbed: busy"));
-        assert_eq!((found[0].base, found[0].head), (None, Some(500.0)), "a target is no value of the base");
+        assert_eq!(
+            (found[0].base, found[0].head),
+            (None, Some(500.0)),
+            "a target is not a value of the base"
+        );
     }
 
     #[test]

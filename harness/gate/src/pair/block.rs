@@ -115,7 +115,7 @@ pub(super) fn measure_closed(
     let waited = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before) as f64);
     let singles = (commits / SINGLE_SHARE).max(1);
     let (_, single) = closed.timed_round(1, singles, LIMIT)?;
-    // Reading back is no part of a commit.
+    // Reading back is not part of a commit.
     let of_servers =
         closed.cpu_of_processes().zip(of_servers).map(|(now, before)| now.saturating_sub(before));
     let done = PARTS * per_part + singles;

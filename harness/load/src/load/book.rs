@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_was_asked_is_no_fast_answer() {
+    fn what_nobody_was_asked_is_not_a_fast_answer() {
         let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
         let now = book.now_ns();
         for (error, is_slow) in [(SubmitError::Unavailable, false), (SubmitError::Unsupported("limit"), true)]
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_after_the_time_out_is_no_success_although_no_one_had_given_up_yet() {
+    fn an_answer_after_the_time_out_is_not_a_success_although_no_one_had_given_up_yet() {
         let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_millis(90), 10);
         let now = book.now_ns();
         let late = book.send(now - 100_000_000, now - 100_000_000).unwrap();

@@ -1,4 +1,4 @@
-//! The closed loop: c clients, each with one request in flight. A client is no task: its next
+//! The closed loop: c clients, each with one request in flight. A client is not a task: its next
 //! request is sent where its last was answered, so the loop costs almost nothing.
 
 use std::sync::{Arc, Mutex, MutexGuard, Weak};

@@ -260,14 +260,14 @@ mod tests {
     }
 
     #[test]
-    fn more_at_once_than_can_be_looked_at_is_no_verdict() {
+    fn more_at_once_than_can_be_looked_at_is_not_a_verdict() {
         let effects = vec![Write(1); MOST_OPEN + 1];
         let moments: Vec<Moment> = (0..effects.len()).map(Begins).collect();
         assert_eq!(search(&effects, &moments), Found::Undecided);
     }
 
     #[test]
-    fn many_unanswered_writes_of_few_values_are_no_hindrance() {
+    fn many_unanswered_writes_of_few_values_are_not_a_hindrance() {
         // Each value comes back as often as there are writes of it that may still take effect.
         const UNANSWERED: usize = 60;
         let mut effects: Vec<Effect> = (0..UNANSWERED).map(|one| Write(1 + one as u64 % 3)).collect();

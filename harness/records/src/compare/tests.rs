@@ -143,7 +143,7 @@ fn what_was_set_on_purpose_is_compared_and_listed() {
 }
 
 #[test]
-fn the_folder_of_a_topology_is_no_difference() {
+fn the_folder_of_a_topology_is_not_a_difference() {
     let over = |reference: &str| {
         let plan = ExactPlan { topologies: vec![reference.into()], ..ExactPlan::default() };
         Scenario { measure: Measure::Exact(plan), ..Scenario::named("a") }

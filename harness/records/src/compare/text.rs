@@ -137,7 +137,7 @@ impl Shown<'_> {
             lines.push(format!("  disturbed: {}", row.disturbed.join("; ")));
         }
         lines.extend(row.settings.iter().map(of_setting));
-        // An earlier version lacks many metrics, which is no finding.
+        // An earlier version lacks many metrics, which is not a finding.
         let is_shown = |note: &&String| self.all || !note.ends_with(" has it");
         lines.extend(row.notes.iter().filter(is_shown).map(|note| format!("  {note}")));
         let changed = |metric: &ComparedMetric| !matches!(metric.verdict, Verdict::Same | Verdict::Unknown);

@@ -83,7 +83,7 @@ pub enum ExportError {
         name: String,
         row: String,
     },
-    /// The numbers are no JSON.
+    /// The numbers are not JSON.
     #[error("numbers as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }

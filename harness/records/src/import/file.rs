@@ -13,7 +13,7 @@ use super::ImportError;
 const MOST_BYTES: u64 = 1 << 30;
 
 const GZIP: &[u8] = &[0x1F, 0x8B];
-/// What files that are no text begin with, and the remedy.
+/// What files that are not text begin with, and the remedy.
 const NO_TEXT: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "it is compressed: unpack it first, with `unzip`"),
     (b"\x28\xB5\x2F\xFD", "it is compressed: unpack it first, with `unzstd`"),

@@ -79,7 +79,7 @@ fn kind_of(form: &Form) -> Option<Kind> {
 
 /// An entry; none if it is of what disturbs the system, and not of a client.
 fn entry(number: usize, form: &Form, ns_per_time: f64, values: &mut Values) -> Result<Option<Entry>, String> {
-    let Form::Map(_) = form else { return Err(format!("entry {number} is no operation")) };
+    let Form::Map(_) = form else { return Err(format!("entry {number} is not an operation")) };
     let process = form.field("process").filter(|process| **process != Form::Nil);
     if matches!(process, Some(Form::Text(name)) if name.trim_start_matches(':').eq_ignore_ascii_case(FAULTS))
     {

@@ -217,7 +217,7 @@ pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported
     }
 }
 
-/// Larger JSON is no summary, and would take thirty times its size in memory.
+/// Larger JSON is not a summary, and would take thirty times its size in memory.
 const LARGEST_SUMMARY: usize = 64 << 20;
 
 /// A file that is one JSON object, as tools write at their end.

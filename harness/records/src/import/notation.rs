@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-/// Deeper nesting is no history.
+/// Deeper nesting is not a history.
 const MOST_DEPTH: usize = 50;
 
 /// A value. Keywords, symbols, characters and truth values are text; sets are lists; tags are dropped.
@@ -211,7 +211,7 @@ impl<'a> Entries<'a> {
             "true" | "false" | "NaN" | "Infinity" | "-Infinity" => Ok(Form::Text(word.into())),
             _ if self.is_json || word.is_empty() => {
                 let shown: String = rest.chars().take_while(|c| *c != '\n').take(20).collect();
-                Err(format!("`{shown}` is no value").into())
+                Err(format!("`{shown}` is not a value").into())
             }
             _ => Ok(Form::Text(word.trim_start_matches(':').into())),
         }

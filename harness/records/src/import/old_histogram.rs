@@ -12,7 +12,7 @@ const ENCODED: u32 = 0x1c84_9301;
 const WORD_SIZE: u32 = 0xf0;
 /// Cookie, length, offset, digits, lowest and highest value, and a ratio for fractions.
 const HEADER_BYTES: usize = 40;
-/// More is no histogram, but a few bytes that say they were one.
+/// More is not a histogram, but a few bytes that say they were one.
 const MOST_BYTES: u64 = 64 << 20;
 
 /// Reads one into an empty histogram; none if it is not of this encoding, or damaged.

@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_profile_of_the_heap_is_told_in_one_line() {
+    fn what_is_not_a_profile_of_the_heap_is_told_in_one_line() {
         let folder = tempfile::tempdir().unwrap();
         let heap = folder.path().join(HEAP);
         std::fs::write(&heap, "{}").unwrap();

@@ -252,7 +252,7 @@ pub(super) fn whose(stack: &Stack) -> Whose {
         kind = kind.or(match of_frame {
             // What drives replicas calls them, and next to nothing else: the adapter between the two may be inlined.
             Some(_) if someones && drives_replicas => Some(Kind::ProtocolLogic),
-            // A runtime polls whatever it is given, so that it is no caller.
+            // A runtime polls whatever it is given, so that it is not a caller.
             Some(Kind::Runtime) if stranger && !origin.is_local && !drives_replicas => Some(Kind::Unknown),
             known => known,
         });

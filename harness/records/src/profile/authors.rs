@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_that_does_not_know_the_contract_is_no_adapter() {
+    fn a_package_that_does_not_know_the_contract_is_not_an_adapter() {
         let mut authors = Authors::default();
         authors.learn(("/c/raft/", "raft"), "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n");
         authors.learn(

@@ -250,7 +250,7 @@ mod tests {
         let run = store.create_run("profile").unwrap();
         let folder = run.path.join(PROFILE_FOLDER);
         let files = write(&folder, 300).unwrap();
-        // A later run without one is no obstacle.
+        // A later run without one is not an obstacle.
         store.create_run("run").unwrap();
         for reference in [
             files.attribution_path().display().to_string(),
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_profile_is_told_in_one_line() {
+    fn what_is_not_a_profile_is_told_in_one_line() {
         let home = tempfile::tempdir().unwrap();
         let store = Store { home: home.path().into(), committed: None, fingerprint: "x".into() };
         let text = home.path().join("notes.txt");

@@ -27,7 +27,7 @@ const OWN_PART: f64 = 0.02;
 const NEARLY_ALL: f64 = 0.9;
 /// Samples of each half of a profile, at least, that say whether a cost grows.
 const FEWEST_OF_HALF: u64 = 10;
-/// Parts of the harness that run the load: what calls them is no part of the protocol.
+/// Parts of the harness that run the load: what calls them is not part of the protocol.
 const HARNESS: [&str; 2] = ["consensus-bench", "consensus-bench-run"];
 
 const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };

@@ -30,7 +30,7 @@ pub struct Stack {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Folded(BTreeMap<String, u64>);
 
-/// Why a text is no collapsed stacks.
+/// Why a text can't be read as collapsed stacks.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum FoldedError {
     /// A line that does not end in a number.
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_collapsed_stack_is_told_by_its_line() {
+    fn what_is_not_collapsed_stack_is_told_by_its_line() {
         assert_eq!(Folded::parse("a;b 3\n\nc;d x\n"), Err(FoldedError::NoCount { line: 3 }));
         assert_eq!(Folded::parse("a;b"), Err(FoldedError::NoCount { line: 1 }));
         assert_eq!(Folded::parse("\n"), Err(FoldedError::Empty));

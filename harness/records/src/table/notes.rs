@@ -1,7 +1,7 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, quorums_in_words,
+    ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, guarantee_in_words, quorums_in_words,
 };
 
 use super::quantity::{self, NOTHING};
@@ -67,7 +67,7 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     if rows.iter().any(|result| result.commit_means != rows[0].commit_means) {
         note("These rows have different guarantees; a commit means".into());
         for result in rows {
-            note(format!("  - {}: {}", result.row_name(), result.commit_means));
+            note(format!("  - {}: {}", result.row_name(), guarantee_in_words(&result.commit_means)));
         }
     }
     notes

@@ -23,7 +23,7 @@ const MOST_ENTRIES: u32 = 300;
 /// Metrics whose history is drawn.
 pub const TRENDS_OF: [&str; 3] = ["throughput_per_s", "response_ns_p99", "cpu_ns_per_commit"];
 
-/// The row of what is no protocol's: how late threads woke up that only sleep.
+/// The row that belongs to no protocol: how late threads woke up that only sleep.
 pub(super) const MACHINE_ROW: &str = "the machine itself";
 
 /// One side of a report: a run, several runs as one, or a baseline.

@@ -227,7 +227,7 @@ fn two_sides_show_what_their_profiles_differ_in() {
     mixed.runs.insert(0, samples::run());
     mixed.runs[0].manifest.commit = Some("another".into());
     assert!(text(&compare_page(&a, &mixed, &comparison)).contains("another"));
-    // One profile on both sides is no difference.
+    // One profile on both sides shows no difference.
     let alone = compare_page(&a, &a, &comparison);
     assert!(text(&alone).contains("so there is no difference to show"));
 }
@@ -250,11 +250,11 @@ fn what_lies_beside_a_run_is_read_from_where_the_run_was_read() {
     assert_eq!(Material::load(&store, bare.to_str().unwrap()).unwrap().folder, None);
     assert_eq!(store.folder_of(&run), Some(folder.clone()));
     run.run_id = folder.display().to_string();
-    assert_eq!(store.folder_of(&run), None, "an id is no path");
+    assert_eq!(store.folder_of(&run), None, "an id is not a path");
 }
 
 #[test]
-fn a_time_that_no_clock_has_is_no_end() {
+fn a_time_that_no_clock_has_is_not_an_end() {
     let mut run = samples::run();
     run.started_unix_s = 1 << 63;
     let store = Store { home: samples::folder(), committed: None, fingerprint: String::new() };

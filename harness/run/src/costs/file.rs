@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_calibration_is_refused_in_one_line() {
+    fn what_is_not_a_calibration_is_refused_in_one_line() {
         let good = serde_json::to_string(&sample()).unwrap();
         let later = good.replace("\"schema_version\":3", "\"schema_version\":9");
         let negative = good.replace("812.25", "-3.0");

@@ -164,7 +164,7 @@ mod tests {
         }
         let differing = LinkTimes::of_spec(&spec, &floors, Some(ReplicaId(0)));
         assert_eq!((differing.round_trip_ns_max, differing.consensus_floor_ns), (80e6, Some(4e6)));
-        assert_eq!(LinkTimes::of_spec(&spec, &floors, None).consensus_floor_ns, None, "no one leads");
+        assert_eq!(LinkTimes::of_spec(&spec, &floors, None).consensus_floor_ns, None, "no leader");
         let five_delays = Floors::without_cryptography(8.0, 5.0);
         assert_eq!(LinkTimes::of_spec(&spec, &five_delays, Some(ReplicaId(0))).consensus_floor_ns, None);
     }

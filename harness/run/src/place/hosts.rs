@@ -58,9 +58,10 @@ fn named(list: &str) -> io::Result<Vec<Named>> {
         // It becomes a word of a command.
         let is_plain = |letter: char| letter.is_alphanumeric() || "._-@:/[]".contains(letter);
         if name.is_empty() || name.starts_with('-') || !name.chars().all(is_plain) {
-            return Err(wrong(text, "is no host: write NAME, or NAME=ADDRESS"));
+            return Err(wrong(text, "is not a host: write NAME, or NAME=ADDRESS"));
         }
-        let address = address.map(|ip| ip.parse().map_err(|_| wrong(ip, "is no IP address"))).transpose()?;
+        let address =
+            address.map(|ip| ip.parse().map_err(|_| wrong(ip, "is not an IP address"))).transpose()?;
         Ok((name.to_string(), address))
     };
     list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(one).collect()
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_host_never_becomes_a_command() {
+    fn what_is_not_a_host_never_becomes_a_command() {
         for text in ["-oProxyCommand=x", "a;reboot", "a b", "$(x)", "a=next", "=1.2.3.4"] {
             let error = named(text).unwrap_err().to_string();
             assert!(error.starts_with("--hosts: `"), "{text}: {error}");

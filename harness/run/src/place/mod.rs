@@ -68,7 +68,7 @@ pub fn core_of(protocol: &dyn Protocol) -> Option<&'static str> {
     Server::behind(protocol)?.core()
 }
 
-/// Listens to clients of a server on its protocol's behalf, as [`Server::overhear`] does; none if it is no server's.
+/// Listens to clients of a server on its protocol's behalf, as [`Server::overhear`] does; none if it is not a server.
 pub fn overhear(
     protocol: &dyn Protocol,
     (port, server): (u16, &str),
@@ -96,7 +96,7 @@ pub(crate) fn asked(question: String) -> Agent {
     Agent { command: ["env".into()].into_iter().chain(variables).chain(itself).collect(), question }
 }
 
-/// Asks this program something on as many hosts, by turns, as there are questions: those that a protocol's replicas run
+/// Asks this program something on as many hosts, in turn, as there are questions: those that a protocol's replicas run
 /// on, and else this machine.
 pub(crate) fn ask_on_hosts(protocol: &str, questions: Vec<String>) -> io::Result<Vec<Talk>> {
     let hosts = hosts::of(Place::in_name(protocol).unwrap_or(Place::Processes))?;

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_or_foreign_is_no_number() {
+    fn what_is_cut_off_or_foreign_is_not_a_number() {
         for text in ["", "cpu 1 2 3", "cpu  a b c d e f g h", "1 (x) R 2", "a b", "h\nh\nlo 5"] {
             assert!(machine_stat(text).is_none() && process_stat(text).is_none(), "{text}");
             assert!(network_bytes(text).is_none_or(|bytes| bytes == 0), "{text}");

@@ -57,7 +57,7 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
         let busy = |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
         Some(phase.mean(&format!("busy_cores{OF}{host}"), busy))
     }));
-    // It is itself a mean over a minute, so its samples are no basis for an interval.
+    // It is itself a mean over a minute, so its samples are not a basis for an interval.
     let load = phase.mean("load_average", |sample| sample.load_average_1m);
     metrics.push(load.map(|load| Metric { lower: None, upper: None, ..load }));
     metrics.into_iter().flatten().collect()
@@ -145,7 +145,7 @@ impl Phase<'_> {
     }
 }
 
-/// None when the value is no number.
+/// None when the value is not a number.
 fn metric(name: &str, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Option<Metric> {
     value.is_finite().then(|| Metric::measured(name, value, bounds, n as u64))
 }

@@ -13,7 +13,7 @@ use crate::measure::{ChangeCycle, FaultMarks};
 const ASK_AGAIN_NS: u64 = 50_000_000;
 /// Requests count as due during a change for at least so long: most changes are over before the next request.
 const DURING_NS: u64 = 100_000_000;
-/// A fault meets a change after one to four times this, by turns, and so at different steps.
+/// A fault meets a change after one to four times this, in turn, and so at different steps.
 const MEETS_AFTER: Duration = Duration::from_micros(400);
 /// Looks at the cluster while something is awaited, at least: a time is right to within this part of it.
 const LOOKS: u32 = 500;

@@ -40,7 +40,7 @@ fn by_definition(values: &[f64]) -> Vec<(usize, f64)> {
         let sum: f64 = left.iter().flat_map(|a| right.iter().map(move |b| (a - b).abs())).sum();
         sum / (left.len() * right.len()) as f64
     };
-    // Every pair twice, and each value with itself, which is no pair.
+    // Every pair twice, and each value with itself, which is not a pair.
     let mean_within = |values: &[f64]| {
         let count = values.len() as f64;
         mean_distance(values, values) * count / (count - 1.0)

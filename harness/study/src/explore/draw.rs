@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn liars_lie_in_ways_that_are_known_and_change_nothing_else() {
+    fn byzantine_replicas_misbehave_in_ways_that_are_known_and_change_nothing_else() {
         let honest = Schedule::draw(&plan(5));
         let lying = Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
         let mut schedule = Schedule::draw(&lying);

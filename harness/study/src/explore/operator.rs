@@ -46,7 +46,7 @@ impl fmt::Display for Task {
     }
 }
 
-/// Asks for changes. One that is refused, as when replicas are down, is no fault of the protocol.
+/// Asks for changes. One that is refused, as when replicas are down, is not a fault of the protocol.
 pub(super) struct Operator {
     all: Members,
     /// None until it asks for other members.

@@ -354,7 +354,7 @@ impl Run {
             }
             (self.down[replica], self.paused[replica]) = (true, false);
             if !self.may_stop[replica] {
-                let why = status.failure.as_deref().unwrap_or("nobody knows why");
+                let why = status.failure.as_deref().unwrap_or("cause unknown");
                 self.break_promise(Promise::Health, format!("replica {replica} stopped by itself: {why}"));
             }
         }

@@ -29,7 +29,7 @@ const REQUESTS: f64 = 12_000.0;
 /// factor, up to this many requests.
 const LONGER: f64 = 4.0;
 const MOST_REQUESTS: f64 = 200_000.0;
-/// A median that grows with the load by more than this factor is no equilibrium's.
+/// A median that grows with the load by more than this factor is not that of a steady state.
 const GROWN: f64 = 2.0;
 /// How much longer than the load a request is waited for: only a cluster that hangs leaves one unanswered.
 const TIMEOUT_S: f64 = 10.0;

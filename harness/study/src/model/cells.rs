@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_phase_that_the_generator_did_not_keep_up_with_is_no_cell() {
+    fn a_phase_that_the_generator_did_not_keep_up_with_is_not_a_cell() {
         let run = consensus_bench_data::files::parse_results(
             Path::new("sample"),
             consensus_bench_data::files::SAMPLE,
@@ -370,11 +370,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_answered_after_the_end_is_no_sign_of_saturation() {
+    fn what_is_answered_after_the_end_is_not_a_sign_of_saturation() {
         // 0.3 ms of a load of 10 ms: three in a hundred are answered after it.
         let behind = |achieved, p50_ns, seconds| falls_behind(1e6, achieved, p50_ns, seconds);
         assert_eq!([behind(0.96e6, 3e5, 0.01), behind(0.9e6, 3e5, 0.01)], [Some(false), Some(true)]);
-        // What takes a tenth of the load is no equilibrium, and with half of it nothing is.
+        // What takes a tenth of the load is not an equilibrium, and with half of it nothing is.
         assert_eq!([behind(0.9e6, 1e6, 0.01), behind(0.2e6, 5e6, 0.01)], [None, None]);
     }
 

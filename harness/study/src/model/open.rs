@@ -19,7 +19,7 @@ const FEW_CORRECTIONS: [f64; 7] = [0.9, 1.0, 1.05, 1.15, 1.3, 1.6, 2.0];
 
 /// Where nothing saturated, a capacity of up to this many times the highest throughput is tried.
 const UNSEEN_CAPACITY: f64 = 8.0;
-/// The least that was shown to be possible is no saturation itself.
+/// The least that was shown to be possible is below saturation.
 const ABOVE_SHOWN: f64 = 1.005;
 
 /// The capacity of each size before an open loop corrects it, in commits per second.
@@ -207,7 +207,7 @@ impl Predicts for QueueLaw {
         if cell.saturated {
             return vec![(Quantity::Throughput, cell.throughput_per_s)];
         }
-        // Below saturation the throughput is the rate: to predict that is no feat.
+        // Below saturation the throughput is the rate: predicting that proves nothing.
         let quantiles = [(Quantity::P50, cell.p50_ns), (Quantity::P99, cell.p99_ns)];
         quantiles.into_iter().filter_map(|(quantity, value)| Some((quantity, value?))).collect()
     }

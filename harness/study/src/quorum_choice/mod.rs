@@ -166,7 +166,7 @@ pub fn rank(
         let set = BTreeMap::from([(read.name.to_string(), r as f64), (write.name.to_string(), w as f64)]);
         let values = base.values().clone().into_iter().chain(set.clone()).collect();
         let settings = Settings::checked(values, protocol)?;
-        // What the protocol refuses is no choice; the rules are its own.
+        // What the protocol refuses is not a choice; the rules are its own.
         if sizes(protocol, &settings, n).is_ok_and(|sizes| sizes == (r, w)) {
             let pattern = Pattern::of(protocol, &settings, n)?;
             if let Some(pattern) = pattern {
@@ -185,7 +185,7 @@ pub fn rank(
     if choices.is_empty() {
         return Err(QuorumError::TooManyFailures { replicas: n, tolerate: wishes.tolerate, most });
     }
-    // Times are rounded to microseconds here: less is no reason to survive fewer failures.
+    // Times are rounded to microseconds here: less is not a reason to survive fewer failures.
     let microseconds = |choice: &Choice| (choice.mean_ns / 1e3).round();
     choices.sort_by(|a, b| {
         let stale = a.may_be_stale.cmp(&b.may_be_stale);

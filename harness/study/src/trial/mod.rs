@@ -243,7 +243,7 @@ impl Trial {
             LoadKind::Closed { clients } => block::closed(&pair, clients, length, folder.path()),
             LoadKind::Open { rate_per_s } => block::open(&pair, rate_per_s, length, folder.path()),
         };
-        // What was cut short is no measurement, and its failure does not count.
+        // What was cut short is not a measurement, and its failure does not count.
         if consensus_bench_load::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }
     }
 }

@@ -109,7 +109,7 @@ impl SideBySide {
 /// seed, each on its own cluster; in virtual time a block is exact, and rounds differ by their seed.
 ///
 /// The change is refused as soon as one of its blocks breaks a promise, or does not serve where the settings
-/// without it do. Settings that do not serve without the change are no error: then it is better when it always
+/// without it do. Settings that do not serve without the change are not an error: then it is better when it always
 /// serves where they never did.
 pub fn side_by_side(
     trial: &Trial,

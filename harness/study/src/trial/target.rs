@@ -14,7 +14,7 @@ pub struct P99Target {
     pub below_ns: f64,
 }
 
-/// What is no target.
+/// What is not a target.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("`{text}` is not a valid target: write p99<TIME with a time such as 500us, 100ms or 2s")]
 pub struct TargetError {

@@ -117,7 +117,7 @@ fn values_in_force_are_the_scenarios_where_a_tunable_stands_for_its_times() {
 }
 
 #[test]
-fn settings_that_contradict_each_other_are_no_change_to_try_and_no_base() {
+fn settings_that_contradict_each_other_are_not_a_change_to_try_and_no_base() {
     let trial = trial(Order::Total, offered(), Goal::MinP99);
     let (none, broken) = (SettingValues::new(), set("heartbeat_ms", 400.0));
     let found = side_by_side(&trial, &none, &broken, &Plan::default()).unwrap();

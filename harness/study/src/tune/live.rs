@@ -12,7 +12,7 @@ use super::aimd::{Aimd, settled};
 use super::{SpaceError, TuneError};
 use crate::trial::{LoadKind, P99Target, SettingValues, Trial, TrialError, simulation_of};
 
-/// How far above the value at the start the tunable may go, when the start is no zero.
+/// How far above the value at the start the tunable may go, when the start is not zero.
 const MOST_TIMES: f64 = 64.0;
 /// And when it is.
 const MOST_ABOVE_ZERO: f64 = 20_000.0;

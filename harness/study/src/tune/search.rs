@@ -1,4 +1,4 @@
-//! The search: a base, then each tunable moved by itself, then by turns what the sampler proposes and moves from
+//! The search: a base, then each tunable moved by itself, then in turn what the sampler proposes and moves from
 //! the best point so far.
 //!
 //! The sampler is a tree-structured Parzen estimator (Bergstra et al., *Algorithms for Hyper-Parameter

@@ -113,7 +113,7 @@ impl Space {
         changed.map(|(one, &level)| (one.tunable.name.to_string(), one.levels[level])).collect()
     }
 
-    /// The point of settings; none when one of them is no level, or no dimension.
+    /// The point of settings; none when one of them is not a level, or not a dimension.
     pub fn point(&self, settings: &SettingValues) -> Option<Point> {
         let mut point = self.base();
         for (name, value) in settings {

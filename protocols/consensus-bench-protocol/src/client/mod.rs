@@ -121,7 +121,7 @@ impl SharedClient {
         self.rule == ClientRule::Leader
     }
 
-    /// Whether every replica orders what it is given, by turns.
+    /// Whether every replica orders what it is given, in turn.
     pub(crate) fn asks_by_turns(&self) -> bool {
         matches!(self.rule, ClientRule::Coordinator | ClientRule::Broadcast)
     }

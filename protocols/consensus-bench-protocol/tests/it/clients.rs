@@ -33,8 +33,8 @@ impl Message for Update {}
 /// What a toy does with a command.
 #[derive(Clone, Copy)]
 enum Manner {
-    /// Delivers it; the replicas listed lie about the slot in a reply of their own.
-    Answer { liars: u32 },
+    /// Delivers it; the first replicas name a wrong slot in a reply of their own.
+    Answer { byzantine: u32 },
     /// Delivers it, and tells all others to.
     Spread,
     /// Takes it, and is not heard of again.
@@ -67,7 +67,7 @@ impl Toy {
         };
         assert_eq!(seal, SEAL);
         match self.manner {
-            Manner::Answer { liars } if self.me.0 < liars => {
+            Manner::Answer { byzantine } if self.me.0 < byzantine => {
                 effects.reply(command.id(), Slot(1_000 + u64::from(self.me.0)), 0);
             }
             Manner::Answer { .. } => {
@@ -126,7 +126,7 @@ async fn real(rule: ClientRule, manner: Manner, down: &[u32]) -> Result<(Slot, u
 
 #[tokio::test]
 async fn equal_answers_of_enough_replicas_are_the_answer() {
-    let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { liars: 1 });
+    let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { byzantine: 1 });
     let answered = simulated(rule, manner, &[]).unwrap();
     assert_eq!((answered.outcome, answered.output), (Ok(Slot(2)), 42));
     // The Byzantine replica's is the first answer; those of the second and the third replica agree.
@@ -136,14 +136,14 @@ async fn equal_answers_of_enough_replicas_are_the_answer() {
 
 #[tokio::test]
 async fn answers_that_can_never_agree_are_a_failure() {
-    let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { liars: 3 });
+    let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { byzantine: 3 });
     assert_eq!(simulated(rule, manner, &[]).unwrap().outcome, Err(SubmitError::Unavailable));
     assert_eq!(real(rule, manner, &[]).await, Err(SubmitError::Unavailable));
 }
 
 #[tokio::test]
 async fn a_coordinator_that_is_down_is_passed_over() {
-    let (rule, manner) = (ClientRule::Coordinator, Manner::Answer { liars: 0 });
+    let (rule, manner) = (ClientRule::Coordinator, Manner::Answer { byzantine: 0 });
     let answered = simulated(rule, manner, &[2]).unwrap();
     // There and back to the second, a pause, and there and back to the third.
     assert_eq!((answered.outcome, answered.answered), (Ok(Slot(2)), Time((3 + 3 + 5 + 4 + 4) * 1_000_000)));

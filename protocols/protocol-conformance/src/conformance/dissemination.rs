@@ -60,7 +60,7 @@ pub fn times(answers: &[Answered]) -> Vec<u64> {
 }
 
 /// Sends updates until some number in a row reached all, and returns the first id not used.
-fn until_mended(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
+fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
     let (end, mut in_a_row) = (simulation.now().0 + MENDED_AFTER, 0);
     while in_a_row < 5 {
         assert!(simulation.now().0 < end, "updates {id} before did not reach all");
@@ -187,9 +187,9 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
     assert!(!times(&updates(&mut *simulation, 0..20, 100)).is_empty());
     let victim = ReplicaId(4);
     simulation.inject(Fault::Crash(victim)).unwrap();
-    until_mended(&mut *simulation, 1_000);
+    until_fixed(&mut *simulation, 1_000);
     simulation.inject(Fault::Restart(victim)).unwrap();
-    let end = until_mended(&mut *simulation, 2_000);
+    let end = until_fixed(&mut *simulation, 2_000);
     let (_, log) = &simulation.audit()[victim.index()];
     assert!((end - 5..end).all(|id| log.ids().contains(CommandId(id))));
     assert!(!log.ids().contains(CommandId(0)), "no one keeps what is old");
@@ -213,7 +213,7 @@ pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
     assert!(late.iter().all(|answered| answered.outcome == Err(SubmitError::TimedOut)), "{late:?}");
     assert!(late.iter().all(|answered| answered.answered.0 - answered.submitted.0 == PATIENCE));
     simulation.inject(Fault::Heal).unwrap();
-    until_mended(&mut *simulation, 200);
+    until_fixed(&mut *simulation, 200);
     assert_sound(&*simulation);
 }
 
@@ -232,7 +232,7 @@ pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
         }
         simulation.run_until(Time(30 * SECOND));
         simulation.inject(Fault::Heal).unwrap();
-        until_mended(&mut *simulation, 0);
+        until_fixed(&mut *simulation, 0);
         assert_sound(&*simulation);
     }
 }

@@ -137,8 +137,8 @@ impl Protocol for Noted<'_> {
 pub fn brief(seen: &Observation) -> String {
     let mut text = match (seen.leader, seen.view) {
         (Some(leader), Some(view)) => format!("replica {leader} leads in view {}", view.0),
-        (None, Some(view)) => format!("no one leads in view {}", view.0),
-        _ => "no one leads".to_string(),
+        (None, Some(view)) => format!("no leader in view {}", view.0),
+        _ => "no leader".to_string(),
     };
     let delivered: Vec<String> = seen.replicas.iter().map(|one| one.delivered.to_string()).collect();
     write!(text, "; deliveries by replica: {}", delivered.join(", ")).ok();

@@ -4,7 +4,7 @@
 //! | macro | for |
 //! |---|---|
 //! | [`crash_tolerant_log`] | one order of all commands, while replicas crash |
-//! | [`byzantine_log`] | one order of all commands, with Byzantine replicas; see also `liars.rs` |
+//! | [`byzantine_log`] | one order of all commands, with Byzantine replicas; see also `tests/byzantine.rs` of the adapters |
 //! | [`registers`] | reads and writes of registers, without an order |
 //!
 //! Sizes of clusters, faults that are borne, tunables and floors come from the protocol's descriptor. What it rules
@@ -73,7 +73,7 @@ pub fn keeps_its_leader(protocol: &dyn Protocol) -> bool {
     protocol.descriptor().fault_model == FaultModel::Crash
 }
 
-/// Whether the protocol looks for repetitions itself. Where replicas may lie every replica is asked, so each
+/// Whether the protocol looks for repetitions itself. Where replicas may be Byzantine every replica is asked, so each
 /// command comes to a leader several times.
 pub fn deduplicates(protocol: &dyn Protocol) -> bool {
     protocol.descriptor().fault_model == FaultModel::Byzantine
@@ -311,7 +311,7 @@ macro_rules! crash_tolerant_log {
 }
 pub use crash_tolerant_log;
 
-/// The suite of a protocol that agrees on one order of all commands while replicas lie. It has no cluster of one
+/// The suite of a protocol that agrees on one order of all commands beside Byzantine replicas. It has no cluster of one
 /// replica, and in none of its clusters do replicas make a quorum that hear each other through a third one.
 #[macro_export]
 macro_rules! byzantine_log {

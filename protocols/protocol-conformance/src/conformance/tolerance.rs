@@ -1,4 +1,4 @@
-//! As many faults as the protocol tolerates stop no one; one more stops everyone, and no one lies.
+//! As many faults as the protocol tolerates stop no one; one more stops everyone, and no answer is false.
 
 use std::time::Duration;
 

@@ -85,7 +85,7 @@ impl Machinery {
     }
 }
 
-/// Who runs what, on hosts by turns.
+/// Who runs what, on hosts in turn.
 fn assignments(spec: &LaunchSpec, hosts: &[HostSpec], ports: &[Vec<u16>]) -> io::Result<Vec<Assignment>> {
     let at = |id: ReplicaId, lane: usize| {
         let (host, turn) = (id.index() % hosts.len(), id.index() / hosts.len());

@@ -36,7 +36,7 @@ pub struct Distributed {
 }
 
 impl Distributed {
-    /// The same protocol, with its replicas on these hosts by turns. On other hosts `agent` starts them.
+    /// The same protocol, with its replicas on these hosts in turn. On other hosts `agent` starts them.
     pub fn new(protocol: Arc<dyn Protocol>, start: Arc<Start>, agent: Agent, hosts: Arc<Hosts>) -> Self {
         Distributed { protocol, start, agent, hosts }
     }

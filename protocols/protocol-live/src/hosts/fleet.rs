@@ -9,7 +9,7 @@ use protocol_core::{HostUse, HostsMeasured, ProcessUse, ReplicaId, StorageSpec};
 use super::{Agent, Answer, Crew, Host, HostSpec, LinkMeasured, Order, clock, misunderstood, network, reach};
 use crate::ports::Part;
 
-/// The hosts of a cluster. Nodes take them by turns.
+/// The hosts of a cluster. Nodes take them in turn.
 pub(crate) struct Fleet {
     hosts: Vec<Arc<dyn Host>>,
     /// What people call them; none for this machine.

@@ -322,7 +322,7 @@ impl Here {
         HERE.with(Here::clone)
     }
 
-    /// Runs what is no task as if a task of this life did.
+    /// Runs what is not a task as if a task of this life did.
     pub(super) fn enter<T>(&self, act: impl FnOnce() -> T) -> T {
         HERE.sync_scope(self.clone(), act)
     }

@@ -124,13 +124,13 @@ impl PbftReplica {
                 return self.on_proof(Arc::new(certificate), out);
             }
             out.verified(votes.len() as u64);
-            let liars: Vec<_> = votes.iter().filter(|vote| !vote.is_signed(&self.keys)).collect();
-            if liars.is_empty() {
+            let byzantine: Vec<_> = votes.iter().filter(|vote| !vote.is_signed(&self.keys)).collect();
+            if byzantine.is_empty() {
                 return;
             }
-            for liar in liars {
-                self.checkpoints.votes[liar.replica.index()].remove(&seq);
-                self.accuse(liar.replica, "sent a CHECKPOINT with a false signature", out);
+            for corrupted in byzantine {
+                self.checkpoints.votes[corrupted.replica.index()].remove(&seq);
+                self.accuse(corrupted.replica, "sent a CHECKPOINT with a false signature", out);
             }
         }
     }

@@ -151,7 +151,7 @@ impl PbftReplica {
         }
     }
 
-    /// Checks the round's signatures as one batch. When it fails, one by one, to find who is lying. Of votes
+    /// Checks the round's signatures as one batch. When it fails, one by one, to find the false one. Of votes
     /// no more are checked than can be needed; the rest is looked at again after them.
     pub(crate) fn check_signatures(&mut self, out: &mut Out) {
         while !self.unchecked.is_empty() {

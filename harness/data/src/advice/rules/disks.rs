@@ -7,7 +7,7 @@ use crate::results::{Confidence, FaultResult, Resource, ScenarioResult, Severity
 /// An outage that lasts for this share of the fault lasts as long as it.
 const ALL_THE_TIME: f64 = 0.9;
 
-/// A leader whose disk stands still keeps its place, and nobody is served.
+/// A leader whose disk stands still keeps its place, which is an outage.
 pub(in crate::advice) fn stalled_leader(result: &ScenarioResult) -> Option<Finding> {
     let fault = result.faults.iter().find(|fault| fault.fault == "disk_stall_leader")?;
     let (outage, replaced) = (metric(fault, "unavailability_ns")?, metric(fault, "replaced_share")?);
@@ -16,7 +16,7 @@ pub(in crate::advice) fn stalled_leader(result: &ScenarioResult) -> Option<Findi
         return None;
     }
     let reason = format!(
-        "the leader's disk stood still for {}, and for as long nobody was served: it went on sending heartbeats, so no \
+        "the leader's disk stood still for {}, and the outage lasted as long: it went on sending heartbeats, so no \
          other replica took over",
         time(lasted)
     );

@@ -40,7 +40,7 @@ pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
 
 pub(super) fn far_from_default(facts: &Facts) -> Option<Finding> {
     let of_the_bench = [CONNECTIONS, PROXY];
-    // A flag is a decision, which the default is no argument against; so is a time or a number of 0.
+    // A flag is a decision, and is not compared with the default; so is a time or a number of 0.
     let is_amount = |knob: &&Knob| knob.default >= 1.0 && knob.value > 0.0 && !knob.name.ends_with("_flag");
     // That of too many snapshots is named already.
     let is_named = |knob: &Knob| knob.role == Role::SnapshotInterval && snapshot_storm(facts).is_some();

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_report_is_told_as_of_other_files() {
+    fn what_is_not_a_report_is_told_as_of_other_files() {
         let text = json(&samples::everything()).unwrap();
         let error =
             |text: &str| GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap_err().to_string();
@@ -93,7 +93,7 @@ mod tests {
             error.starts_with("the report as JSON: it could not be read back: invalid type: null"),
             "{error}"
         );
-        // An absent value and one that is no number look the same in JSON, and are not.
+        // An absent value and one that is not a number look the same in JSON, and are not.
         let mut report = samples::everything();
         report.tiers[1].findings[0].head = Some(f64::NAN);
         assert!(json(&report).is_err());

@@ -43,7 +43,7 @@ pub enum OutputError {
     /// It would not read back as it is.
     #[error(transparent)]
     Json(#[from] ReportError),
-    /// It is no XML.
+    /// It is not XML.
     #[error("the report as JUnit XML: {0}")]
     Junit(#[from] quick_junit::SerializeError),
     /// The system doesn't let us write it.

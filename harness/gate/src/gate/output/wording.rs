@@ -201,7 +201,7 @@ pub(super) fn interval(shift: &Shift) -> String {
     format!("{} to {}", quantity::change(shift.lower), quantity::change(shift.upper))
 }
 
-/// A share that is no change: a tolerance, a detectable effect.
+/// A share that is not a change: a tolerance, a detectable effect.
 pub(super) fn share(value: f64) -> String {
     quantity::change(value.abs()).trim_start_matches('+').into()
 }
@@ -292,7 +292,7 @@ mod tests {
 
     /// As earlier versions wrote it, with the target in the place of the base.
     #[test]
-    fn a_target_is_no_base() {
+    fn a_target_is_not_a_base() {
         let missed = Finding { base: Some(3e6), ..samples::everything().tiers.remove(4).findings.remove(0) };
         let sentence = sentence(Tier::Targets, &missed);
         assert_eq!(sentence, "regressed (warning); 151 ms; not above 100 ms");

@@ -19,7 +19,7 @@ const FOLDER: &str = "patched";
 /// How cargo names the source of most packages.
 const REGISTRY: &str = "registry+";
 const CRATES_IO: &str = "https://github.com/rust-lang/crates.io-index";
-/// What is no part of a library's source.
+/// What is not part of a library's source.
 const NOT_SOURCE: [&str; 2] = ["target", ".git"];
 
 /// A changed library, as someone asks for it.
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_patch_is_told_on_one_line() {
+    fn what_is_not_a_patch_is_told_on_one_line() {
         let folder = tempfile::tempdir().unwrap();
         let error = |patch: &str| {
             let patch: Patch = patch.parse().unwrap();

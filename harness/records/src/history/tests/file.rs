@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_file_that_is_no_history_is_refused_and_left_as_it_is() {
+fn a_file_that_is_not_a_history_is_refused_and_left_as_it_is() {
     let place = Place::new();
     let garbage: [&[u8]; 3] = [b"x", b"These are not the bytes of a database.\n", &[0xa5; 20_000]];
     for bytes in garbage {

@@ -116,7 +116,7 @@ fn a_change_says_when_and_by_how_much() {
 fn times_are_kept_apart_by_machine_and_counts_are_not() {
     let mut place = Place::new();
     for index in 0..24 {
-        // One machine is twice as fast as the other, which is no change of either.
+        // One machine is twice as fast as the other, which is not a change of either.
         let (machine, level) = if index % 2 == 0 { ("slow", 2_000.0) } else { ("fast", 1_000.0) };
         place.record(machine, &result(level + noise(index), if index < 10 { 24.0 } else { 26.0 }));
     }
@@ -140,7 +140,7 @@ fn runs_of_another_load_are_another_series() {
             result.metrics[0].value *= 3.0;
             result.scenario.payload_bytes *= 8;
         }
-        // What it says about itself is no part of it.
+        // What it says about itself is not part of it.
         result.scenario.about = format!("text {index}");
         place.record("m", &result);
     }

@@ -115,7 +115,7 @@ fn a_verdict_rests_on_what_was_read() {
 }
 
 #[test]
-fn an_empty_set_beside_a_full_one_is_no_hindrance() {
+fn an_empty_set_beside_a_full_one_is_not_a_hindrance() {
     let queue = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n1 :invoke :drain nil\n1 :ok :drain []";
     says(queue, Unchecked("nothing was added"));
     let empty = "0 :invoke :add [y 1]\n0 :fail :add [y 1]\n1 :invoke :read [y nil]\n1 :ok :read [y []]";
@@ -178,7 +178,7 @@ fn an_answer_without_a_value_is_nothing_or_not_known() {
 }
 
 #[test]
-fn versions_in_front_of_values_are_no_values() {
+fn versions_in_front_of_values_are_not_values() {
     let of = |key: &str, end: &str, read: u32| {
         format!(
             "0 :invoke :write {key}[nil 3]{end}\n0 :ok :write {key}[1 3]{end}\n0 :invoke :cas {key}[nil [3 4]]{end}\n\
@@ -342,7 +342,7 @@ fn transactions_show_lost_updates_and_reads_from_the_future() {
 }
 
 #[test]
-fn what_is_no_history_that_is_known_says_so() {
+fn what_is_not_a_history_that_is_known_says_so() {
     says(
         r#"[{"ClientId":0,"Input":{"Op":1,"Key":"x","Value":"1"},"Call":0,"Output":{"Value":""},"Return":10}]"#,
         Refused("not a file that can be imported"),

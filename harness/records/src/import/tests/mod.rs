@@ -352,7 +352,7 @@ fn the_log_of_a_test_has_its_history() {
 }
 
 #[test]
-fn histories_that_are_no_whole_ones_are_refused() {
+fn histories_that_are_not_whole_ones_are_refused() {
     let error = |entries: &[_]| history(entries).map(|text| import_text(&text).unwrap_err());
     for error in error(&[(0, "invoke", "read", "nil"), (3, "ok", "read", "1")]) {
         assert!(error.contains("entry 2: process 3 has an answer, but asked nothing"), "{error}");

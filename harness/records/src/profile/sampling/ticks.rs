@@ -289,7 +289,7 @@ mod system {
             usize::try_from(copied).unwrap_or(0) / size_of::<usize>()
         }
 
-        /// What is called by the instruction before this one; none where that is no call.
+        /// What is called by the instruction before this one; none where that is not a call.
         fn called_before(next: usize) -> Option<Called> {
             const LENGTH: usize = CALL_BY_TABLE.len() + size_of::<i32>();
             let start = next

@@ -19,7 +19,7 @@ const FIRST: &str = "crash_leader";
 /// all else.
 const MOST_OF_RATE: f64 = 2.5;
 
-/// Fewer outages than this are no distribution.
+/// Fewer outages than this are not a distribution.
 const OFTEN: usize = 5;
 
 /// What is drawn of a fault.

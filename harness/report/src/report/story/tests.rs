@@ -249,7 +249,7 @@ fn what_one_scenario_does_not_have_is_taken_from_the_next() {
     let mut results = of_scenario("resources");
     results.retain(|result| result.protocol != "pbft");
     let mut counted = of_scenario("wan");
-    // Of the stored run all are as large as the smallest that can be lied to.
+    // Of the stored run all are as large as the smallest that tolerates a Byzantine replica.
     for result in counted.iter_mut().filter(|result| result.protocol != "pbft") {
         let cells = &mut result.exact.as_mut().unwrap().cells;
         cells.iter_mut().filter(|cell| cell.replicas == 4).for_each(|cell| cell.replicas = 3);

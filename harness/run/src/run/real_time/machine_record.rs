@@ -32,7 +32,7 @@ impl MachineRecord {
         watch.take_periods();
     }
 
-    /// Empty where a quota held the process back, which is no stall of the machine.
+    /// Empty where a quota held the process back, which is not a stall of the machine.
     pub(super) fn outside_stalls(&self) -> Vec<OutsideStalls> {
         if self.periods.throttled > 0 { Vec::new() } else { self.outside_stalls.clone() }
     }

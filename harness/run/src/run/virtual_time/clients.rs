@@ -24,7 +24,7 @@ pub(crate) struct VirtualClients {
     open: usize,
     acknowledged: IdSet,
     registers: Option<Registers>,
-    /// What the simulation took from the heap so far; none where that is no exact count.
+    /// What the simulation took from the heap so far; none where that is not an exact count.
     heap: Option<ThreadHeapCounts>,
 }
 
@@ -161,7 +161,7 @@ impl VirtualClients {
     }
 
     /// Calls the simulation, and counts what it takes from the heap: the loop around it takes from there
-    /// too, and is no part of what a commit costs.
+    /// too, and is not part of what a commit costs.
     fn inside<T>(&mut self, call: impl FnOnce(&mut dyn Simulation) -> T) -> T {
         let before = ThreadHeapCounts::now();
         let returned = call(&mut *self.simulation);

@@ -161,7 +161,7 @@ impl Wire for RaftRecord {
             RaftRecord::Ballot { term, voted_for } => {
                 buffer.put_u8(0);
                 buffer.put_u64_le(*term);
-                // 0 is no vote.
+                // 0 is not a vote.
                 buffer.put_u64_le(voted_for.map_or(0, |replica| u64::from(replica.0) + 1));
             }
             RaftRecord::Entries { first, entries } => {

@@ -20,7 +20,7 @@ struct Outcome {
     logs: Vec<(ReplicaId, AppliedLog)>,
     /// Who was accused by an honest replica.
     accused: BTreeSet<ReplicaId>,
-    liars: BTreeSet<ReplicaId>,
+    byzantine: BTreeSet<ReplicaId>,
 }
 
 impl Outcome {
@@ -44,7 +44,7 @@ impl Outcome {
         for (id, log) in &self.logs {
             assert_eq!(log.ids().len(), self.asked as u64, "{what}: replica {id} lacks some");
         }
-        assert!(self.accused.is_subset(&self.liars), "{what}: honest replicas among {:?}", self.accused);
+        assert!(self.accused.is_subset(&self.byzantine), "{what}: honest replicas among {:?}", self.accused);
     }
 }
 
@@ -78,9 +78,9 @@ fn run(protocol: Pbft, replicas: usize, behaviour: Behaviour, seed: u64, scheme:
     let mut simulation = protocol.simulate_with(&spec, setup).unwrap();
     simulation.limit_events(3_000_000);
     let first = (next(&mut random) % 2) as u32;
-    let liars: BTreeSet<ReplicaId> = (first..first + (replicas as u32 - 1) / 3).map(ReplicaId).collect();
-    for &liar in &liars {
-        simulation.inject(Fault::Corrupt(liar, behaviour)).unwrap();
+    let byzantine: BTreeSet<ReplicaId> = (first..first + (replicas as u32 - 1) / 3).map(ReplicaId).collect();
+    for &corrupted in &byzantine {
+        simulation.inject(Fault::Corrupt(corrupted, behaviour)).unwrap();
     }
     let asked = 40;
     for id in 0..asked as u64 {
@@ -102,20 +102,20 @@ fn run(protocol: Pbft, replicas: usize, behaviour: Behaviour, seed: u64, scheme:
             break;
         }
     }
-    outcome(&mut *simulation, asked, liars)
+    outcome(&mut *simulation, asked, byzantine)
 }
 
-fn outcome(simulation: &mut dyn Simulation, asked: usize, liars: BTreeSet<ReplicaId>) -> Outcome {
+fn outcome(simulation: &mut dyn Simulation, asked: usize, byzantine: BTreeSet<ReplicaId>) -> Outcome {
     let observed = simulation.observe();
-    let honest = ReplicaId::all(observed.replicas.len()).filter(|id| !liars.contains(id));
+    let honest = ReplicaId::all(observed.replicas.len()).filter(|id| !byzantine.contains(id));
     let accused = honest
         .flat_map(|id| &observed.replicas[id.index()].misbehaviour)
         .map(|misbehaviour| misbehaviour.replica)
         .collect();
     let answers = simulation.take_answers();
     let answered = answers.iter().filter(|answer| answer.outcome.is_ok()).count();
-    let logs = simulation.audit().into_iter().filter(|(id, _)| !liars.contains(id)).collect();
-    Outcome { answered, asked, logs, accused, liars }
+    let logs = simulation.audit().into_iter().filter(|(id, _)| !byzantine.contains(id)).collect();
+    Outcome { answered, asked, logs, accused, byzantine }
 }
 
 /// `SOAK_SEEDS=1000` makes it longer.
@@ -158,7 +158,7 @@ fn lies_that_can_be_seen_are_reported() {
     {
         let outcome = run(protocol, 4, Behaviour::CorruptSignatures, 2, scheme);
         outcome.assert_good(&format!("{scheme:?}"));
-        assert_eq!(outcome.accused, outcome.liars);
+        assert_eq!(outcome.accused, outcome.byzantine);
     }
     // Neither half sees the difference, but the Byzantine replica's messages meet when messages are sent
     // again.

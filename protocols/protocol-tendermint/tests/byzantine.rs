@@ -1,4 +1,4 @@
-//! Up to f replicas lie, and the others agree, answer, and accuse no one else.
+//! Up to f replicas are Byzantine, and the others agree, answer, and accuse no one else.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use std::collections::BTreeSet;
@@ -15,8 +15,8 @@ const SECOND: u64 = 1_000_000_000;
 
 /// Runs when the environment says nothing.
 fn seeds(otherwise: u64) -> u64 {
-    match std::env::var("LIAR_SEEDS") {
-        Ok(number) => number.parse().expect("LIAR_SEEDS is a number"),
+    match std::env::var("SOAK_SEEDS") {
+        Ok(number) => number.parse().expect("SOAK_SEEDS is a number"),
         Err(_) => otherwise,
     }
 }
@@ -35,11 +35,11 @@ fn lie(protocol: Tendermint, behaviour: Behaviour, replicas: usize, seed: u64) -
     let case = format!("{behaviour:?}, {replicas} replicas, seed {seed}");
     let mut simulation = protocol.simulate(&spec(replicas, seed)).unwrap();
     let faulty = (protocol.descriptor().tolerates)(replicas, &Default::default());
-    let liars: BTreeSet<ReplicaId> =
+    let byzantine: BTreeSet<ReplicaId> =
         (0..faulty).map(|index| ReplicaId(((seed as usize + 2 * index) % replicas) as u32)).collect();
-    assert_eq!(liars.len(), faulty);
-    for &liar in &liars {
-        simulation.inject(Fault::Corrupt(liar, behaviour)).unwrap();
+    assert_eq!(byzantine.len(), faulty);
+    for &corrupted in &byzantine {
+        simulation.inject(Fault::Corrupt(corrupted, behaviour)).unwrap();
     }
     for id in 0..COMMANDS {
         let at = Time(id * SECOND / 20);
@@ -63,11 +63,11 @@ fn lie(protocol: Tendermint, behaviour: Behaviour, replicas: usize, seed: u64) -
         assert_eq!(log.violations(), [] as [String; 0], "{case}, replica {id}");
     }
     let observation = simulation.observe();
-    let honest = ReplicaId::all(replicas).filter(|id| !liars.contains(id));
+    let honest = ReplicaId::all(replicas).filter(|id| !byzantine.contains(id));
     let accusations = honest.flat_map(|id| observation.replicas[id.index()].misbehaviour.clone());
     accusations
         .map(|accusation| {
-            assert!(liars.contains(&accusation.replica), "{case}: {accusation:?}");
+            assert!(byzantine.contains(&accusation.replica), "{case}: {accusation:?}");
             accusation.what
         })
         .collect()
