@@ -21,6 +21,7 @@ pub(crate) use delay_line::DelayLine;
 pub use link::{Degradation, Fate, LinkSpec, LinkState};
 
 use serde::{Deserialize, Serialize};
+use slab::Slab;
 
 use crate::counters::CounterCell;
 use crate::launch_error::LaunchError;
@@ -126,7 +127,9 @@ struct Shared<M> {
     /// Connections to replicas in other processes.
     peers: Arc<Peers>,
     /// Started when the first link needs it.
-    line: OnceLock<DelayLine<Hop<M>>>,
+    line: OnceLock<DelayLine>,
+    /// What is on the line, by the numbers that it holds.
+    delayed: Arc<Mutex<Slab<Hop<M>>>>,
     /// Held while the line is started.
     starting: Mutex<()>,
 }
@@ -163,6 +166,7 @@ impl<M: Message> Network<M> {
                 carrier: Arc::new(carrier),
                 peers,
                 line: OnceLock::new(),
+                delayed: Arc::default(),
                 starting: Mutex::default(),
             }),
         };
@@ -179,13 +183,15 @@ impl<M: Message> Network<M> {
         let _starting = locked(&shared.starting);
         if shared.line.get().is_none() {
             let (carrier, links) = (shared.carrier.clone(), shared.links.clone());
-            let line = DelayLine::start(shared.epoch, move |hop: Hop<M>| {
+            let delayed = shared.delayed.clone();
+            let release = move |number| {
+                let hop = locked(&delayed).remove(number);
                 if links.link(hop.from, hop.to).connection == hop.connection {
                     carrier.carry(hop.from, hop.to, hop.message);
                 }
                 links.released(hop.from, hop.to);
-            })?;
-            shared.line.set(line).ok();
+            };
+            shared.line.set(DelayLine::start(shared.epoch, Box::new(release))?).ok();
         }
         Ok(())
     }
@@ -211,11 +217,15 @@ impl<M: Message> Network<M> {
         };
         let fate = link.pass(shared.epoch.elapsed().as_nanos() as u64, bytes);
         let connection = link.connection;
+        let hold = |due, message| {
+            let number = locked(&shared.delayed).insert(Hop { from, to, message, connection });
+            line.hold(due, number);
+        };
         if let Some(due) = fate.again {
-            line.hold(due, Hop { from, to, message: message.clone(), connection });
+            hold(due, message.clone());
         }
         if let Some(due) = fate.arrival {
-            line.hold(due, Hop { from, to, message, connection });
+            hold(due, message);
         }
     }
 

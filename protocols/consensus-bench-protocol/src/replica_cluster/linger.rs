@@ -14,7 +14,7 @@ type Wake = dyn Fn(ReplicaId) + Send + Sync;
 pub(super) struct Linger {
     ns: AtomicU64,
     epoch: Instant,
-    line: OnceLock<DelayLine<ReplicaId>>,
+    line: OnceLock<DelayLine>,
     wake: Arc<Wake>,
 }
 
@@ -33,7 +33,9 @@ impl Linger {
         if ns > 0 && self.line.get().is_none() {
             let wake = self.wake.clone();
             // The loser of a race for the place drops a thread that has nothing to do.
-            self.line.set(DelayLine::start(self.epoch, move |id| wake(id))?).ok();
+            self.line
+                .set(DelayLine::start(self.epoch, Box::new(move |index| wake(ReplicaId(index as u32))))?)
+                .ok();
         }
         self.ns.store(ns, Relaxed);
         Ok(())
@@ -47,7 +49,7 @@ impl Linger {
     /// Wakes a replica then.
     pub(super) fn wake(&self, id: ReplicaId, at: Time) {
         if let Some(line) = self.line.get() {
-            line.hold(at.0, id);
+            line.hold(at.0, id.index());
         }
     }
 }
