@@ -4,6 +4,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
 use consensus_bench_data::scenario::Scenario;
+use consensus_bench_records::table::labelled;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Order, Settings};
 
@@ -50,14 +51,14 @@ fn print_scenarios(scenarios: &[Scenario]) {
 /// Names with what they are beside them.
 fn print_names<'a>(lines: impl Iterator<Item = (&'a str, &'a str)> + Clone) {
     let width = lines.clone().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
-    lines.for_each(|(name, about)| say!("  {name:width$}  {about}"));
+    lines.for_each(|(name, about)| say!("{}", labelled(&format!("  {name:width$}  "), about)));
 }
 
 fn print_protocol(registration: &Registration) {
     let protocol = registration.protocol.descriptor();
     let (low, high) = protocol.cluster_sizes;
     say!("{} ({}): {}", registration.name, protocol.family.name(), protocol.implementation);
-    say!("  commit: {}", guarantee_in_words(protocol.commit_means));
+    say!("{}", labelled("  commit: ", &guarantee_in_words(protocol.commit_means)));
     // They were checked when the protocol was registered.
     let settings = Settings::checked(registration.settings.clone(), &protocol).unwrap_or_default();
     let mut sizes = [3, 5].map(|replicas| protocol.size_for(replicas)).to_vec();
@@ -68,12 +69,14 @@ fn print_protocol(registration: &Registration) {
     say!("  {low} to {high} replicas; {}", tolerates.join(", "));
     let quorums = listed_quorums(registration);
     if !quorums.is_empty() {
-        say!("  quorums, in replicas: {}", quorums_in_words(&quorums));
+        say!("{}", labelled("  quorums, in replicas: ", &quorums_in_words(&quorums)));
     }
     for tunable in protocol.tunables {
         let (low, high) = tunable.range;
         let live = if tunable.live { "; changes live" } else { "" };
-        say!("  --set {}={} ({low} to {high}{live}): {}", tunable.name, tunable.default, tunable.about);
+        let setting =
+            format!("{}={} ({low} to {high}{live}): {}", tunable.name, tunable.default, tunable.about);
+        say!("{}", labelled("  --set ", &setting));
     }
     for constraint in protocol.constraints {
         say!("  condition: {}", constraint.says);

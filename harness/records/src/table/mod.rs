@@ -12,6 +12,7 @@ mod exact;
 mod faults;
 mod latency;
 mod notes;
+mod parts;
 mod phases;
 mod ranking;
 mod scalability;
@@ -29,7 +30,7 @@ pub use scalability::scalability_table;
 pub use series::{sheet_of, sheet_table};
 pub use sheet::{Sheet, SheetLine};
 pub use throughput::search_ended_by;
-pub use width::{NO_BREAK, fit_terminal, wrapped};
+pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
 mod resources;
 
 use notes::notes;
@@ -118,9 +119,11 @@ pub fn empty_table(heads: &[&str], rules: bool) -> Table {
     table
 }
 
-/// The table's lines without the blanks that fill them up, [as wide as the terminal](fit_terminal) at most. A cell may be named after a file, whose name may be anything.
+/// The table's lines without the blanks that fill them up, [as wide as the terminal](fit_terminal) at most.
+/// A cell may be named after a file, whose name may be anything.
 pub fn lines_of(table: &Table) -> String {
-    width::fitting(table).lines().map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")
+    let parts = width::fitting(table);
+    parts.iter().flat_map(Table::lines).map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")
 }
 
 /// Why a result's numbers are not shown.

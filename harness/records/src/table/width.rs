@@ -2,8 +2,11 @@
 
 use std::sync::OnceLock;
 
-use comfy_table::{ContentArrangement, Row, Table};
+use comfy_table::{Row, Table};
+use textwrap::core::display_width;
 use textwrap::{Options, WordSplitter};
+
+use super::parts::in_parts;
 
 /// Columns of the terminal; unset where tables are as wide as they want.
 static COLUMNS: OnceLock<u16> = OnceLock::new();
@@ -15,42 +18,46 @@ pub fn fit_terminal() {
     }
 }
 
-/// A space at which [`wrapped`] does not break a line. It comes out as an ordinary one.
+/// A space at which lines are not broken. It comes out as an ordinary one.
 pub const NO_BREAK: &str = "\u{a0}";
 
 /// Text in lines of at most `columns`, fewer in a narrower terminal. All lines begin with `indent`, and all but the first
 /// with two more spaces. A longer word, such as a path, stays whole.
 pub fn wrapped(text: &str, indent: &str, columns: usize) -> Vec<String> {
+    broken(text, (indent, &format!("{indent}  ")), columns)
+}
+
+/// Text behind a label. What the terminal has no room for goes on below the text's beginning.
+pub fn labelled(label: &str, text: &str) -> String {
+    broken(text, (label, &" ".repeat(display_width(label))), u16::MAX.into()).join("\n")
+}
+
+fn broken(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<String> {
     let columns = COLUMNS.get().map_or(columns, |&terminal| columns.min(terminal.into()));
-    let hanging = format!("{indent}  ");
     let options = Options::new(columns)
-        .initial_indent(indent)
-        .subsequent_indent(&hanging)
+        .initial_indent(first)
+        .subsequent_indent(later)
         .word_splitter(WordSplitter::NoHyphenation)
         .break_words(false);
     textwrap::wrap(text, options).iter().map(|line| line.replace(NO_BREAK, " ")).collect()
 }
 
-/// The table as the terminal can show it.
-pub(super) fn fitting(table: &Table) -> Table {
-    COLUMNS.get().map_or_else(|| table.clone(), |&columns| narrowed(table, columns))
+/// The table as the terminal can show it: whole, or in parts below each other.
+pub(super) fn fitting(table: &Table) -> Vec<Table> {
+    COLUMNS.get().map_or_else(|| vec![table.clone()], |&columns| narrowed(table, columns.into()))
 }
 
-/// Intervals go first, which `--verbose` and the report have too; then lines are wrapped.
-fn narrowed(table: &Table, columns: u16) -> Table {
+/// Intervals go first, which the report has too; then heads and texts are wrapped; then columns move to further tables.
+fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
     let mut table = table.clone();
-    let is_too_wide =
-        |table: &Table| table.lines().any(|line| line.trim_end().chars().count() > columns.into());
+    let is_too_wide = |table: &Table| table.lines().any(|line| display_width(line.trim_end()) > columns);
     if is_too_wide(&table) {
         table.row_iter_mut().for_each(|row| {
             let cells = row.cell_iter().map(|cell| cell.content());
             *row = Row::from(cells.map(|text| without_intervals(&text)).collect::<Vec<String>>());
         });
     }
-    if is_too_wide(&table) {
-        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(columns);
-    }
-    table
+    if is_too_wide(&table) { in_parts(&table, columns) } else { vec![table] }
 }
 
 /// A cell without what [`spread`](crate::table::quantity::spread) wrote behind its values.
@@ -109,14 +116,20 @@ mod tests {
     }
 
     #[test]
+    fn text_goes_on_below_its_beginning() {
+        assert_eq!(broken("one two three", ("  a  ", "     "), 12), ["  a  one two", "     three"]);
+        assert_eq!(labelled("  a  ", "one two three"), "  a  one two three", "in a pipe it stays whole");
+    }
+
+    #[test]
     fn a_table_is_no_wider_than_its_terminal() {
         let mut table = empty_table(&["protocol", "p50", "p99"], false);
         table.add_row(["raft-rs", "37.7 µs ±5.6 %", "84.8 µs -7 +19 %"]);
         let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap();
         let whole = width(&table);
-        assert_eq!(width(&narrowed(&table, whole as u16)), whole);
-        let short = narrowed(&table, whole as u16 - 1);
+        assert_eq!(width(&narrowed(&table, whole)[0]), whole);
+        let short = &narrowed(&table, whole - 1)[0];
         assert!(short.to_string().contains(" 84.8 µs\n") && !short.to_string().contains('±'), "{short}");
-        assert!(width(&narrowed(&table, 20)) <= 20);
+        assert!(narrowed(&table, 20).iter().all(|part| width(part) <= 20));
     }
 }
