@@ -20,39 +20,47 @@ struct Room {
 /// Tables of at most `columns` with all columns of this one. Each begins with those that say which row it is.
 pub(super) fn in_parts(table: &Table, columns: usize) -> Vec<Table> {
     let texts = |row: &Row| row.cell_iter().map(|cell| cell.content()).collect::<Vec<String>>();
-    let heads = table.header().map(texts).unwrap_or_default();
+    let Some(heads) = table.header().map(texts).filter(|heads| !heads.is_empty()) else {
+        return vec![table.clone()];
+    };
     let rows: Vec<Vec<String>> = table.row_iter().map(texts).collect();
-    // Two columns always fit, if need be with broken words.
-    let widest = (columns.div_ceil(2)).saturating_sub(GAP).max(1);
-    let rooms: Vec<Room> = (0..heads.len())
-        .map(|at| room(&heads[at], rows.iter().filter_map(|row| row.get(at)), widest))
-        .collect();
-    let taken = |part: &[usize]| part.iter().map(|&at| rooms[at].least + GAP).sum::<usize>() - 1;
+    let cells = |at: usize| rows.iter().filter_map(move |row| row.get(at));
+    let mut rooms: Vec<Room> = heads.iter().enumerate().map(|(at, head)| room(head, cells(at))).collect();
 
+    // Keys get half of the width at most, and any other column fits beside them, if need be with broken words.
     let mut keys = Vec::from_iter(0..key_columns(&rows, heads.len()));
-    while keys.len() > 1 && taken(&keys) > widest + 1 {
+    while keys.len() > 1 && taken(&keys, &rooms) > columns / 2 {
         keys.pop();
     }
+    rooms[0].least = rooms[0].least.min((columns / 2).saturating_sub(1).max(1));
+    let widest = columns.saturating_sub(taken(&keys, &rooms) + GAP).max(1);
+    rooms[keys.len()..].iter_mut().for_each(|room| room.least = room.least.min(widest));
+
     let mut parts = vec![keys.clone()];
     for (at, room) in rooms.iter().enumerate().skip(keys.len()) {
         match parts.last_mut() {
-            Some(part) if *part == keys || taken(part) + GAP + room.least <= columns => part.push(at),
+            Some(part) if *part == keys || taken(part, &rooms) + GAP + room.least <= columns => part.push(at),
             _ => parts.push([&keys[..], &[at]].concat()),
         }
     }
-    parts.iter().map(|part| only(table, part, &rooms, columns.saturating_sub(taken(part)))).collect()
+    parts.iter().map(|part| only(table, part, &rooms, columns.saturating_sub(taken(part, &rooms)))).collect()
 }
 
-fn room<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>, widest: usize) -> Room {
+/// The least width of a table of these columns.
+fn taken(part: &[usize], rooms: &[Room]) -> usize {
+    part.iter().map(|&at| rooms[at].least + GAP).sum::<usize>() - 1
+}
+
+fn room<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>) -> Room {
     let longest_word = |text: &str| text.split_whitespace().map(display_width).max().unwrap_or(0);
     let most = head.lines().map(display_width).max().unwrap_or(0);
-    let mut room = Room { least: longest_word(head), most };
+    let mut room = Room { least: longest_word(head).max(1), most };
     for line in cells.flat_map(|cell| cell.lines()) {
         let width = display_width(line);
         room.least = room.least.max(if width <= SHORT { width } else { longest_word(line).max(SHORT) });
         room.most = room.most.max(width);
     }
-    Room { least: room.least.clamp(1, widest), ..room }
+    room
 }
 
 /// How many of the first columns it takes to distinguish the rows.
