@@ -45,6 +45,10 @@ impl<'a> Origin<'a> {
     /// Of a frame: by its file, or else by its function's name.
     pub fn of(frame: &'a Frame) -> Origin<'a> {
         let by_file = of_path(&frame.file);
+        // The contract's way to take a lock works for its caller, as the lock itself does.
+        if (by_file.krate, by_file.file) == ("protocol-core", "src/lock.rs") {
+            return Origin { krate: "std", ..Origin::default() };
+        }
         if by_file.krate.is_empty() { of_name(&frame.function) } else { by_file }
     }
 

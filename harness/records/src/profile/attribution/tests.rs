@@ -40,6 +40,17 @@ fn is(kind: Kind, krate: &str, function: &str) -> (Kind, String, String) {
 }
 
 #[test]
+fn a_lock_belongs_to_the_function_that_takes_it() {
+    let lock = ("lock", format!("{STD}/std/src/sync/poison/mutex.rs"));
+    let locked = ("locked", format!("{OURS}/consensus-bench-protocol/src/lock.rs"));
+    let log = ("log", format!("{OURS}/protocol-omnipaxos/src/storage.rs"));
+    assert_eq!(
+        given_to(&in_a_replica(&[lock, locked, log])),
+        is(Kind::Storage, "protocol-omnipaxos", "protocol-omnipaxos/src/storage.rs: log")
+    );
+}
+
+#[test]
 fn the_innermost_function_that_is_known_decides_the_kind() {
     let raft = ("step", format!("{REGISTRY}/raft-0.7.0/src/raft.rs"));
     let adapter = ("Replica::step", format!("{OURS}/protocol-raft-rs/src/lib.rs"));
