@@ -57,7 +57,10 @@ fn print_names<'a>(lines: impl Iterator<Item = (&'a str, &'a str)> + Clone) {
 fn print_protocol(registration: &Registration) {
     let protocol = registration.protocol.descriptor();
     let (low, high) = protocol.cluster_sizes;
-    say!("{} ({}): {}", registration.name, protocol.family.name(), protocol.implementation);
+    say!(
+        "{}",
+        labelled(&format!("{} ({}): ", registration.name, protocol.family.name()), protocol.implementation)
+    );
     say!("{}", labelled("  commit: ", &guarantee_in_words(protocol.commit_means)));
     // They were checked when the protocol was registered.
     let settings = Settings::checked(registration.settings.clone(), &protocol).unwrap_or_default();
@@ -79,7 +82,7 @@ fn print_protocol(registration: &Registration) {
         say!("{}", labelled("  --set ", &setting));
     }
     for constraint in protocol.constraints {
-        say!("  condition: {}", constraint.says);
+        say!("{}", labelled("  condition: ", constraint.says));
     }
 }
 
