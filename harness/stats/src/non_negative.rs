@@ -27,7 +27,7 @@ pub struct NonNegativeFit {
 /// Deviations are relative, so that work of half and of double the size weighs the same. Of columns that can't be
 /// distinguished, one may get the cost of all.
 ///
-/// None without rows or columns, with rows of different lengths, with more than [`MOST_COLUMNS`] columns, or when
+/// None without rows, with rows of different lengths, with more than [`MOST_COLUMNS`] columns, or when
 /// a total is not positive or any number not finite.
 pub fn fit_non_negative(rows: &[Vec<f64>], measured: &[f64]) -> Option<NonNegativeFit> {
     if rows.first()?.len() > MOST_COLUMNS {
@@ -47,7 +47,7 @@ pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) ->
     let usable = rows.len() == measured.len()
         && rows.iter().all(|row| row.len() == columns && row.iter().all(|value| value.is_finite()))
         && measured.iter().all(|&total| total > 0.0 && total.is_finite());
-    if !usable || columns == 0 {
+    if !usable {
         return None;
     }
     let (normal, target, scales) = normal_equations(rows, measured);
@@ -182,6 +182,12 @@ mod tests {
         let alone = shares.iter().sum::<f64>() / shares.iter().map(|share| share * share).sum::<f64>();
         let fit = fit_non_negative(&rows, &totals).unwrap();
         assert!(near(fit.coefficients[0], alone) && fit.coefficients[1] == 0.0, "{fit:?}");
+    }
+
+    #[test]
+    fn without_columns_nothing_is_explained() {
+        let nothing = NonNegativeFit { coefficients: Vec::new(), deviations: vec![-1.0] };
+        assert_eq!(fit_non_negative(&[Vec::new()], &[1.0]), Some(nothing));
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl Posynomial {
         let raised: Vec<f64> = values.iter().map(|value| (value / size).powf(sharpness)).collect();
         let rows: Vec<Vec<f64>> =
             rows.iter().map(|row| row.iter().map(|term| term.powf(sharpness)).collect()).collect();
-        let weights = non_negative_least_squares(&rows, &raised)?;
+        let weights = non_negative_least_squares(&rows, &raised).filter(|found| !found.is_empty())?;
         let scale = size.powf(sharpness);
         let weights: Vec<f64> = weights.into_iter().map(|weight| weight * scale).collect();
         weights.iter().all(|weight| weight.is_finite()).then_some(Posynomial { sharpness, weights })
