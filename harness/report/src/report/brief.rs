@@ -99,20 +99,16 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 "cpu_ns_per_commit",
             ]),
         ),
-        Measure::Load | Measure::Latency
-            if rows.all.iter().any(|row| row.metric("read_response_ns_p50").is_some()) =>
-        {
-            (
-                about("response times of reads and writes"),
-                metrics(&[
-                    "read_response_ns_p50",
-                    "write_response_ns_p50",
-                    "response_ns_p99",
-                    "success_ratio",
-                    "cpu_ns_per_commit",
-                ]),
-            )
-        }
+        Measure::Load | Measure::Latency if all_read(rows) => (
+            about("response times of reads and writes"),
+            metrics(&[
+                "read_response_ns_p50",
+                "write_response_ns_p50",
+                "response_ns_p99",
+                "success_ratio",
+                "cpu_ns_per_commit",
+            ]),
+        ),
         Measure::Load | Measure::Latency => (
             about("response times"),
             metrics(&[
@@ -187,6 +183,12 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             (about("load in virtual time"), vec![most])
         }
     }
+}
+
+/// Whether every row has a median of reads. Registers read under any load, and the protocols beside them would have no median
+/// in the columns of reads and writes.
+fn all_read(rows: &Rows) -> bool {
+    rows.shown().next().is_some() && rows.shown().all(|row| row.metric("read_response_ns_p50").is_some())
 }
 
 /// What one fault of a disk did.
@@ -300,6 +302,23 @@ mod tests {
         let shown = brief_tables([&result]);
         assert!(shown.contains(&seen.replace('_', " ")) && shown.contains(" ms"), "{shown}");
         assert!(shown.contains(&format!("{hidden} not measured: nobody led")), "{shown}");
+    }
+
+    #[test]
+    fn every_protocol_has_a_median_whichever_of_them_read() {
+        let writer = of_scenario(&samples::run(), |one| matches!(one, Measure::Latency));
+        let mut reader = writer.clone();
+        reader.protocol = "abd".into();
+        for name in ["read_response_ns_p50", "write_response_ns_p50"] {
+            let mut median = writer.metric("response_ns_p50").unwrap().clone();
+            median.name = name.into();
+            reader.metrics.push(median);
+        }
+        let mixed = brief_tables([&writer, &reader]);
+        assert_eq!(mixed.matches("2.52 ms").count(), 2, "{mixed}");
+        assert!(!mixed.contains("read p50"), "{mixed}");
+        let readers = brief_tables([&reader]);
+        assert!(readers.contains("read p50") && readers.contains("write p50"), "{readers}");
     }
 
     #[test]
