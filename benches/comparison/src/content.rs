@@ -7,7 +7,6 @@ use crate::document::Block::{self, Folded, Heading, List, Picture, Sources, Tabl
 use crate::document::Grid;
 use crate::measured::Measured;
 use crate::parts::{PARTS, Part};
-use crate::shapes::{Shape, shapes};
 use crate::tables::{accuracy, by_size, disks, outages, reads, same_load, sheet, verdicts};
 
 /// Protocols of the chart: one of each family, as others of a family have the same messages.
@@ -35,16 +34,11 @@ pub static SECTIONS: &[Section] = &[
     Section { heading: "When a replica needs the whole state", parts: &["joining"], body: joining },
     Section { heading: "Many groups in one process", parts: &["groups"], body: groups },
     Section { heading: "The protocols themselves", parts: &["growth", "faults"], body: everywhere },
-    Section {
-        heading: "What is known from elsewhere",
-        parts: &["sizes", "growth", "faults", "rate"],
-        body: known_shapes,
-    },
     Section { heading: "How far virtual time was off", parts: &["costs", "accuracy"], body: virtual_time },
 ];
 
-const SAME_LOAD: [&str; 4] = ["latency", "rate", "killed", "cost"];
-const EXTRA: [&str; 4] = ["extra_latency", "extra_rate", "extra_killed", "extra_cost"];
+const SAME_LOAD: [&str; 3] = ["latency", "killed", "cost"];
+const EXTRA: [&str; 3] = ["extra_latency", "extra_killed", "extra_cost"];
 
 impl Section {
     /// All that it would show.
@@ -116,9 +110,8 @@ fn on_this_machine(measured: &Measured) -> Option<Vec<Block>> {
              server has a process for each.",
         ),
         list(&[
-            ("Median and p99", "response times at 200 requests/s"),
+            ("Median", "response time at 200 requests/s"),
             ("CPU time", "of all replicas for each command then"),
-            ("Highest rate", "with a p99 below 100 ms"),
             ("Outage", "after the leader is killed, the median of five and the longest"),
             (
                 "Messages",
@@ -219,16 +212,6 @@ fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
         Table(outages(measured)),
     ]);
     Some(blocks)
-}
-
-fn known_shapes(measured: &Measured) -> Option<Vec<Block>> {
-    let item = |Shape { known, source, is_seen, here, otherwise }| match is_seen {
-        true => ("Seen".into(), format!("{known} ({source}). {here}.")),
-        false => ("Not seen".into(), format!("{known} ({source}). {here}. {otherwise}.")),
-    };
-    let items: Vec<_> = shapes(measured).into_iter().map(item).collect();
-    items.first()?;
-    Some(vec![List(items)])
 }
 
 fn virtual_time(measured: &Measured) -> Option<Vec<Block>> {

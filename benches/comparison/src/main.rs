@@ -8,7 +8,6 @@ mod document;
 mod measured;
 mod parts;
 mod publish;
-mod shapes;
 mod tables;
 mod versions;
 

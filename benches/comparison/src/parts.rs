@@ -29,7 +29,6 @@ const LED_SERVERS: &str = "etcd,zookeeper,nats,rabbitmq,redis,redis-valkey";
 const LED_LIBRARIES: &str = "raft-rs,openraft,omnipaxos,pbft,pbft-signed,tendermint-mac,tendermint";
 
 const LATENCY: &str = "run --profile servers --scenario low_load";
-const RATE: &str = "run --profile servers --scenario throughput";
 const KILLED: &str = "run --file benches/comparison/leader_killed.toml";
 const SAFETY: &str = "run --scenario fault_tolerance --cycles 1";
 const DISKS: &str = "run --scenario disks --network tcp --cycles 3";
@@ -63,7 +62,6 @@ pub static PARTS: &[Part] = &[
         arguments: KILLED,
         protocols: "tendermint,simplex,hotstuff",
     },
-    Part { name: "extra_rate", program: EXTRA, arguments: RATE, protocols: "all" },
     Part {
         name: "extra_cost",
         program: EXTRA,
@@ -119,9 +117,6 @@ pub static PARTS: &[Part] = &[
         arguments: "run --scenario groups",
         protocols: RAFT_LIBRARIES,
     },
-    Part { name: "rate", program: LIBRARIES, arguments: RATE, protocols: "all" },
-    Part { name: "rate-servers", program: SERVERS, arguments: RATE, protocols: LED_SERVERS },
-    Part { name: "sizes", program: LIBRARIES, arguments: "run --scenario scalability", protocols: "raft-rs" },
     Part {
         name: "growth",
         program: LIBRARIES,

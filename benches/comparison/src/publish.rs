@@ -86,7 +86,6 @@ mod tests {
         );
         assert!(page.contains("&lt;i&gt;raft") && !page.contains("<i>"), "{page}");
         assert!(page.contains("openraft") && !page.contains("How far virtual time was off"));
-        assert!(!page.contains("Seen"), "shapes need numbers");
     }
 
     #[test]

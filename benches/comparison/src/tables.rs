@@ -1,9 +1,7 @@
 //! Tables: what libraries and servers did under the same load, what outages they have, and how far virtual time was off.
 
 use consensus_bench::quantity::{count, in_unit};
-use consensus_bench::results::{
-    ExactCell, FaultResult, KneeLimit, Metric, Outcome, ScenarioResult, guarantee_in_words,
-};
+use consensus_bench::results::{ExactCell, FaultResult, Metric, Outcome, ScenarioResult, guarantee_in_words};
 use consensus_bench::table::{DiskSights, sheet_of};
 use consensus_bench::validate::{Quantity, Validation};
 
@@ -31,8 +29,8 @@ const DISKS: [(&str, &str); 4] = [
     ("flush_error_once_follower", "one flush of a follower fails"),
 ];
 
-/// The parts of latency, rate, outage and cost, by what an acknowledgement promises.
-pub fn same_load(measured: &Measured, [latency, others @ ..]: [&str; 4]) -> Grid {
+/// The parts of latency, outage and cost, by what an acknowledgement promises.
+pub fn same_load(measured: &Measured, [latency, others @ ..]: [&str; 3]) -> Grid {
     let mut all = measured.rows(latency);
     let promises: Vec<&str> = all.iter().map(|row| row.promise.as_str()).collect();
     all.sort_by_key(|row| promises.iter().position(|first| *first == row.promise));
@@ -43,18 +41,7 @@ pub fn same_load(measured: &Measured, [latency, others @ ..]: [&str; 4]) -> Grid
             group.iter().map(|row| system(row, others.map(|part| measured.row(part, &row.protocol)))),
         );
     }
-    Grid {
-        heads: vec![
-            "system",
-            "median",
-            "p99",
-            "CPU time",
-            "highest rate",
-            "outage (longest)",
-            "messages (÷ floor)",
-        ],
-        rows,
-    }
+    Grid { heads: vec!["system", "median", "CPU time", "outage (longest)", "messages (÷ floor)"], rows }
 }
 
 fn shown(row: &ScenarioResult, name: &str) -> String {
@@ -68,13 +55,11 @@ fn shown(row: &ScenarioResult, name: &str) -> String {
     })
 }
 
-fn system(row: &ScenarioResult, [rate, killed, cost]: [Option<&ScenarioResult>; 3]) -> Vec<String> {
+fn system(row: &ScenarioResult, [killed, cost]: [Option<&ScenarioResult>; 2]) -> Vec<String> {
     vec![
         with_version(&row.protocol, &row.implementation),
         shown(row, "response_ns_p50"),
-        shown(row, "response_ns_p99"),
         shown(row, "cpu_ns_per_commit"),
-        highest_rate(rate),
         outage(killed),
         messages(cost),
     ]
@@ -142,27 +127,6 @@ pub fn sheet(measured: &Measured, part: &str) -> Option<(Grid, String)> {
     Some((Grid { heads, rows: rows.collect() }, sheet.legend.replace('\n', " ")))
 }
 
-/// The highest rate that held the target.
-pub fn sustainable(row: &ScenarioResult) -> Option<f64> {
-    row.throughput.as_ref()?.knee.sustainable_per_s
-}
-
-fn highest_rate(row: Option<&ScenarioResult>) -> String {
-    let Some(row) = row else { return NOTHING.into() };
-    match (withheld(row), sustainable(row)) {
-        (Some(why), _) => why,
-        (None, Some(rate)) => {
-            let is_more = row.throughput.as_ref().is_some_and(|found| found.knee.limit != KneeLimit::Target);
-            format!("{}{}/s", if is_more { "over " } else { "" }, count(rate))
-        }
-        // The search gives up after so many steps down.
-        (None, None) => {
-            let lowest = row.throughput.as_ref().and_then(|found| found.knee.broke_at_per_s);
-            lowest.map_or(NOTHING.into(), |rate| format!("below {}/s", count(rate)))
-        }
-    }
-}
-
 fn outage(row: Option<&ScenarioResult>) -> String {
     let Some(row) = row else { return NOTHING.into() };
     if let Some(why) = withheld(row) {
@@ -179,7 +143,7 @@ fn outage(row: Option<&ScenarioResult>) -> String {
 }
 
 /// The median time without an acknowledgement.
-pub fn unavailability(fault: &FaultResult) -> Option<f64> {
+fn unavailability(fault: &FaultResult) -> Option<f64> {
     fault.metrics.iter().find(|metric| metric.name == "unavailability_ns").map(|metric| metric.value)
 }
 
