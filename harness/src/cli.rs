@@ -49,9 +49,9 @@ use consensus_bench_data::scenario::{self, Scenario, ScenarioError, Where};
 use consensus_bench_data::store::Store;
 use consensus_bench_gate::answer;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
-use consensus_bench_records::table::fit_terminal;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_table::fit_terminal;
 use failure::Failure;
 
 /// Benchmarks for distributed consensus protocols.

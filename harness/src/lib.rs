@@ -18,8 +18,8 @@
 /// bring.
 pub mod advice {
     pub use consensus_bench_data::advice::*;
-    pub use consensus_bench_records::code_advice;
-    pub use consensus_bench_records::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
+    pub use consensus_bench_profile::code_advice;
+    pub use consensus_bench_report::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
     pub use consensus_bench_study::trial::{goal_of, pair_of, verify};
 }
 /// Where replicas run, and what other hosts are asked.
@@ -27,18 +27,22 @@ pub mod place {
     pub use consensus_bench_run::place::*;
     pub use consensus_bench_run::serve::{HostPart, ReplicaPart, survey_hosts};
 }
+pub use consensus_bench_compare as compare;
 pub use consensus_bench_data::{
     analysis, behaviour, exit, files, machine, output, receipt, results, scenario, store, threshold, topology,
 };
 pub use consensus_bench_gate::{gate, pair};
+pub use consensus_bench_history as history;
+pub use consensus_bench_import as import;
 pub use consensus_bench_load::{interrupt, load, progress, quantity};
-pub use consensus_bench_records::{compare, export, history, import, profile, table};
-pub use consensus_bench_report::report;
+pub use consensus_bench_profile as profile;
+pub use consensus_bench_report::{export, report};
 pub use consensus_bench_run::{
     expectation, histogram_log, hooks, host, measure, resources, run, safety, suite,
 };
 pub use consensus_bench_stats as stats;
 pub use consensus_bench_study::{calibration, explore, model, quorum_choice, trial, tune, validate};
+pub use consensus_bench_table as table;
 
 pub mod bench;
 mod call;

@@ -19,9 +19,9 @@ use consensus_bench_data::store::{
     Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
 use consensus_bench_data::topology;
+use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress, Verbosity};
-use consensus_bench_records::history::{History, Retention};
 use consensus_bench_run::hooks;
 use consensus_bench_run::run::Pair;
 use pace::Pace;

@@ -10,11 +10,11 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_records::table::quantity::{self, NOTHING};
-use consensus_bench_records::table::{empty_table, lines_of};
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{empty_table, lines_of};
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 

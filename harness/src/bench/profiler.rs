@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use consensus_bench_data::machine;
 use consensus_bench_data::store::git_commit;
-use consensus_bench_records::profile::{
+use consensus_bench_profile::{
     Authors, Bounded, MeasuredLoad, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling,
     attribute,
 };

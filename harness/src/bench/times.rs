@@ -1,7 +1,7 @@
 //! Times per commit of the closed loops, as a target prints them.
 
-use consensus_bench_records::table::quantity::{self, NOTHING};
-use consensus_bench_records::table::{NO_BREAK, empty_table, lines_of, wrapped};
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{NO_BREAK, empty_table, lines_of, wrapped};
 
 use super::samples::Time;
 

@@ -9,8 +9,8 @@ use consensus_bench_data::output::say;
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
-use consensus_bench_records::table::scenario_table;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_table::scenario_table;
 
 use super::failure::Failure;
 use super::names::Trimmed;

@@ -20,10 +20,10 @@ use consensus_bench_gate::pair::{
     Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
 };
 use consensus_bench_load::interrupt;
-use consensus_bench_records::table::{empty_table, lines_of, quantity};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::median;
 use consensus_bench_study::calibration::{make_room, reason_to_replace};
+use consensus_bench_table::{empty_table, lines_of, quantity};
 
 use super::failure::Failure;
 use super::gate::workspace_policy;

@@ -10,11 +10,11 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::Store;
-use consensus_bench_records::table::{empty_table, lines_of, quantity};
 use consensus_bench_run::expectation::{
     Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
 };
 use consensus_bench_run::suite::Suite;
+use consensus_bench_table::{empty_table, lines_of, quantity};
 use serde_json::json;
 
 use super::Format;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use consensus_bench_compare::{ExactChange, compare_run_exact, row_of};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::{Better, ScenarioResult};
@@ -10,7 +11,6 @@ use consensus_bench_data::scenario::{self, Scenario};
 use consensus_bench_data::store::{EXACT_BASELINE, Store};
 use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
 use consensus_bench_load::interrupt;
-use consensus_bench_records::compare::{ExactChange, compare_run_exact, row_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 

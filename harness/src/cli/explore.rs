@@ -6,11 +6,11 @@ use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::output::{say, with_own_command};
-use consensus_bench_records::table::quantity;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_study::explore::{
     ExploreError, Finding, Plan, Schedule, Sweep, SweepReport, differs_again, sweep,
 };
+use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
 use protocol_core::{Descriptor, FaultModel, LaunchError, Protocol, Settings};
 use serde::Serialize;

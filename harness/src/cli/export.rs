@@ -8,7 +8,7 @@ use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE};
 use consensus_bench_data::files::{file_name, is_written_into, write_atomically};
 use consensus_bench_data::output::say;
-use consensus_bench_records::export::{ToolFormat, export};
+use consensus_bench_report::export::{ToolFormat, export};
 use serde_json::json;
 
 use super::failure::Failure;

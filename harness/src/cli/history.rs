@@ -11,7 +11,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{FileError, Writing, has_no_reader};
 use consensus_bench_data::output::say;
 use consensus_bench_data::text::parse_age;
-use consensus_bench_records::history::{
+use consensus_bench_history::{
     DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
     check_namespace, now_unix_ms,
 };

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::{printable, say, with_own_command};
-use consensus_bench_records::import::{
+use consensus_bench_import::{
     Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside,
 };
 use consensus_bench_run::safety::transactions::Promise;

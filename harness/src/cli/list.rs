@@ -4,8 +4,8 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_records::table::labelled;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_table::labelled;
 use protocol_core::{Order, Settings};
 
 use super::failure::Failure;

@@ -11,7 +11,7 @@ use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::scenario;
 use consensus_bench_data::store::git_commit;
 use consensus_bench_load::interrupt;
-use consensus_bench_records::profile::{
+use consensus_bench_profile::{
     AllocationSites, Attribution, Authors, Causes, HeapProfile, HeapProfileError, LoadRecord, PLACES_FILE,
     PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
     Sensitivity, Size, WatchedLoad, allocations_text, attribute, difference, difference_text, over_floor,

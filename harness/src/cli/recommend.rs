@@ -11,7 +11,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::results::{Advice, RunResults, ScenarioResult};
 use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
-use consensus_bench_records::profile::ProfileFiles;
+use consensus_bench_profile::ProfileFiles;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::trial::Plan;

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use consensus_bench_compare::compare;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::{Recorded, Store};
-use consensus_bench_records::compare::compare;
-use consensus_bench_records::export::{ToolFormat, export};
+use consensus_bench_report::export::{ToolFormat, export};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::{compare_page, page};
 use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};

@@ -11,11 +11,11 @@ use consensus_bench_data::receipt::{Bounded, Checked, Expectation, Holds, Receip
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
-use consensus_bench_records::table::quantity::{NOTHING, count};
-use consensus_bench_records::table::{empty_table, lines_of};
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::calibration::check_costs;
+use consensus_bench_table::quantity::{NOTHING, count};
+use consensus_bench_table::{empty_table, lines_of};
 
 use super::failure::Failure;
 use super::names::Trimmed;

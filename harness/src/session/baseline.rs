@@ -1,12 +1,12 @@
 //! What a run does with baselines: it saves its numbers with its program, and lets an earlier program run beside this
 //! one. The targets of one `cargo bench` are judged together, at the end of the last.
 
+use consensus_bench_compare::compare;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::{RESULTS_FILE, Recorded};
 use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
-use consensus_bench_records::compare::compare;
 use consensus_bench_run::suite::Suite;
 
 use super::{Report, Session, print_saved};

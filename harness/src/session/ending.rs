@@ -7,12 +7,12 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::{RunFolder, StoreError};
-use consensus_bench_records::table::{ranking_table, scenario_table};
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::expectation::against;
+use consensus_bench_table::{ranking_table, scenario_table};
 
 use super::{Report, Session};
 use crate::advice::{self, Background, advise, code_advice};

@@ -8,13 +8,13 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
+use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::files::{self, FileError};
 use consensus_bench_data::results::{ExactResult, Metric, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_data::store::{StoreError, reason_not_to_compare};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_records::compare::{ExactValues, row_of};
 use consensus_bench_run::run::{Limits, Pair, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{LaunchError, locked};

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_records::compare::row_of;
-use consensus_bench_records::table::quantity::of_metric;
 use consensus_bench_run::run::Limits;
+use consensus_bench_table::quantity::of_metric;
 
 use super::error::GateError;
 use super::sides::io;

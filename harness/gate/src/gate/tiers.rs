@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use consensus_bench_compare::ExactValues;
 use consensus_bench_data::store::Store;
-use consensus_bench_records::compare::ExactValues;
 use consensus_bench_run::suite::Suite;
 
 use super::error::GateError;

@@ -1,8 +1,8 @@
 //! Values that don't vary, against those they should have: every difference is reported, and those beyond the
 //! tolerance are judged.
 
+use consensus_bench_compare::ExactValues;
 use consensus_bench_data::results::Better;
-use consensus_bench_records::compare::ExactValues;
 
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier};

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use consensus_bench_data::scenario::{Measure, Scenario};
-use consensus_bench_data::store::{ProgramError, Recorded, Store};
-use consensus_bench_records::compare::{
+use consensus_bench_compare::{
     Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
 };
+use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
 use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};

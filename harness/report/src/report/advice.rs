@@ -1,7 +1,7 @@
 //! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
 
 use consensus_bench_data::results::{Change, Confidence, Effect, Evidence, Recommendation, Status};
-use consensus_bench_records::table::quantity;
+use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::charts::{Card, ids};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{ExactCell, ExactResult, Outcome, ScenarioResult, head_of};
 use consensus_bench_data::scenario::{Measure, Series};
-use consensus_bench_records::table::quantity::{self, NOTHING};
-use consensus_bench_records::table::{
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{
     DiskSights, empty_table, faults_not_measured, held_back, lines_of, missing_numbers, search_ended_by,
     sheet_of, sheet_table,
 };

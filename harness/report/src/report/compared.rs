@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_compare::{ComparedMetric, ComparedRow, Comparison, Verdict};
 use consensus_bench_data::results::{Class, Manifest};
-use consensus_bench_records::compare::{ComparedMetric, ComparedRow, Comparison, Verdict};
-use consensus_bench_records::table::quantity;
+use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::material::Material;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{Metric, ScenarioResult};
-use consensus_bench_records::table::quantity;
 use consensus_bench_run::measure::OF;
+use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::identity::Looks;

@@ -1,6 +1,6 @@
 //! What other tools measured, in a section of its own.
 
-use consensus_bench_records::import::{HEADS, beside, cells, safety};
+use consensus_bench_import::{HEADS, beside, cells, safety};
 use maud::{Markup, html};
 
 use super::material::Material;

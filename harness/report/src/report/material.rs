@@ -4,18 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::kept_advice;
 use consensus_bench_data::advice;
 use consensus_bench_data::analysis::{is_same_scenario, rankings};
 use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
 use consensus_bench_data::store::{Recorded, Store, StoreError};
-use consensus_bench_records::history::{
+use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, Filter, History, HistoryError, SeriesOptions, Trend, Trends,
 };
-use consensus_bench_records::kept_advice;
-use consensus_bench_records::profile::{FoundProfile, profiles_of};
-use consensus_bench_records::table::shows_numbers;
+use consensus_bench_profile::{FoundProfile, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
+use consensus_bench_table::shows_numbers;
 use hdrhistogram::Histogram;
 
 /// Entries of a scenario's history that are looked at, at most: reading them takes a millisecond each.

@@ -4,8 +4,8 @@
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::threshold::Kept;
-use consensus_bench_records::history::timestamp;
-use consensus_bench_records::table::quantity;
+use consensus_bench_history::timestamp;
+use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::identity::Looks;

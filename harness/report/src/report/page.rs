@@ -1,6 +1,6 @@
 //! The page: one file with its styles, its script and its pictures, which asks the network for nothing.
 
-use consensus_bench_records::compare::Comparison;
+use consensus_bench_compare::Comparison;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts;

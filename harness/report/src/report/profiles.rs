@@ -4,7 +4,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_records::profile::{Change, Difference, Measured, difference};
+use consensus_bench_profile::{Change, Difference, Measured, difference};
 use maud::{Markup, html};
 
 use super::material::{Material, RunProfile};

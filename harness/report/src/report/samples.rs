@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::results::RunResults;
 use consensus_bench_data::store::Store;
-use consensus_bench_records::profile::{
-    FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute,
-};
+use consensus_bench_profile::{FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute};
 
 use super::material::{Material, RunProfile};
 

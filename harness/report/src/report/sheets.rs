@@ -1,6 +1,6 @@
 //! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
 
-use consensus_bench_records::table::sheet_of;
+use consensus_bench_table::sheet_of;
 use maud::{Markup, html};
 
 use super::identity::Looks;

@@ -7,7 +7,7 @@ use consensus_bench_data::results::{
     Better, Class, Metric, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
 };
 use consensus_bench_data::scenario::Measure;
-use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::material::Material;
 

@@ -6,8 +6,8 @@ use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_data::threshold::Kept;
-use consensus_bench_records::table::{quantity, wrapped};
 use consensus_bench_stats::median;
+use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{Board, Group, ProtocolStory, Story};

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_compare::compare;
 use consensus_bench_data::results::{
     Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, RunResults, Severity,
     Status,
 };
 use consensus_bench_data::store::{Recorded, Store};
-use consensus_bench_records::compare::compare;
 
 use super::identity::COLOURS;
 use super::material::{Material, RunProfile};

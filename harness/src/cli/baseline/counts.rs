@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::say;
@@ -11,7 +12,6 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_gate::gate::{Counted, scenarios_of};
 use consensus_bench_load::interrupt;
-use consensus_bench_records::compare::{ExactValues, row_of};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_study::explore::not_deterministic;

@@ -1,9 +1,9 @@
 //! The history as terminal tables.
 
 use comfy_table::{CellAlignment, Table};
-use consensus_bench_records::history::{Entry, Point, Summary, TrialEntry, timestamp};
-use consensus_bench_records::table::quantity::{self, NOTHING};
-use consensus_bench_records::table::{empty_table, lines_of, scenario_table};
+use consensus_bench_history::{Entry, Point, Summary, TrialEntry, timestamp};
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{empty_table, lines_of, scenario_table};
 
 /// Milliseconds of a minute.
 const MINUTE: i64 = 60_000;
@@ -89,7 +89,7 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
         kept(summary, now_ms),
         scenario_table(std::slice::from_ref(result))
     );
-    let metrics = consensus_bench_records::history::metrics_of(result);
+    let metrics = consensus_bench_history::metrics_of(result);
     if !metrics.is_empty() {
         let mut table = left_table(&["metric", "value", "95 % interval", "observations"], &[1, 2, 3]);
         for metric in metrics {
@@ -180,7 +180,7 @@ mod tests {
 
     use consensus_bench_data::files;
     use consensus_bench_data::results::{Outcome, RunResults};
-    use consensus_bench_records::history::{EntryId, ExportFormat, Filter, History, Retention};
+    use consensus_bench_history::{EntryId, ExportFormat, Filter, History, Retention};
 
     use super::*;
 

@@ -1,14 +1,14 @@
 //! `consensus-bench history trend`: what crept in over many runs.
 
+use consensus_bench_compare::same_scenario;
 use consensus_bench_data::output::say;
-use consensus_bench_records::compare::same_scenario;
-use consensus_bench_records::history::{
+use consensus_bench_history::{
     Change, DEFAULT_SIGNIFICANCE, Direction, MOST_OBSERVATIONS, Observation, Series, SeriesOptions, Trend,
     Trends,
 };
-use consensus_bench_records::table::lines_of;
-use consensus_bench_records::table::quantity::{self, NOTHING};
 use consensus_bench_stats::median;
+use consensus_bench_table::lines_of;
+use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::{Failure, Filters, Format, no_match, recorded, text};
 

@@ -26,7 +26,7 @@ pub use folds::{Chosen, ErrorSummary, HeldOut, Move, Quantity, Standing};
 pub use text::{place_text, predictions, text};
 
 use consensus_bench_data::results::{Estimate, RunResults};
-use consensus_bench_records::table::quantity;
+use consensus_bench_table::quantity;
 
 use closed::{CycleLaw, SizeParameters};
 use open::{Capacity, QueueLaw};

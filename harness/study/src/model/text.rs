@@ -1,7 +1,7 @@
 //! A model and its predictions as a terminal shows them.
 
 use consensus_bench_data::results::Estimate;
-use consensus_bench_records::table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{empty_table, lines_of, quantity};
 
 use super::closed::SizeParameters;
 use super::folds::{Chosen, Compared};

@@ -1,6 +1,6 @@
 //! Ranked quorums as a terminal shows them.
 
-use consensus_bench_records::table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{empty_table, lines_of, quantity};
 
 use super::{AtReplica, Choice, MeasuredLatency, Ranked};
 

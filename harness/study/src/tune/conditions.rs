@@ -2,7 +2,7 @@
 
 use consensus_bench_data::machine;
 use consensus_bench_data::scenario::{Hooks, Scenario};
-use consensus_bench_records::history::TrialConditions;
+use consensus_bench_history::TrialConditions;
 
 use crate::trial::{Trial, simulation_of};
 

@@ -1,6 +1,6 @@
 //! A validation as a table for terminals, and as Markdown.
 
-use consensus_bench_records::table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{empty_table, lines_of, quantity};
 
 use super::{Comparison, Validation};
 

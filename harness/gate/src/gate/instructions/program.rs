@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::{PartError, QUICK, ask, ask_within};
-use consensus_bench_records::compare::ExactValues;
 use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};

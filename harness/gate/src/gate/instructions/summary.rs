@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_records::compare::ExactValues;
+use consensus_bench_compare::ExactValues;
 use serde::{Deserialize, Serialize};
 
 use super::InstructionsError;

@@ -1,7 +1,7 @@
 //! What a proof says, in sentences for someone who has never seen one.
 
 use consensus_bench_data::results::Better;
-use consensus_bench_records::table::quantity;
+use consensus_bench_table::quantity;
 
 use super::wording::clean;
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};

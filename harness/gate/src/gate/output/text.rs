@@ -2,7 +2,7 @@
 //! do the same again.
 
 use comfy_table::ContentArrangement;
-use consensus_bench_records::table::{NO_BREAK, empty_table, lines_of, wrapped};
+use consensus_bench_table::{NO_BREAK, empty_table, lines_of, wrapped};
 
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};

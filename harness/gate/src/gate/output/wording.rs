@@ -1,7 +1,7 @@
 //! Findings in words and numbers, the same in every format.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_records::table::quantity::{self, NOTHING};
+use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
     Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, Shift, Side, Tier, TierReport,

@@ -1,7 +1,7 @@
 //! What a commit costs in virtual time, by the programs of both sides, and which of these counts changed.
 
+use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::results::{Better, Metric};
-use consensus_bench_records::compare::{ExactValues, row_of};
 
 use crate::gate::error::GateError;
 use crate::gate::exact::{Counted, counted_scenarios, judge_counts};

@@ -1,6 +1,6 @@
 //! From values to places: scales, their ends, and ticks that people would choose.
 
-use consensus_bench_records::table::quantity;
+use consensus_bench_table::quantity;
 
 use super::chart::{Axis, Scale};
 

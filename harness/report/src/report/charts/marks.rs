@@ -1,6 +1,6 @@
 //! What all pictures are made of: their frame, numbers, marks and titles.
 
-use consensus_bench_records::table::quantity;
+use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::axes::{percentile, tick_label};

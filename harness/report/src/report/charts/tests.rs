@@ -2,7 +2,7 @@
 
 use consensus_bench_data::results::RunResults;
 use consensus_bench_data::store::Store;
-use consensus_bench_records::history::{History, Retention};
+use consensus_bench_history::{History, Retention};
 use maud::Render;
 use proptest::prelude::*;
 

@@ -1,7 +1,7 @@
 //! Metrics over earlier runs, and where their level changed.
 
-use consensus_bench_records::history::{Direction, Trend, timestamp};
-use consensus_bench_records::table::quantity;
+use consensus_bench_history::{Direction, Trend, timestamp};
+use consensus_bench_table::quantity;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};

@@ -3,7 +3,7 @@
 use consensus_bench_data::results::{Better, Metric, Resource, ScenarioResult};
 use consensus_bench_data::scenario::{Measure, Target};
 use consensus_bench_data::threshold::{Kept, kept};
-use consensus_bench_records::table::{quantity, shows_numbers};
+use consensus_bench_table::{quantity, shows_numbers};
 
 /// Share of the machine's CPU that a load may take, at most.
 const CPU_AT_MOST: f64 = 0.8;

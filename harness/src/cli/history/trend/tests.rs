@@ -2,7 +2,7 @@ use std::path::Path;
 
 use consensus_bench_data::files;
 use consensus_bench_data::results::{Outcome, RunResults};
-use consensus_bench_records::history::{Filter, History, Retention};
+use consensus_bench_history::{Filter, History, Retention};
 
 use super::*;
 

@@ -1,0 +1,238 @@
+//! A comparison for people: what changed comes first, then the numbers that a row is about.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use consensus_bench_data::results::{Class, shown_as};
+
+use super::judged::{RanMetric, RanRow};
+use super::{
+    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, Reading, SettingDifference, Verdict,
+};
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{empty_table, lines_of};
+
+/// What a row is about; the others are shown when they changed, or when all are asked for.
+const HEADLINES: [&str; 5] =
+    ["throughput_per_s", "response_ns_p50", "response_ns_p99", "cpu_ns_per_commit", "messages_per_commit"];
+/// Changes that the beginning lists, at most.
+const CHANGES_LISTED: usize = 20;
+/// Inconclusive metrics that the beginning names, at most.
+const OPEN_LISTED: usize = 5;
+/// Said once where numbers have no verdict.
+const CAVEAT: &str = "\
+Numbers that are not judged were measured at different times, and also differ by what else ran on the machine.
+They are for orientation.";
+
+/// A comparison as text.
+pub(crate) struct Shown<'a> {
+    comparison: &'a Comparison,
+    /// By the names of their rows.
+    ran: BTreeMap<&'a str, &'a RanRow>,
+    all: bool,
+}
+
+impl JudgedComparison {
+    /// The text: every metric, or those that a row is about.
+    pub fn shown(&self, all: bool) -> impl fmt::Display + '_ {
+        let ran = self.side_by_side.iter().map(|row| (row.name.as_str(), row)).collect();
+        Shown { comparison: &self.comparison, ran, all }
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Shown { comparison: self, ran: BTreeMap::new(), all: false }.fmt(f)
+    }
+}
+
+impl fmt::Display for Shown<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let comparison = self.comparison;
+        write!(f, "A = {}, B = {}; changes are from A to B", comparison.a, comparison.b)?;
+        if comparison.rows.is_empty() {
+            write!(f, "\n\nNothing could be compared.")?;
+        } else {
+            write!(f, "\n\n{}", self.what_changed())?;
+        }
+        for row in &comparison.rows {
+            write!(f, "\n\n{}", self.of_row(row))?;
+        }
+        for refused in &comparison.refused {
+            write!(f, "\n\nnot compared: {}: {}", refused.name, refused.reason)?;
+        }
+        for (side, names) in [("A", &comparison.only_in_a), ("B", &comparison.only_in_b)] {
+            if !names.is_empty() {
+                write!(f, "\n\nonly in {side}: {}", names.join("; "))?;
+            }
+        }
+        for (reason, rows) in self.reasons() {
+            write!(f, "\n\nnot run side by side, or not judged in full ({rows} rows): {reason}")?;
+        }
+        let mut metrics = comparison.rows.iter().flat_map(|row| &row.metrics);
+        if metrics.any(|metric| metric.verdict == Verdict::Unknown) {
+            write!(f, "\n\n{CAVEAT}")?;
+        }
+        Ok(())
+    }
+}
+
+impl Shown<'_> {
+    fn ran(&self, row: &str, metric: &str) -> Option<&RanMetric> {
+        self.ran.get(row)?.metrics.iter().find(|ran| ran.name == metric)
+    }
+
+    /// What is worse, better and otherwise different, a line each.
+    fn what_changed(&self) -> String {
+        let (mut changed, mut judged, mut open) = (Vec::new(), 0, Vec::new());
+        for row in &self.comparison.rows {
+            for metric in &row.metrics {
+                let (order, word) = match metric.verdict {
+                    Verdict::Worse => (0, "worse"),
+                    Verdict::Better => (1, "better"),
+                    Verdict::Differs => (2, "differs"),
+                    Verdict::Same | Verdict::Unknown => {
+                        judged += usize::from(metric.verdict == Verdict::Same);
+                        if metric.verdict == Verdict::Unknown && self.ran(&row.name, &metric.name).is_some() {
+                            open.push(format!("{}: {}", row.name, metric.name));
+                        }
+                        continue;
+                    }
+                };
+                let change = self.of_change(row, metric);
+                changed.push((order, format!("{word}: {}: {} {change}", row.name, metric.name)));
+            }
+        }
+        // Those of one kind stay in the order of their rows.
+        changed.sort_by_key(|(order, _)| *order);
+        let more = changed.len().saturating_sub(CHANGES_LISTED);
+        let mut lines: Vec<String> = changed.into_iter().map(|(_, line)| line).take(CHANGES_LISTED).collect();
+        match (lines.is_empty(), judged) {
+            (true, 0) if open.is_empty() => lines.push("No verdict: no metric could be judged.".into()),
+            (true, 0) => {}
+            (true, _) => {
+                let judged = quantity::counted(judged, "metric");
+                lines.push(format!("No change in the {judged} that could be judged."));
+            }
+            (false, _) if more > 0 => lines.push(format!("and {more} more")),
+            (false, _) => {}
+        }
+        if !open.is_empty() {
+            let more = open.len().saturating_sub(OPEN_LISTED);
+            open.truncate(OPEN_LISTED);
+            let more = if more > 0 { format!("; and {more} more") } else { String::new() };
+            lines.push(format!("Inconclusive, so there may be a change: {}{more}", open.join("; ")));
+        }
+        let in_part = self.ran.values().filter(|row| row.why_not.is_some()).count();
+        if in_part > 0 {
+            lines.push(format!("Not judged in full: {}, see below.", quantity::counted(in_part, "row")));
+        }
+        lines.join("\n")
+    }
+
+    fn of_row(&self, row: &ComparedRow) -> String {
+        let mut lines = vec![row.name.clone()];
+        if !row.disturbed.is_empty() {
+            lines[0] += " (disturbed)";
+            lines.push(format!("  disturbed: {}", row.disturbed.join("; ")));
+        }
+        lines.extend(row.settings.iter().map(of_setting));
+        // An earlier version lacks many metrics, which is not a finding.
+        let is_shown = |note: &&String| self.all || !note.ends_with(" has it");
+        lines.extend(row.notes.iter().filter(is_shown).map(|note| format!("  {note}")));
+        let changed = |metric: &ComparedMetric| !matches!(metric.verdict, Verdict::Same | Verdict::Unknown);
+        let is_shown =
+            |metric: &&ComparedMetric| self.all || changed(metric) || self.is_headline(row, metric);
+        let metrics: Vec<&ComparedMetric> = row.metrics.iter().filter(is_shown).collect();
+        if !metrics.is_empty() {
+            // A change of both sides run in turn is not that of the stored numbers beside it.
+            let has_run = metrics.iter().any(|metric| self.ran(&row.name, &metric.name).is_some());
+            let heads = match has_run {
+                true => [
+                    "metric",
+                    "A, stored",
+                    "B, stored",
+                    "change (95 % interval:\nboth run in turn)",
+                    "verdict",
+                ],
+                false => ["metric", "A", "B", "change (95 % interval)", "verdict"],
+            };
+            let mut table = empty_table(&heads, false);
+            for metric in metrics {
+                table.add_row(self.of_metric(row, metric));
+            }
+            lines.push(lines_of(&table));
+        }
+        let equal =
+            row.metrics.iter().filter(|one| one.class == Class::Exact && one.verdict == Verdict::Same);
+        match equal.count() {
+            0 => {}
+            _ if self.all => {}
+            equal => lines.push(format!("  {equal} exact metrics are equal")),
+        }
+        lines.join("\n")
+    }
+
+    /// Whether a row is about a metric. Of two values of a response time it is the one that tables of runs show, and the
+    /// one that was judged.
+    fn is_headline(&self, row: &ComparedRow, metric: &ComparedMetric) -> bool {
+        let has_other =
+            |name: &str| row.metrics.iter().any(|other| other.name != name && shown_as(&other.name) == name);
+        let is_judged = self.ran(&row.name, &metric.name).is_some();
+        HEADLINES.contains(&shown_as(&metric.name)) && (is_judged || !has_other(&metric.name))
+    }
+
+    fn of_metric(&self, row: &ComparedRow, metric: &ComparedMetric) -> Vec<String> {
+        let ran = self.ran(&row.name, &metric.name);
+        let verdict = match (metric.verdict, metric.class) {
+            (Verdict::Better, _) => "better",
+            (Verdict::Worse, _) => "worse",
+            (Verdict::Differs, _) => "differs",
+            (Verdict::Same, Class::Exact) => "equal",
+            (Verdict::Same, _) => "no change",
+            (Verdict::Unknown, _) if ran.is_some() => "inconclusive",
+            (Verdict::Unknown, _) => "not judged",
+        };
+        let of = |reading| of_reading(reading, metric);
+        vec![metric.name.clone(), of(metric.a), of(metric.b), self.of_change(row, metric), verdict.into()]
+    }
+
+    /// The change that a verdict rests on: of both sides run in turn, or of stored numbers, which have no interval that
+    /// covers what the machine did between them.
+    fn of_change(&self, row: &ComparedRow, metric: &ComparedMetric) -> String {
+        match self.ran(&row.name, &metric.name) {
+            Some(RanMetric { ratio, change: Change { lower, upper }, .. }) => {
+                let [change, lower, upper] = [ratio - 1.0, *lower, *upper].map(quantity::change);
+                format!("{change} ({lower} to {upper})")
+            }
+            None => metric.ratio.map_or_else(|| NOTHING.into(), |ratio| quantity::change(ratio - 1.0)),
+        }
+    }
+
+    /// Why rows were not judged, or not in full, each reason once with the number of its rows.
+    fn reasons(&self) -> BTreeMap<&str, usize> {
+        let mut reasons = BTreeMap::new();
+        for reason in self.ran.values().filter_map(|row| row.why_not.as_deref()) {
+            *reasons.entry(reason).or_default() += 1;
+        }
+        reasons
+    }
+}
+
+fn of_setting(setting: &SettingDifference) -> String {
+    let shown = |value: Option<f64>| value.map_or_else(|| "default".into(), |value| value.to_string());
+    format!("  setting {}: {} → {}", setting.name, shown(setting.a), shown(setting.b))
+}
+
+fn of_reading(reading: Reading, metric: &ComparedMetric) -> String {
+    // Rounding would make numbers look equal that are compared for equality.
+    let value = match metric.class {
+        Class::Exact => reading.value.to_string(),
+        _ => quantity::of_metric(&metric.name, reading.value, &metric.unit),
+    };
+    let interval = reading.lower.zip(reading.upper);
+    match interval.and_then(|(lower, upper)| quantity::spread(reading.value, lower, upper)) {
+        Some(spread) => format!("{value} {spread}"),
+        None => value,
+    }
+}

@@ -1,0 +1,85 @@
+//! Imported numbers as a table.
+
+use consensus_bench_data::output::printable;
+
+use super::{Imported, PERCENTILES};
+use consensus_bench_table::quantity::{count, counted, in_unit, share};
+use consensus_bench_table::{empty_table, lines_of};
+
+/// What was measured in a row, without its name.
+pub const HEADS: [&str; 9] = [
+    "requests",
+    "per second",
+    "success",
+    "p50",
+    "p95",
+    "p99",
+    "p99.9",
+    "max",
+    "times begin when a request is",
+];
+
+const NOTHING: &str = "-";
+/// Violations, and objects that were not checked, that are told when there are many.
+const MOST_TOLD: usize = 5;
+
+/// The rows of one file, as words.
+pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
+    let or_nothing = |text: Option<String>| text.unwrap_or_else(|| NOTHING.into());
+    let row = |row: &super::Row| {
+        let time = |percent: f64| {
+            let found = row.ns.iter().find(|(known, _)| *known == percent);
+            or_nothing(found.map(|(_, ns)| in_unit(*ns, "ns")))
+        };
+        let mut cells = vec![
+            printable(&row.requests),
+            or_nothing(row.per_s.map(count)),
+            or_nothing(row.success.map(share)),
+        ];
+        cells.extend(PERCENTILES.map(time));
+        cells.push(match row.with_waiting {
+            Some(true) => "due".into(),
+            Some(false) => "sent".into(),
+            None => "(not told)".into(),
+        });
+        cells
+    };
+    imported.rows.iter().map(row).collect()
+}
+
+/// What the safety check found, in a sentence.
+pub fn safety(imported: &Imported) -> String {
+    let Some(verdict) = &imported.verdict else {
+        return "safety was not checked: the file has no answers".into();
+    };
+    match (&verdict.violations[..], &verdict.undecided[..]) {
+        ([], []) => format!(
+            "safe ({}): the answers to {} on {}",
+            verdict.promise,
+            counted(verdict.operations as usize, "operation"),
+            counted(verdict.keys as usize, &verdict.checked)
+        ),
+        ([], undecided) => format!("safety was not checked for {}", first_of(undecided)),
+        (violations, _) => format!("SAFETY VIOLATION, so numbers are withheld: {}", first_of(violations)),
+    }
+}
+
+fn first_of(all: &[String]) -> String {
+    let more = all.len().saturating_sub(MOST_TOLD);
+    let more = (more > 0).then(|| format!("and {more} more"));
+    all.iter().take(MOST_TOLD).cloned().chain(more).collect::<Vec<_>>().join("; ")
+}
+
+/// Everything about one file, for a terminal. What broke a promise shows no numbers.
+pub fn imported_table(imported: &Imported) -> String {
+    let heading = format!("{} ({})\n", printable(&imported.name), imported.tool);
+    let safety = printable(&safety(imported));
+    if imported.is_unsafe() {
+        return heading + &safety;
+    }
+    let mut table = empty_table(&HEADS, false);
+    cells(imported).into_iter().for_each(|row| {
+        table.add_row(row);
+    });
+    format!("{heading}{}\n{safety}", lines_of(&table))
+}

@@ -1,0 +1,398 @@
+//! Advice on code: the places in which the time of a commit goes, by a profile, what would help there, and what the whole
+//! would gain. Settings are advised on by the results of a run, see [`consensus_bench_data::advice`].
+
+use consensus_bench_data::advice::CODE_RULES;
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{
+    Advice, Change, Confidence, Effect, Evidence, Recommendation, Severity, Status, Withheld,
+};
+use consensus_bench_data::store::Store;
+
+use crate::{
+    Attribution, Bounded, CodePlace, Counted, Places, ProfileError, ProfileFiles, ProfiledLoad, Sensitivity,
+    Work,
+};
+use consensus_bench_table::quantity;
+
+/// Share of the CPU time from which a place is worth a look.
+pub const WORTH_A_LOOK: f64 = 0.05;
+/// Places that are named of each protocol.
+const MOST: usize = 5;
+/// Share of a place's time from which a kind of work says what would help.
+const MUCH: f64 = 0.4;
+/// A cost per commit that grows by less within a profile may be that of caches and tables that fill.
+const GROWS: f64 = 1.25;
+/// Below this sensitivity something else than CPU time limits the load.
+const LIMITED: f64 = 0.3;
+/// Times the floor from which messages and flushes are too many. Healthy protocols announce some commits by messages of
+/// their own.
+const MESSAGES_OVER_FLOOR: f64 = 2.5;
+const FLUSHES_OVER_FLOOR: f64 = 1.5;
+/// Messages per commit from which a place sends to several peers.
+const SEVERAL: f64 = 1.5;
+/// Profiles that are looked through for the newest one of each protocol.
+const LOOKED_THROUGH: usize = 100;
+
+/// What one rule says of a place.
+struct Remedy {
+    rule: &'static str,
+    /// What is special about the place, after its cost.
+    because: String,
+    action: String,
+}
+
+/// The places of a profile that are worth a change, the most expensive first.
+pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<Recommendation> {
+    let spent = places.to_change();
+    let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MOST);
+    let costly = worth_it.map(|place| recommendation(place, &spent, (profile, places), source));
+    costly.chain(needless(profile, places, source)).collect()
+}
+
+/// Who sends more messages and asks for more flushes than such a protocol needs.
+fn needless<'a>(
+    profile: &'a Attribution,
+    places: &'a Places,
+    source: &'a str,
+) -> impl Iterator<Item = Recommendation> + 'a {
+    let phases = || profile.waits.iter().flat_map(|waits| &waits.phases);
+    let flushing: f64 = phases().filter(|phase| phase.phase == "fsync").map(|phase| phase.share).sum();
+    let own = places.all.map_or(0.0, |all| all.share.value);
+    let kinds = [
+        (
+            Counted::Flushes,
+            FLUSHES_OVER_FLOOR,
+            flushing,
+            CODE_RULES[7],
+            "flushes",
+            "flush only what a message promises, and once for all that waits: what a replica can learn again from others needs no flush",
+        ),
+        (
+            Counted::Messages,
+            MESSAGES_OVER_FLOOR,
+            own,
+            CODE_RULES[8],
+            "messages",
+            "send one message to a peer where several follow each other: merge appends, and announce commits with the next one",
+        ),
+    ];
+    kinds.into_iter().filter_map(move |(counted, limit, share, rule, name, action)| {
+        let over = places.over_floor.get(&counted).copied().filter(|over| *over >= limit)?;
+        let most = |place: &&CodePlace| place.causes.get(&counted).map(|count| count.value);
+        let place = places.functions.iter().max_by(|a, b| {
+            most(a).unwrap_or(0.0).total_cmp(&most(b).unwrap_or(0.0))
+        })?;
+        let (count, impact) = (most(&place)?, share * (1.0 - 1.0 / over));
+        let why = format!(
+            "a proposal takes {over:.1} times the {name} that such a protocol needs; here {} are caused per commit",
+            quantity::count(count)
+        );
+        let evidence = Evidence {
+            what: format!("{name} per proposal over the floor"),
+            value: over,
+            threshold: Some(limit),
+            unit: "1".into(),
+            source: source.into(),
+        };
+        (impact >= WORTH_A_LOOK).then(|| Recommendation {
+            expected: None,
+            confidence: Confidence::Medium,
+            ..on(place, profile, rule, impact, (why, action.into()), vec![evidence])
+        })
+    })
+}
+
+/// Advice by the newest profile of each protocol that `is_asked` for, and of none that `knows` already. One of another
+/// build is named with the command that makes a new one.
+pub fn of_newest(
+    store: &Store,
+    (commit, machine): (Option<&str>, &str),
+    is_asked: impl Fn(&str) -> bool,
+) -> Advice {
+    let mut advice = Advice::default();
+    let mut seen: Vec<String> = Vec::new();
+    for files in ProfileFiles::all(store).take(LOOKED_THROUGH) {
+        let Ok(profile) = files.attribution() else { continue };
+        let of = profile.profiled.clone();
+        if !is_asked(&of.protocol) || seen.contains(&of.protocol) {
+            continue;
+        }
+        seen.push(of.protocol.clone());
+        let is_of_this_build =
+            of.commit.as_deref() == commit && (of.machine.is_empty() || of.machine == machine);
+        let reason = match files.places() {
+            _ if !is_of_this_build => {
+                let other =
+                    of.commit.as_deref().map_or("another build".into(), |commit| format!("commit {commit}"));
+                Some(format!("its newest profile is of {other}: {} makes one of this", command(&profile)))
+            }
+            Ok(Some(places)) => {
+                advice.recommendations.extend(of_profile(&profile, &places, &source(&files, &profile)));
+                None
+            }
+            Ok(None) => {
+                Some(format!("its profile has no costs of functions: {} makes one", command(&profile)))
+            }
+            Err(ProfileError::File(FileError::Missing { .. })) => None,
+            Err(error) => Some(error.to_string()),
+        };
+        advice.withheld.extend(reason.map(|reason| Withheld {
+            protocol: of.protocol,
+            scenario: of.scenario,
+            reason,
+        }));
+    }
+    advice
+}
+
+/// One line on the code of protocols that were measured: the first place of the newest profile of this build, or how to
+/// get one. None for those that can't be profiled here.
+pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, &str)]) -> Option<String> {
+    let found = of_newest(store, build, |name| measured.iter().any(|(_, protocol)| *protocol == name));
+    let first = found.recommendations.iter().max_by(|a, b| a.impact.total_cmp(&b.impact));
+    if let Some((one, Change::Code { place, .. })) = first.map(|one| (one, &one.change)) {
+        return Some(with_own_command(format!(
+            "code: {} of {}'s CPU time is spent in {place}; `cargo consensus-bench recommend` says what would help",
+            percent(one.impact),
+            one.protocol,
+        )));
+    }
+    let (scenario, protocol) = measured.first()?;
+    let is_of = |files: ProfileFiles| {
+        files
+            .attribution()
+            .is_ok_and(|profile| measured.iter().any(|(_, name)| *name == profile.profiled.protocol))
+    };
+    if found.withheld.is_empty() && ProfileFiles::all(store).take(LOOKED_THROUGH).any(is_of) {
+        return Some("code: no function takes 5 % of the CPU time, by its profile".into());
+    }
+    Some(with_own_command(format!(
+        "code: `cargo consensus-bench profile {scenario} {protocol}` finds the functions that cost most"
+    )))
+}
+
+/// How a profile is called in evidence.
+pub fn source(files: &ProfileFiles, profile: &Attribution) -> String {
+    let run = files.folder.parent().and_then(std::path::Path::file_name).unwrap_or_default();
+    let disturbed = if profile.disturbed.is_empty() { "" } else { ", disturbed" };
+    format!("profile {}{disturbed}", run.to_string_lossy())
+}
+
+/// The command that makes such a profile.
+fn command(profile: &Attribution) -> String {
+    let of = &profile.profiled;
+    let load = match of.load {
+        ProfiledLoad::Open { rate_per_s } => format!(" --rate {rate_per_s}"),
+        _ => String::new(),
+    };
+    format!("`cargo consensus-bench profile {} {}{load}`", of.scenario, of.protocol)
+}
+
+fn recommendation(
+    place: &CodePlace,
+    all: &[CodePlace],
+    (profile, places): (&Attribution, &Places),
+    source: &str,
+) -> Recommendation {
+    let share = place.alone.share;
+    let Remedy { rule, because, action } = remedy(place, all);
+    let cost = place
+        .alone
+        .ns_per_commit
+        .map_or(String::new(), |ns| format!(": {} per commit", quantity::in_unit(ns.value, "ns")));
+    let path = match place.path.as_slice() {
+        [] => String::new(),
+        path => format!(", called through {}", path.join(" → ")),
+    };
+    let inner =
+        place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
+    let reason = format!("{} of the CPU time{cost}{path}{inner}{because}", percent(share.value));
+    let mut evidence = vec![Evidence {
+        what: "share of the CPU time, with the libraries that it uses".into(),
+        value: share.value,
+        threshold: Some(WORTH_A_LOOK),
+        unit: "1".into(),
+        source: source.into(),
+    }];
+    evidence.extend(place.causes.iter().map(|(counted, count)| Evidence {
+        what: in_words(*counted).into(),
+        value: count.value,
+        threshold: None,
+        unit: "per commit".into(),
+        source: source.into(),
+    }));
+    let limit = places.sensitivity.filter(|one| one.throughput.value < LIMITED).map(|_| limit(profile));
+    Recommendation {
+        expected: Some(expected(share, places.sensitivity)),
+        ..on(place, profile, rule, share.value, (reason + &limit.unwrap_or_default(), action), evidence)
+    }
+}
+
+/// A recommendation for a place.
+fn on(
+    place: &CodePlace,
+    profile: &Attribution,
+    rule: &str,
+    impact: f64,
+    (reason, action): (String, String),
+    evidence: Vec<Evidence>,
+) -> Recommendation {
+    Recommendation {
+        rule: rule.into(),
+        protocol: profile.profiled.protocol.clone(),
+        scenario: profile.profiled.scenario.clone(),
+        cell: None,
+        severity: Severity::Medium,
+        impact,
+        change: Change::Code { place: format!("{} ({})", place.place(), place.name), action },
+        with: Default::default(),
+        reason,
+        evidence,
+        expected: None,
+        // Shares hold on a busy machine too, times less so.
+        confidence: if profile.disturbed.is_empty() { Confidence::Medium } else { Confidence::Low },
+        status: Status::Untested,
+    }
+}
+
+/// What the whole gains: from half of the place's cost to all of it.
+fn expected(share: Bounded, sensitivity: Option<Sensitivity>) -> Effect {
+    let Some(sensitivity) = sensitivity else {
+        let basis = "a profile: half of the place's cost to all of it is saved";
+        let (lower, upper) = (1.0 - share.value, 1.0 - share.value / 2.0);
+        let ratio = (lower * upper).sqrt();
+        return Effect { metric: "cpu_ns_per_commit".into(), ratio, lower, upper, basis: basis.into() };
+    };
+    let (half, all) =
+        (sensitivity.throughput_without(share.value / 2.0), sensitivity.throughput_without(share.value));
+    let follows = sensitivity.throughput.value;
+    Effect {
+        metric: "throughput_per_s".into(),
+        ratio: all.value,
+        lower: half.value.min(all.value),
+        upper: all.upper.max(half.upper),
+        basis: format!(
+            "half of the place's cost to all of it is saved; 1 % less CPU time per commit gives {follows:.2} % more \
+             throughput here, measured"
+        ),
+    }
+}
+
+/// What holds the load back when CPU time doesn't.
+fn limit(profile: &Attribution) -> String {
+    let longest =
+        profile.waits.iter().flat_map(|waits| &waits.phases).max_by(|a, b| a.share.total_cmp(&b.share));
+    longest.map_or(String::new(), |phase| {
+        format!(
+            ". CPU time does not limit this load: {} of a request's time it waits for {}",
+            percent(phase.share),
+            phase.waits_for
+        )
+    })
+}
+
+/// How the cost of a place grows, if it does.
+fn grows(place: &CodePlace) -> Option<String> {
+    let is_more = |growth: &Bounded| growth.lower > GROWS;
+    if let Some(growth) = place.growth.filter(is_more) {
+        return Some(format!(
+            ". A commit cost {:.1} times as much there in the second half of the profile as in the first",
+            growth.value
+        ));
+    }
+    let (size, growth) = place.growth_with.iter().find(|(_, growth)| is_more(growth))?;
+    Some(format!(". A commit costs {:.1} times as much there with more {}", growth.value, size.in_words()))
+}
+
+/// The rule that fits what is done in a place.
+fn remedy(place: &CodePlace, all: &[CodePlace]) -> Remedy {
+    let [costly, copies, allocations, encoding, again, waking, growing, ..] = CODE_RULES;
+    if let Some(because) = grows(place) {
+        let action = "find what it goes through that gets longer, such as the log, a table of answered commands or a list of \
+                      clients: keep an index, a sum or the last position instead";
+        return Remedy { rule: growing, because, action: action.into() };
+    }
+    let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MUCH);
+    let sends = place.causes.get(&Counted::Messages).is_some_and(|count| count.value >= SEVERAL);
+    let spent = |share: f64, on: &str| format!(". {} of that is spent on {on}", percent(share));
+    let by = |rule, (share, on): (f64, &str), action: &str| Remedy {
+        rule,
+        because: spent(share, on),
+        action: action.into(),
+    };
+    if let Some(share) = much(Work::Copies) {
+        return match sends {
+            true => by(
+                copies,
+                (share, "copies, and it sends to several peers"),
+                "make one copy for all receivers and share it (`Arc`, `Bytes`)",
+            ),
+            false => by(
+                copies,
+                (share, "copies"),
+                "move the value or pass a reference instead of copying it; share what several keep (`Arc`, `Bytes`)",
+            ),
+        };
+    }
+    if let Some(share) = much(Work::Encoding) {
+        let action = match sends {
+            true => "encode a message once for all receivers, and send the same bytes",
+            false => "keep the bytes that were read or written before instead of encoding the same again",
+        };
+        return by(encoding, (share, "encoding and decoding"), action);
+    }
+    if let Some(share) = much(Work::Hashing) {
+        let too = |other: &&CodePlace| {
+            other.name != place.name && other.work.get(&Work::Hashing).is_some_and(|share| *share >= MUCH)
+        };
+        let mut found = by(
+            again,
+            (share, "hashes, signatures or keys"),
+            "keep what it computes for the same input, such as decoded keys, digests and checked signatures",
+        );
+        if let Some(other) = all.iter().find(too) {
+            found.because += &format!("; {} ({}) computes such too", other.place(), other.name);
+        }
+        return found;
+    }
+    if let Some(share) = much(Work::Waking) {
+        return by(
+            waking,
+            (share, "locks, channels and waking other tasks"),
+            "do it once for all commands at hand, and not for each: take the lock, send and wake at the end of a round",
+        );
+    }
+    if let Some(share) = much(Work::Allocation) {
+        return by(
+            allocations,
+            (share, "taking memory and giving it back"),
+            "keep buffers and tables and clear them instead of making new ones for each command or message",
+        );
+    }
+    let because =
+        much(Work::Lookups).map_or(String::new(), |share| spent(share, "finding entries of maps and sets"));
+    Remedy {
+        rule: costly,
+        because,
+        action: "call it less often, or keep what it finds: look at what is done again for the same input"
+            .into(),
+    }
+}
+
+fn in_words(counted: Counted) -> &'static str {
+    match counted {
+        Counted::Allocations => "allocations",
+        Counted::AllocatedBytes => "allocated bytes",
+        Counted::Messages => "messages to peers",
+        Counted::Flushes => "flushes asked for",
+        Counted::Signatures => "signatures made or checked",
+    }
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0} %", share * 100.0)
+}
+
+#[cfg(test)]
+mod tests;

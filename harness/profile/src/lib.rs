@@ -1,0 +1,53 @@
+//! Profiles: where the CPU time of a commit goes, and where a request waits.
+//!
+//! [`Sampling`] looks at the stacks of the process while something runs, [`attribute`] says of each stack
+//! whose it is and what kind of work it did, by one table of rules, and [`ProfileFiles`] keeps all of it in a
+//! folder: `profile.pb`, `stacks.folded`, `flamegraph.svg`, `profile.json` and, for the author's own functions,
+//! `places.json`. The only crate that sees pprof, inferno and dhat.
+
+mod allocations;
+mod attribution;
+mod authors;
+pub mod code_advice;
+mod difference;
+mod files;
+mod flame_graph;
+mod floors;
+mod growth;
+mod lines;
+mod load;
+mod names;
+mod of_run;
+mod origin;
+mod places;
+mod rules;
+mod sampling;
+mod sensitivity;
+mod stacks;
+mod text;
+mod waits;
+mod work;
+
+pub use allocations::{AllocationSite, AllocationSites, HeapProfile, HeapProfileError, SeenHeap};
+pub use attribution::{
+    Attribution, Bounded, FEWEST_SAMPLES, PROFILE_SCHEMA_VERSION, Profiled, ProfiledLoad, SamplingFacts,
+    Share, attribute,
+};
+pub use authors::Authors;
+pub use difference::{Change, Difference, Measured, difference};
+pub use files::{PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles};
+pub use flame_graph::FlameGraphError;
+pub use floors::over_floor;
+pub use growth::Size;
+pub use lines::Lines;
+pub use load::{LoadRecord, WatchedLoad, run_load, watch_load};
+pub use of_run::{FoundAllocations, FoundProfile, allocations_of, profiles_of};
+pub use origin::Origin;
+pub use places::{CodePlace, Cost, MeasuredLoad, Places};
+pub use rules::Kind;
+pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, SeenCauses};
+pub use sensitivity::Sensitivity;
+pub use stacks::{Folded, FoldedError, Frame, Stack};
+pub use text::{allocations_text, attribution_text, difference_text, profile_text};
+pub use waits::{PhaseWait, RuntimeUse, Waits};
+pub use work::Work;

@@ -1,0 +1,440 @@
+//! What the author's functions cost: each with all that it calls, and by itself. Tools such as a library of signatures and the
+//! allocator are part of what their callers cost, for that is where their use can be changed.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_stats::wilson_interval;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::attribution::package;
+use super::lines::Sources;
+use super::names::short_name;
+use super::sampling::{Counted, Sampled, SeenCauses};
+use super::sensitivity::Sensitivity;
+use super::work::{Work, is_encoder, is_tool, shares, work_below};
+use super::{Authors, Bounded, Frame, Kind, Lines, Origin, Size, Stack};
+use crate::rules::kind_of;
+
+/// Functions that are kept, the most expensive first.
+const KEPT: usize = 100;
+/// A function only passes on to another when all but this share of its time is spent there.
+const OWN_PART: f64 = 0.02;
+/// Share of a function's time from which it does nearly nothing else.
+const NEARLY_ALL: f64 = 0.9;
+/// Samples of each half of a profile, at least, that say whether a cost grows.
+const FEWEST_OF_HALF: u64 = 10;
+/// Parts of the harness that run the load: what calls them is not part of the protocol.
+const HARNESS: [&str; 2] = ["consensus-bench", "consensus-bench-run"];
+
+const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };
+
+/// What the author's functions cost: `places.json`. Functions call each other, so that their costs overlap.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Places {
+    /// Everything in the author's functions and what they call; none without samples.
+    pub all: Option<Cost>,
+    /// The functions, the most expensive with all that it calls first.
+    pub functions: Vec<CodePlace>,
+    /// Messages and flushes per proposal, as multiples of the least that such a protocol needs; empty where that is not
+    /// known.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub over_floor: BTreeMap<Counted, f64>,
+    /// What a saving is worth to the whole; none in an open loop, and where it was not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sensitivity: Option<Sensitivity>,
+}
+
+/// A function that the author can change.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct CodePlace {
+    /// The function.
+    pub name: String,
+    /// Its package.
+    pub krate: String,
+    /// Its file, as the compiler wrote it down; empty in packages that were built without lines.
+    pub file: String,
+    /// The line where it begins, or where the source is missing one that ran; none without lines.
+    pub line: Option<u32>,
+    /// With all that it calls. A stack counts once, however often the function is on it.
+    pub inclusive: Cost,
+    /// Without other functions of the author: its own code, and that of others that it calls.
+    pub alone: Cost,
+    /// Its own code, with what it asks of the standard library and the allocator.
+    pub own: Cost,
+    /// The author's functions through which it is mostly called, the outermost first.
+    pub path: Vec<String>,
+    /// The function in which nearly all of its time is spent; none where it does something itself or calls several.
+    pub passes_on_to: Option<String>,
+    /// Where in this list the function is that has several others call this one, and does nearly nothing else: a change there
+    /// saves as much, and once for all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serves: Option<usize>,
+    /// What the time in `alone` is spent on, as shares of it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub work: BTreeMap<Work, f64>,
+    /// What it causes per commit without the author's other functions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub causes: BTreeMap<Counted, Bounded>,
+    /// Its cost per commit in the second half of the profile over that in the first; none where commits or samples are
+    /// too few.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub growth: Option<Bounded>,
+    /// The same with four times the clients, and with more replicas than their number explains; empty where such clusters
+    /// were not profiled.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub growth_with: BTreeMap<Size, Bounded>,
+}
+
+/// What something costs, with 95 % intervals.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Cost {
+    /// Samples.
+    pub samples: u64,
+    /// Share of the CPU time, 0 to 1.
+    pub share: Bounded,
+    /// CPU time per commit, in nanoseconds; none where commits were not counted.
+    pub ns_per_commit: Option<Bounded>,
+}
+
+/// What distinguishes functions: a closure is part of the function around it, where its source can be read.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Function {
+    krate: String,
+    file: String,
+    name: String,
+    line: Option<u32>,
+}
+
+/// Samples of a function, and of each that it calls.
+#[derive(Default)]
+struct Counts {
+    inclusive: u64,
+    alone: u64,
+    /// Of those, the ones of the second half.
+    late: u64,
+    own: u64,
+    work: BTreeMap<Work, u64>,
+    callees: BTreeMap<usize, u64>,
+    /// Where it is known by no line of its own.
+    seen_line: Option<u32>,
+}
+
+/// The author's functions on a stack, the innermost first, each where it is innermost.
+struct OnStack {
+    functions: Vec<usize>,
+    /// Whether the innermost is where the time was spent, but for the standard library.
+    is_own: bool,
+    /// What was done below the innermost.
+    work: Work,
+    samples: u64,
+    late: u64,
+}
+
+/// What a load measured while it was sampled.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MeasuredLoad {
+    /// CPU time per commit, in nanoseconds.
+    pub cpu_ns_per_commit: Option<Bounded>,
+    /// Commits in the first and in the second half of the CPU time.
+    pub commits_of_halves: Option<[u64; 2]>,
+}
+
+impl Places {
+    /// Finds the author's functions on stacks, and what they cost by what the load measured.
+    pub fn of(sampled: &Sampled, authors: &Authors, measured: MeasuredLoad) -> Places {
+        Places::on((&sampled.samples.stacks, &sampled.late), &sampled.lines, authors, measured)
+    }
+
+    /// Adds what the functions cause per commit; those that take no time worth mentioning come last.
+    pub fn with_causes(mut self, seen: &[SeenCauses], authors: &Authors, commits: u64) -> Places {
+        for one in seen {
+            let all = one.all as f64 / commits.max(1) as f64;
+            let found = Places::on((&one.stacks, &[]), &one.lines, authors, MeasuredLoad::default());
+            for place in found.functions.into_iter().filter(|place| place.alone.samples > 0) {
+                let is_same = |known: &&mut CodePlace| {
+                    (&known.krate, &known.file, &known.name) == (&place.krate, &place.file, &place.name)
+                };
+                // How sure a share is depends on the looks, and not on what each stands for.
+                let share = place.alone.share.value;
+                let (lower, upper) = wilson_interval((share * one.looks as f64).round() as u64, one.looks);
+                let count = Bounded { value: share, lower: lower.min(share), upper: upper.max(share) }
+                    .times(Bounded::exactly(all));
+                match self.functions.iter_mut().find(is_same) {
+                    Some(known) => drop(known.causes.insert(one.of, count)),
+                    None => self.functions.push(CodePlace {
+                        inclusive: Cost::NONE,
+                        alone: Cost::NONE,
+                        own: Cost::NONE,
+                        work: BTreeMap::new(),
+                        causes: [(one.of, count)].into(),
+                        passes_on_to: None,
+                        serves: None,
+                        growth: None,
+                        growth_with: BTreeMap::new(),
+                        ..place
+                    }),
+                }
+            }
+        }
+        self
+    }
+
+    fn on(
+        (stacks, late): (&[Stack], &[u64]),
+        lines: &Lines,
+        authors: &Authors,
+        measured: MeasuredLoad,
+    ) -> Places {
+        let total: u64 = stacks.iter().map(|stack| stack.samples).sum();
+        if total == 0 {
+            return Places::default();
+        }
+        let mut known = Known::default();
+        let late_of = |index: usize| late.get(index).copied().unwrap_or_default();
+        let stacks: Vec<OnStack> = stacks
+            .iter()
+            .enumerate()
+            .map(|(index, stack)| OnStack {
+                late: late_of(index),
+                ..known.on_stack(stack, |depth| lines.at(index, depth), authors)
+            })
+            .collect();
+        let counts = count(&stacks, known);
+        let cost = |samples: u64| Cost::of(samples, total, measured.cpu_ns_per_commit);
+        let all = stacks.iter().filter(|stack| !stack.functions.is_empty()).map(|stack| stack.samples).sum();
+        let mut order: Vec<usize> = (0..counts.len()).collect();
+        // Of a chain of calls, in which all cost the same, the innermost says most.
+        order.sort_by_key(|&id| {
+            (Reverse(counts[id].1.inclusive), Reverse(counts[id].1.alone), counts[id].0.clone())
+        });
+        order.truncate(KEPT);
+        let place = |id: usize| {
+            let (function, counts_of) = &counts[id];
+            let passes_on = counts_of.callees.iter().find(|(_, samples)| {
+                (counts_of.inclusive - **samples) as f64 <= OWN_PART * counts_of.inclusive as f64
+            });
+            let path = usual_path(id, &stacks);
+            let served = served_by(id, &path, &stacks, &counts);
+            CodePlace {
+                name: function.name.clone(),
+                krate: function.krate.clone(),
+                file: function.file.clone(),
+                line: function.line.or(counts_of.seen_line),
+                inclusive: cost(counts_of.inclusive),
+                alone: cost(counts_of.alone),
+                own: cost(counts_of.own),
+                path: path.iter().map(|&id| counts[id].0.name.clone()).collect(),
+                passes_on_to: passes_on.map(|(callee, _)| counts[*callee].0.name.clone()),
+                serves: served.and_then(|served| order.iter().position(|&id| id == served)),
+                work: shares(&counts_of.work),
+                causes: BTreeMap::new(),
+                growth_with: BTreeMap::new(),
+                growth: growth(counts_of.alone - counts_of.late, counts_of.late, measured.commits_of_halves),
+            }
+        };
+        Places {
+            all: Some(cost(all)),
+            functions: order.iter().copied().map(place).collect(),
+            ..Places::default()
+        }
+    }
+
+    /// Reads a `places.json`.
+    pub fn read(path: &Path) -> Result<Places, FileError> {
+        DOCUMENT.read(path)
+    }
+
+    /// Writes it, whole or not at all.
+    pub fn write(&self, path: &Path) -> Result<(), FileError> {
+        DOCUMENT.write(path, self)
+    }
+
+    /// Those in which most time is spent outside of the author's other functions, the most expensive first: where a change
+    /// saves something. In place of a function that serves another one there is that one, with its cost.
+    pub fn to_change(&self) -> Vec<CodePlace> {
+        let spent = self.functions.iter().filter(|place| place.alone.samples > 0);
+        let mut places: Vec<CodePlace> = spent.map(|place| self.whom_it_serves(place)).collect();
+        places.sort_by_key(|place| Reverse(place.alone.samples));
+        places
+    }
+
+    fn whom_it_serves(&self, place: &CodePlace) -> CodePlace {
+        let Some(served) = place.serves.and_then(|index| self.functions.get(index)) else {
+            return place.clone();
+        };
+        CodePlace {
+            alone: place.alone,
+            passes_on_to: Some(place.name.clone()),
+            work: place.work.clone(),
+            causes: place.causes.clone(),
+            growth: place.growth,
+            growth_with: place.growth_with.clone(),
+            ..served.clone()
+        }
+    }
+}
+
+impl CodePlace {
+    /// Where it is: `hotstuff_rs/src/types/validators.rs:88`, or the package alone.
+    pub fn place(&self) -> String {
+        let frame = Frame { function: self.name.clone(), file: self.file.clone() };
+        match (Origin::of(&frame).file, self.line) {
+            ("", _) => self.krate.clone(),
+            (file, Some(line)) => format!("{}/{file}:{line}", self.krate),
+            (file, None) => format!("{}/{file}", self.krate),
+        }
+    }
+}
+
+/// How much more something costs per commit in the second half than in the first, by the samples of both.
+fn growth(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<Bounded> {
+    let [before, after] = commits.filter(|commits| !commits.contains(&0))?;
+    if early.min(late) < FEWEST_OF_HALF {
+        return None;
+    }
+    let ratio = (late as f64 / after as f64) / (early as f64 / before as f64);
+    // Samples come independently of each other.
+    let error = (1.96 * (1.0 / early as f64 + 1.0 / late as f64).sqrt()).exp();
+    Some(Bounded { value: ratio, lower: ratio / error, upper: ratio * error })
+}
+
+impl Cost {
+    const NONE: Cost = Cost { samples: 0, share: Bounded::exactly(0.0), ns_per_commit: None };
+
+    fn of(samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Cost {
+        let (lower, upper) = wilson_interval(samples, total);
+        let share = Bounded { value: samples as f64 / total as f64, lower, upper };
+        Cost { samples, share, ns_per_commit: cpu_ns_per_commit.map(|cpu| share.times(cpu)) }
+    }
+}
+
+/// Functions by their numbers.
+#[derive(Default)]
+struct Known {
+    ids: BTreeMap<Function, usize>,
+    seen_lines: BTreeMap<usize, u32>,
+    /// Closures of which no source says in which function they are.
+    closures: BTreeSet<usize>,
+    sources: Sources,
+}
+
+impl Known {
+    fn on_stack(&mut self, stack: &Stack, line: impl Fn(usize) -> Option<u32>, authors: &Authors) -> OnStack {
+        let mut on_stack = OnStack {
+            functions: Vec::new(),
+            is_own: false,
+            work: Work::Own,
+            samples: stack.samples,
+            late: 0,
+        };
+        // What belongs to a caller, unless none is the author's.
+        let (mut is_innermost, mut of_caller) = (true, None);
+        let mut seen = BTreeSet::new();
+        for (depth, frame) in stack.frames.iter().enumerate() {
+            let origin = Origin::of(frame);
+            if authors.wrote(frame, origin) && !is_tool(frame) {
+                if on_stack.functions.is_empty() {
+                    on_stack.work = work_below(&stack.frames[..depth]);
+                }
+                on_stack.is_own |= is_innermost;
+                let id = self.id_of(frame, authors.package(origin), line(depth));
+                // A closure's caller, through the standard library or not, has most likely made it.
+                if self.closures.contains(&id) || is_encoder(frame) {
+                    of_caller = of_caller.or(Some(id));
+                } else if seen.insert(id) {
+                    on_stack.functions.push(id);
+                }
+            } else if HARNESS.contains(&package(origin).as_str()) {
+                // Further out is what started the load.
+                break;
+            }
+            let serves_all = origin.krate.is_empty()
+                || origin.is_standard()
+                || is_tool(frame)
+                || kind_of(frame, origin) == Some(Kind::Allocation);
+            is_innermost &= serves_all;
+        }
+        if on_stack.functions.is_empty() {
+            on_stack.functions.extend(of_caller);
+        }
+        on_stack
+    }
+
+    fn id_of(&mut self, frame: &Frame, krate: String, line: Option<u32>) -> usize {
+        let name = short_name(&frame.function);
+        let declared = line.and_then(|line| self.sources.function_at(&frame.file, line, &name));
+        let (name, declared) = declared.map_or((name, None), |(name, line)| (name, Some(line)));
+        let is_closure = name.starts_with('{');
+        let function = Function { krate, file: frame.file.clone(), name, line: declared };
+        let next = self.ids.len();
+        let id = *self.ids.entry(function).or_insert(next);
+        if is_closure {
+            self.closures.insert(id);
+        }
+        if let Some(line) = line {
+            self.seen_lines.entry(id).and_modify(|first| *first = line.min(*first)).or_insert(line);
+        }
+        id
+    }
+}
+
+/// Samples of all functions, by their numbers.
+fn count(stacks: &[OnStack], known: Known) -> Vec<(Function, Counts)> {
+    let mut functions: Vec<(usize, Function)> =
+        known.ids.into_iter().map(|(function, id)| (id, function)).collect();
+    functions.sort();
+    let counts_of = |(id, function): (usize, Function)| {
+        (function, Counts { seen_line: known.seen_lines.get(&id).copied(), ..Counts::default() })
+    };
+    let mut counts: Vec<(Function, Counts)> = functions.into_iter().map(counts_of).collect();
+    for stack in stacks {
+        for (place, &id) in stack.functions.iter().enumerate() {
+            let of = &mut counts[id].1;
+            of.inclusive += stack.samples;
+            match place.checked_sub(1) {
+                Some(inner) => *of.callees.entry(stack.functions[inner]).or_default() += stack.samples,
+                None => {
+                    of.alone += stack.samples;
+                    of.late += stack.late;
+                    *of.work.entry(stack.work).or_default() += stack.samples;
+                    of.own += if stack.is_own { stack.samples } else { 0 };
+                }
+            }
+        }
+    }
+    counts
+}
+
+/// The functions through which one is called in most samples, the outermost first.
+fn usual_path(id: usize, stacks: &[OnStack]) -> Vec<usize> {
+    let mut paths: BTreeMap<&[usize], u64> = BTreeMap::new();
+    for stack in stacks {
+        if let Some(place) = stack.functions.iter().position(|&function| function == id) {
+            *paths.entry(&stack.functions[place + 1..]).or_default() += stack.samples;
+        }
+    }
+    let usual = paths.into_iter().max_by_key(|(_, samples)| *samples);
+    usual.map_or_else(Vec::new, |(path, _)| path.iter().rev().copied().collect())
+}
+
+/// The function that has one called through several others, and does nearly nothing else; `path` leads to the one.
+fn served_by(id: usize, path: &[usize], stacks: &[OnStack], counts: &[(Function, Counts)]) -> Option<usize> {
+    let mut through: BTreeMap<usize, u64> = BTreeMap::new();
+    for stack in stacks.iter().filter(|stack| stack.functions.first() == Some(&id)) {
+        stack.functions.iter().for_each(|&function| *through.entry(function).or_default() += stack.samples);
+    }
+    let is_nearly = |function: usize, all: u64| {
+        through.get(&function).is_some_and(|samples| *samples as f64 >= NEARLY_ALL * all as f64)
+    };
+    let leads_there = |function: &usize| is_nearly(*function, counts[id].1.alone);
+    let outwards = path.iter().rev().copied();
+    let served = outwards.skip_while(leads_there).find(leads_there)?;
+    is_nearly(served, counts[served].1.inclusive).then_some(served)
+}
+
+#[cfg(test)]
+mod tests;

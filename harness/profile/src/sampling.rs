@@ -1,0 +1,276 @@
+//! Looks at the stack of whichever thread runs, this many times per second of CPU time, from start to stop.
+//!
+//! A timer that runs with the CPU time of the process interrupts one of its threads. The kernel looks at this timer
+//! only at its own clock tick, often 250 times a second, whatever is asked for; so the samples that came are compared
+//! with the CPU time that the kernel counted, and each stands for its part of that.
+
+mod causes;
+mod encoding;
+mod messages;
+mod ticks;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, SystemTime};
+
+use thiserror::Error;
+
+pub use causes::{Causes, Counted, SeenCauses};
+use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
+use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
+use ticks::{Tick, Ticks};
+
+use super::{Frame, Lines, Origin, Stack};
+
+/// Samples per CPU second that are asked for. Prime, so that nothing periodic is seen at its own pace.
+const ASKED_PER_S: i32 = 997;
+/// Crates that the signal's handler is made of, beside this module.
+const PROFILER: [&str; 2] = ["backtrace", "pprof"];
+
+/// Why there are no samples.
+#[derive(Debug, Error)]
+pub enum SamplingError {
+    /// The profiler did not start or stop.
+    #[error("no profile: {0}")]
+    Profiler(#[from] pprof::Error),
+}
+
+/// Sampling that goes on until it is stopped or dropped. There is one at a time in a process.
+pub struct Sampling {
+    ticks: Ticks,
+    started: Instant,
+    started_at: SystemTime,
+    cpu: Option<CpuTimes>,
+    run_delay_ns: Option<u64>,
+}
+
+/// What was seen.
+#[derive(Clone, Debug, Default)]
+pub struct Samples {
+    /// The stacks, each once per thread.
+    pub stacks: Vec<Stack>,
+    /// Samples per CPU second that were asked for.
+    pub asked_per_s: f64,
+    /// CPU time of the process meanwhile, in seconds; none where the system does not report it.
+    pub cpu_s: Option<f64>,
+    /// Time that passed, in seconds.
+    pub wall_s: f64,
+    /// Why the profile is not to be trusted; empty when nothing disturbed it.
+    pub disturbed: Vec<String>,
+    /// The same in pprof's own encoding, with addresses of lines.
+    pub encoded: Vec<u8>,
+}
+
+/// What was seen, with what finds functions in their sources and costs that grow.
+#[derive(Clone, Debug, Default)]
+pub struct Sampled {
+    /// The samples.
+    pub samples: Samples,
+    /// Lines of the functions on each stack.
+    pub lines: Lines,
+    /// How many samples of each stack are of the second half of all.
+    pub late: Vec<u64>,
+}
+
+impl Sampling {
+    /// Starts.
+    pub fn start() -> Result<Sampling, SamplingError> {
+        let ticks = Ticks::start(ASKED_PER_S)?;
+        Ok(Sampling {
+            ticks,
+            started: Instant::now(),
+            started_at: SystemTime::now(),
+            cpu: CpuTimes::now(),
+            run_delay_ns: run_delay_ns(),
+        })
+    }
+
+    /// Stops, and finds names for what was seen.
+    pub fn stop(self) -> Result<Samples, SamplingError> {
+        Ok(self.stop_with_details()?.samples)
+    }
+
+    /// The same, with the lines that ran, and when.
+    pub fn stop_with_details(self) -> Result<Sampled, SamplingError> {
+        let cpu = CpuTimes::now().zip(self.cpu).map(|(now, before)| now - before);
+        let length = self.started.elapsed();
+        let wall_s = length.as_secs_f64();
+        let waited =
+            run_delay_ns().zip(self.run_delay_ns).map(|(after, before)| after.saturating_sub(before));
+        let ticks: Vec<(Tick, u64)> = self.ticks.stop()?.into_iter().map(|tick| (tick, 1)).collect();
+        let mut named = Named::default();
+        let (of_second_half, _) = named.stacks(ticks[ticks.len() / 2..].iter().cloned());
+        let (stacks, lines) = named.stacks(ticks);
+        let disturbed = waited.and_then(|waited| disturbance(waited as f64 / 1e9 / wall_s));
+        let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns));
+        let samples = Samples {
+            disturbed: disturbed.into_iter().chain(without_lines(&stacks)).collect(),
+            encoded: encoding::encoded(&stacks, &lines, process, (self.started_at, length)),
+            stacks,
+            asked_per_s: f64::from(ASKED_PER_S),
+            cpu_s: process.map(|cpu| cpu.as_secs_f64()),
+            wall_s,
+        };
+        // Both have the same order.
+        let mut of_second_half = of_second_half.into_iter().peekable();
+        let late = samples.stacks.iter().map(|stack| {
+            let is_it = |late: &Stack| (&late.thread, &late.frames) == (&stack.thread, &stack.frames);
+            of_second_half.next_if(is_it).map_or(0, |late| late.samples)
+        });
+        Ok(Sampled { late: late.collect(), lines, samples })
+    }
+}
+
+/// A function with the line of it that ran.
+type Place = (Frame, u32);
+
+/// Names of functions by their addresses, each looked up once.
+#[derive(Default)]
+struct Named(BTreeMap<usize, Vec<Place>>);
+
+impl Named {
+    /// Weighed stacks with the names of their functions, each once, and the lines of these.
+    fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, Lines) {
+        let mut by_functions: BTreeMap<(String, Vec<Frame>), (u64, Vec<u32>)> = BTreeMap::new();
+        for (tick, weight) in ticks {
+            let addresses = tick.addresses.iter().enumerate().map(|(index, address)| {
+                // Names are looked up for the instruction before the one that a function returns to.
+                address + usize::from(index == 0 && tick.begins_where_it_was)
+            });
+            let mut calls: Vec<Vec<Place>> = addresses
+                .map(|address| self.0.entry(address).or_insert_with(|| named(address)).clone())
+                .collect();
+            if !tick.begins_where_it_was {
+                leave_out_the_profiler(&mut calls);
+            }
+            let (frames, lines): (Vec<Frame>, Vec<u32>) = calls.into_iter().flatten().unzip();
+            // Stacks of the same functions differ in lines, of which one is enough to find each function.
+            by_functions.entry((tick.thread, frames)).or_insert((0, lines)).0 += weight;
+        }
+        let (stacks, lines) = by_functions
+            .into_iter()
+            .map(|((thread, frames), (samples, lines))| (Stack { thread, frames, samples }, lines))
+            .unzip();
+        (stacks, Lines::of(lines))
+    }
+}
+
+/// The functions at an address of this process, the innermost first: what was inlined there is a function of its own.
+pub(super) fn named(address: usize) -> Vec<Place> {
+    let mut places = Vec::new();
+    backtrace::resolve(address as *mut _, |symbol| {
+        let file = symbol.filename().map(|path| path.display().to_string()).unwrap_or_default();
+        let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
+        places.push((Frame { function, file }, symbol.lineno().unwrap_or_default()));
+    });
+    places
+}
+
+fn is_profiler(frame: &Frame) -> bool {
+    PROFILER.contains(&Origin::of(frame).krate)
+        || ["ticks", "causes"].iter().any(|own| {
+            frame.file.ends_with(&format!("/sampling/{own}.rs"))
+                || frame.function.contains(&format!("::sampling::{own}::"))
+        })
+}
+
+/// A process that has to wait for cores shares their caches too, and so its costs are not its own.
+fn disturbance(run_delay: f64) -> Option<String> {
+    (run_delay > RUN_DELAY_AT_MOST).then(|| {
+        format!("threads waited for a core during {:.1} % of the time (limit 2 %)", run_delay * 100.0)
+    })
+}
+
+/// Without source lines, functions that were inlined have no name, and their work is taken for their callers'.
+fn without_lines(stacks: &[Stack]) -> Option<String> {
+    let is_known = |frame: &Frame| Origin::of(frame).is_local;
+    let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
+    is_seen.then(|| {
+        "this program was built without source lines, so that inlined functions are missing: set \
+         `debug = \"line-tables-only\"` in [profile.release] of its workspace"
+            .into()
+    })
+}
+
+/// Where it is not known where a thread was, its stack begins inside of the profiler, which was called in the middle of
+/// what it looks at.
+fn leave_out_the_profiler(calls: &mut Vec<Vec<Place>>) {
+    let serves_all = |frame: &Frame| Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
+    let inner =
+        calls.iter().take_while(|call| call.iter().all(|(frame, _)| is_profiler(frame) || serves_all(frame)));
+    let inner: Vec<bool> = inner.map(|call| call.iter().any(|(frame, _)| is_profiler(frame))).collect();
+    if let Some(last) = inner.iter().rposition(|is_profiler| *is_profiler) {
+        calls.drain(..=last);
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::hint::black_box;
+    use std::process::Command;
+
+    use pprof::protos::{Message, Profile};
+
+    use super::*;
+
+    /// What the profiler has to find. It uses this much CPU time, however long that takes.
+    #[inline(never)]
+    fn spin_for_the_profiler(cpu_ns: u64) -> u64 {
+        let mut sum = 0_u64;
+        while CpuTimes::now().is_some_and(|times| times.thread_ns < cpu_ns) {
+            sum = (0..1_000_u64).fold(sum, |sum, step| black_box(sum.wrapping_mul(31) ^ step));
+        }
+        sum
+    }
+
+    /// The system signals each tick to some thread of the process, so the test starts itself again, without
+    /// others.
+    #[test]
+    fn a_busy_function_is_found_with_its_file_its_thread_and_its_cpu_time() {
+        const ALONE: &str = "CONSENSUS_BENCH_TEST_ALONE";
+        const NAME: &str =
+            "sampling::tests::a_busy_function_is_found_with_its_file_its_thread_and_its_cpu_time";
+        if std::env::var_os(ALONE).is_none() {
+            let mut alone = Command::new(std::env::current_exe().unwrap());
+            let output = alone.args(["--exact", NAME]).env(ALONE, "1").output().unwrap();
+            let reported = String::from_utf8_lossy(&output.stdout);
+            assert!(output.status.success() && reported.contains("1 passed"), "{reported}");
+            return;
+        }
+        let spin = || {
+            let sampling = Sampling::start().unwrap();
+            assert!(Sampling::start().is_err(), "two samplings at once");
+            let busy = std::thread::Builder::new().name("busy".into());
+            let busy = busy.spawn(|| spin_for_the_profiler(400_000_000)).unwrap();
+            black_box(busy.join().unwrap());
+            sampling.stop().unwrap()
+        };
+        let of_busy = |samples: &Samples| -> Vec<Stack> {
+            samples.stacks.iter().filter(|stack| stack.thread == "busy").cloned().collect()
+        };
+        let count = |stacks: &[Stack]| stacks.iter().map(|stack| stack.samples).sum::<u64>();
+        // At least a tick of 100 Hz; a machine with far too few cores gives less, but not every time.
+        let is_enough = |samples: &Samples| count(&of_busy(samples)) >= 20;
+        let samples = (0..10).map(|_| spin()).find(is_enough).expect("20 samples");
+        let of_busy = of_busy(&samples);
+        let all = count(&of_busy);
+        let is_it = |frame: &Frame| {
+            frame.function.ends_with("spin_for_the_profiler")
+                && frame.file.ends_with("profile/src/sampling.rs")
+        };
+        let found: u64 =
+            of_busy.iter().filter(|stack| stack.frames.iter().any(is_it)).map(|stack| stack.samples).sum();
+        let begins_there = |stack: &&Stack| stack.frames.first().is_some_and(|inner| !is_profiler(inner));
+        assert_eq!(of_busy.iter().filter(begins_there).count(), of_busy.len(), "{of_busy:?}");
+        // The thread's own start is next to nothing.
+        assert!(found * 10 >= all * 9, "{found} of {all}: {of_busy:?}");
+        assert!(samples.cpu_s.unwrap() >= 0.4 && samples.wall_s > 0.0);
+        let decoded = Profile::decode(&samples.encoded[..]).unwrap();
+        assert_eq!(decoded.sample.len(), samples.stacks.len());
+        let time_ns: i64 = decoded.sample.iter().map(|sample| sample.value[1]).sum();
+        let ratio = time_ns as f64 / 1e9 / samples.cpu_s.unwrap();
+        assert!((ratio - 1.0).abs() < 1e-6, "{ratio}: other tools show the CPU time that was counted");
+        // A later one starts afresh.
+        let none = Sampling::start().unwrap().stop().unwrap();
+        assert!(none.stacks.iter().all(|stack| stack.thread != "busy"));
+    }
+}

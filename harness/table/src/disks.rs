@@ -1,0 +1,124 @@
+//! Faults of disks: a row per fault and protocol, in real and in virtual time.
+
+use consensus_bench_data::results::{FaultResult, Metric};
+
+use super::quantity;
+use super::sheet::{Sheet, by_fault, violation, with_interval};
+
+const HEADS: [&str; 7] = [
+    "fault",
+    "protocol",
+    "unavailable",
+    "another\nleads",
+    "it answers\nreads",
+    "the replica",
+    "flushes held\nor failed",
+];
+
+const LEGEND: &str = "Medians over the cycles, from the fault on. Another leads: until replicas named another leader; never:\n\
+                      none did before the fault ended. It answers reads: of what it holds itself, at the end of the fault. The\n\
+                      replica: goes on when its disk works again, stops by itself, or runs but takes part only once it is\n\
+                      restarted; commands missing: acknowledged, and not on every replica in the end. Control: the same without\n\
+                      a fault.";
+
+pub(super) const DISKS: Sheet = Sheet {
+    title: "When a disk fails",
+    legend: LEGEND,
+    heads: &HEADS,
+    lines: |result| by_fault(result, cells),
+};
+
+fn cells(fault: &FaultResult) -> Vec<Option<String>> {
+    let seen = DiskSights::of(fault);
+    vec![seen.unavailable, seen.another_leads, seen.answers_reads, Some(seen.replica), seen.witness]
+}
+
+/// What a fault of a disk did, in words; none where it was not looked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiskSights {
+    /// How long nobody was served.
+    pub unavailable: Option<String>,
+    /// When another replica took over from one that led.
+    pub another_leads: Option<String>,
+    /// Whether the replica still answered reads.
+    pub answers_reads: Option<String>,
+    /// What became of the replica, and of what it had acknowledged.
+    pub replica: String,
+    /// How many flushes it changed.
+    pub witness: Option<String>,
+}
+
+impl DiskSights {
+    /// Of one fault that was measured.
+    pub fn of(fault: &FaultResult) -> Self {
+        let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
+        let time = |name: &str| {
+            let metric = metric(name)?;
+            let shown = with_interval(metric);
+            // A number that some cycles did not come to is not the median of all.
+            let all = metric.n as usize == fault.cycles.len();
+            Some(if all { shown } else { format!("{shown} ({}/{})", metric.n, fault.cycles.len()) })
+        };
+        let witness = ["flushes_held", "flushes_failed"].into_iter().filter_map(metric);
+        let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
+        DiskSights {
+            unavailable: time("unavailability_ns"),
+            another_leads: time("new_leader_ns")
+                .or_else(|| metric("replaced_share").map(|share| answer(share, "yes", "never"))),
+            answers_reads: metric("reads_answered_share").map(|share| answer(share, "yes", "no")),
+            replica: violation(fault)
+                .unwrap_or_else(|| replica(metric("stopped_share"), metric("restart_needed_share"))),
+            witness: (witness > 0.0).then(|| quantity::count(witness)),
+        }
+    }
+}
+
+/// What a share of the cycles says: all, none, or how many.
+fn answer(share: &Metric, all: &str, none: &str) -> String {
+    let happened = (share.value * share.n as f64).round() as u64;
+    match happened {
+        0 => none.into(),
+        _ if happened == share.n => all.into(),
+        _ => format!("{all} ({happened}/{})", share.n),
+    }
+}
+
+fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> String {
+    let of = |share: Option<&Metric>, what: &str| {
+        share.map(|share| answer(share, what, "")).filter(|said| !said.is_empty())
+    };
+    let said = [of(stopped, "stops"), of(restart_needed, "needs a restart")];
+    let said = said.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    if said.is_empty() { "goes on".into() } else { said }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use consensus_bench_data::files;
+
+    use super::*;
+    use crate::series::series_table;
+
+    #[test]
+    fn what_never_happened_is_said() {
+        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let fault = |name: &str, metrics: &[(&str, f64)]| FaultResult {
+            metrics: metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 10)).collect(),
+            ..FaultResult::empty(name.into(), true)
+        };
+        let (unavailable, reads) = ("unavailability_ns", "reads_answered_share");
+        let stalled = [(unavailable, 1e7), ("replaced_share", 0.0), (reads, 1.0), ("flushes_held", 3.0)];
+        let restarted = [("stopped_share", 0.9), ("restart_needed_share", 0.1), ("flushes_failed", 1.0)];
+        results[0].faults = vec![
+            fault("disk_stall_leader", &stalled),
+            fault("flush_error_follower", &[&[(unavailable, 1e6), (reads, 0.0)], &restarted[..]].concat()),
+            FaultResult { not_measured: Some("out of reach".into()), ..fault("disk_full_leader", &[]) },
+        ];
+        let shown = series_table(&DISKS, &[&results[0]]);
+        assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
+        insta::assert_snapshot!(shown);
+        assert_eq!(series_table(&DISKS, &[]), "");
+    }
+}

@@ -1,0 +1,141 @@
+//! A table that is too wide, in parts that keep its names and numbers whole.
+
+use std::collections::BTreeSet;
+
+use comfy_table::{ColumnConstraint, ContentArrangement, Row, Table, Width};
+use textwrap::core::display_width;
+
+/// A line of a cell up to this width, such as `8.08 (2.02)`, is never broken.
+const SHORT: usize = 16;
+/// Spaces before the text of a column: one of the table, which the first column lacks, and one of padding.
+const GAP: usize = 2;
+
+/// The widths that the text of a column can have.
+#[derive(Clone, Copy)]
+struct Room {
+    least: usize,
+    most: usize,
+}
+
+/// Tables of at most `columns` with all columns of this one. Each begins with those that say which row it is.
+pub(super) fn in_parts(table: &Table, columns: usize) -> Vec<Table> {
+    let texts = |row: &Row| row.cell_iter().map(|cell| cell.content()).collect::<Vec<String>>();
+    let Some(heads) = table.header().map(texts).filter(|heads| !heads.is_empty()) else {
+        return vec![table.clone()];
+    };
+    let rows: Vec<Vec<String>> = table.row_iter().map(texts).collect();
+    let cells = |at: usize| rows.iter().filter_map(move |row| row.get(at));
+    let mut rooms: Vec<Room> = heads.iter().enumerate().map(|(at, head)| room(head, cells(at))).collect();
+
+    // Keys get half of the width at most, and any other column fits beside them, if need be with broken words.
+    let mut keys = Vec::from_iter(0..key_columns(&rows, heads.len()));
+    while keys.len() > 1 && taken(&keys, &rooms) > columns / 2 {
+        keys.pop();
+    }
+    rooms[0].least = rooms[0].least.min((columns / 2).saturating_sub(1).max(1));
+    let widest = columns.saturating_sub(taken(&keys, &rooms) + GAP).max(1);
+    rooms[keys.len()..].iter_mut().for_each(|room| room.least = room.least.min(widest));
+
+    let mut parts = vec![keys.clone()];
+    for (at, room) in rooms.iter().enumerate().skip(keys.len()) {
+        match parts.last_mut() {
+            Some(part) if *part == keys || taken(part, &rooms) + GAP + room.least <= columns => part.push(at),
+            _ => parts.push([&keys[..], &[at]].concat()),
+        }
+    }
+    parts.iter().map(|part| only(table, part, &rooms, columns.saturating_sub(taken(part, &rooms)))).collect()
+}
+
+/// The least width of a table of these columns.
+fn taken(part: &[usize], rooms: &[Room]) -> usize {
+    part.iter().map(|&at| rooms[at].least + GAP).sum::<usize>() - 1
+}
+
+fn room<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>) -> Room {
+    let longest_word = |text: &str| text.split_whitespace().map(display_width).max().unwrap_or(0);
+    let most = head.lines().map(display_width).max().unwrap_or(0);
+    let mut room = Room { least: longest_word(head).max(1), most };
+    for line in cells.flat_map(|cell| cell.lines()) {
+        let width = display_width(line);
+        room.least = room.least.max(if width <= SHORT { width } else { longest_word(line).max(SHORT) });
+        room.most = room.most.max(width);
+    }
+    room
+}
+
+/// How many of the first columns it takes to distinguish the rows.
+fn key_columns(rows: &[Vec<String>], all: usize) -> usize {
+    let distinct = |count| BTreeSet::from_iter(rows.iter().map(|row| &row[..row.len().min(count)])).len();
+    (1..all).find(|&count| distinct(count) == rows.len()).unwrap_or(1)
+}
+
+/// The table with these columns only, which share what is `spare` as far as they need it.
+fn only(table: &Table, part: &[usize], rooms: &[Room], mut spare: usize) -> Table {
+    let mut widths: Vec<usize> = rooms.iter().map(|room| room.least).collect();
+    let mut by_need = part.to_vec();
+    by_need.sort_by_key(|&at| rooms[at].most.saturating_sub(rooms[at].least));
+    for (served, &at) in by_need.iter().enumerate() {
+        let more = rooms[at].most.saturating_sub(widths[at]).min(spare / (part.len() - served));
+        widths[at] += more;
+        spare -= more;
+    }
+    let mut table = table.clone();
+    table.set_content_arrangement(ContentArrangement::Disabled);
+    for (column, width) in table.column_iter_mut().zip(widths) {
+        let padded = Width::Fixed(width as u16 + column.padding_width());
+        let is_shown = part.contains(&column.index);
+        column.set_constraint(if is_shown {
+            ColumnConstraint::Absolute(padded)
+        } else {
+            ColumnConstraint::Hidden
+        });
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::empty_table;
+
+    fn costs() -> Table {
+        let heads = ["protocol", "n", "messages/commit (÷ floor)", "bytes/commit", "leader p50", "note"];
+        let mut table = empty_table(&heads, false);
+        table.add_row(["raft-rs", "3", "8.08 (2.02)", "448", "500 µs", "it was disturbed by other work"]);
+        table.add_row(["raft-rs", "5", "16.2 (2.02)", "1.34k", "1.00 ms", "-"]);
+        table
+    }
+
+    fn words(table: &Table) -> Vec<String> {
+        let lines = table.lines().filter(|line| line.starts_with(' '));
+        lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    }
+
+    #[test]
+    fn each_part_says_which_row_it_is_and_values_stay_whole() {
+        let parts: Vec<Vec<String>> = in_parts(&costs(), 45).iter().map(words).collect();
+        assert_eq!(
+            parts[0],
+            [
+                "protocol n messages/commit bytes/commit",
+                "(÷ floor)",
+                "raft-rs 3 8.08 (2.02) 448",
+                "raft-rs 5 16.2 (2.02) 1.34k"
+            ]
+        );
+        assert_eq!((parts.len(), parts[1][0].as_str()), (2, "protocol n leader p50 note"));
+        assert_eq!(parts[1].last().unwrap(), "raft-rs 5 1.00 ms -");
+    }
+
+    #[test]
+    fn no_part_is_too_wide_and_no_value_is_lost() {
+        for columns in 8..100 {
+            let text: Vec<String> = in_parts(&costs(), columns).iter().flat_map(Table::lines).collect();
+            let text = text.join("\n");
+            assert!(text.lines().all(|line| display_width(line) <= columns), "{columns}:\n{text}");
+            let is_whole =
+                ["8.08 (2.02)", "1.34k", "1.00 ms", "disturbed"].iter().all(|value| text.contains(value));
+            assert!(is_whole || columns < 26, "{columns}:\n{text}");
+        }
+    }
+}

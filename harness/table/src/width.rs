@@ -1,0 +1,135 @@
+//! Tables and text in a terminal that is narrower than they are.
+
+use std::sync::OnceLock;
+
+use comfy_table::{Row, Table};
+use textwrap::core::display_width;
+use textwrap::{Options, WordSplitter};
+
+use super::parts::in_parts;
+
+/// Columns of the terminal; unset where tables are as wide as they want.
+static COLUMNS: OnceLock<u16> = OnceLock::new();
+
+/// From now on tables are no wider than the terminal, if standard output is one. In files and pipes they stay whole.
+pub fn fit_terminal() {
+    if let Some((width, _)) = terminal_size::terminal_size_of(std::io::stdout()) {
+        COLUMNS.set(width.0).ok();
+    }
+}
+
+/// A space at which lines are not broken. It comes out as an ordinary one.
+pub const NO_BREAK: &str = "\u{a0}";
+
+/// Text in lines of at most `columns`, fewer in a narrower terminal. All lines begin with `indent`, and all but the first
+/// with two more spaces. A longer word, such as a path, stays whole.
+pub fn wrapped(text: &str, indent: &str, columns: usize) -> Vec<String> {
+    broken(text, (indent, &format!("{indent}  ")), columns)
+}
+
+/// Text behind a label. What the terminal has no room for goes on below the text's beginning.
+pub fn labelled(label: &str, text: &str) -> String {
+    broken(text, (label, &" ".repeat(display_width(label))), u16::MAX.into()).join("\n")
+}
+
+fn broken(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<String> {
+    let columns = COLUMNS.get().map_or(columns, |&terminal| columns.min(terminal.into()));
+    let options = Options::new(columns)
+        .initial_indent(first)
+        .subsequent_indent(later)
+        .word_splitter(WordSplitter::NoHyphenation)
+        .break_words(false);
+    textwrap::wrap(text, options).iter().map(|line| line.replace(NO_BREAK, " ")).collect()
+}
+
+/// The table as the terminal can show it: whole, or in parts below each other.
+pub(super) fn fitting(table: &Table) -> Vec<Table> {
+    COLUMNS.get().map_or_else(|| vec![table.clone()], |&columns| narrowed(table, columns.into()))
+}
+
+/// Intervals go first, which the report has too; then heads and texts are wrapped; then columns move to further tables.
+fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
+    let mut table = table.clone();
+    let is_too_wide = |table: &Table| table.lines().any(|line| display_width(line.trim_end()) > columns);
+    if is_too_wide(&table) {
+        table.row_iter_mut().for_each(|row| {
+            let cells = row.cell_iter().map(|cell| cell.content());
+            *row = Row::from(cells.map(|text| without_intervals(&text)).collect::<Vec<String>>());
+        });
+    }
+    if is_too_wide(&table) { in_parts(&table, columns) } else { vec![table] }
+}
+
+/// A cell without what [`spread`](crate::quantity::spread) wrote behind its values.
+fn without_intervals(text: &str) -> String {
+    let words = |line: &str| -> String {
+        let mut left: Vec<&str> = Vec::new();
+        let mut words = line.split(' ').peekable();
+        while let Some(word) = words.next() {
+            let signed =
+                |word: &str, sign| word.strip_prefix(sign).is_some_and(|rest| rest.parse::<f64>().is_ok());
+            let is_pair = (signed(word, '-') || signed(word, '+'))
+                && words.peek().is_some_and(|next| signed(next, '+') || signed(next, '-'));
+            if is_pair {
+                words.next();
+            }
+            if is_pair || word.starts_with('±') {
+                words.next_if_eq(&"%");
+            } else {
+                left.push(word);
+            }
+        }
+        left.join(" ")
+    };
+    text.lines().map(words).collect::<Vec<String>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{empty_table, quantity};
+
+    #[test]
+    fn intervals_go_and_changes_stay() {
+        for (cell, expected) in [
+            ("84.8 µs -7 +19 %", "84.8 µs"),
+            ("17.50 % ±50 %", "17.50 %"),
+            ("1.00 s ±<0.1 %\n2.00 s", "1.00 s\n2.00 s"),
+            ("-0.4 %", "-0.4 %"),
+            ("raft-rs", "raft-rs"),
+        ] {
+            assert_eq!(without_intervals(cell), expected);
+        }
+        for (lower, upper) in [(90.0, 110.0), (99.0, 150.0), (101.0, 120.0)] {
+            let cell = format!("100 {}", quantity::spread(100.0, lower, upper).unwrap());
+            assert_eq!(without_intervals(&cell), "100", "{cell}");
+        }
+    }
+
+    #[test]
+    fn text_is_broken_between_words_only() {
+        let text = format!("raft-rs takes 5{NO_BREAK}% more in a/very/long/path/of/files");
+        assert_eq!(
+            wrapped(&text, " ", 16),
+            [" raft-rs takes", "   5 % more in", "   a/very/long/path/of/files"]
+        );
+    }
+
+    #[test]
+    fn text_goes_on_below_its_beginning() {
+        assert_eq!(broken("one two three", ("  a  ", "     "), 12), ["  a  one two", "     three"]);
+        assert_eq!(labelled("  a  ", "one two three"), "  a  one two three", "in a pipe it stays whole");
+    }
+
+    #[test]
+    fn a_table_is_no_wider_than_its_terminal() {
+        let mut table = empty_table(&["protocol", "p50", "p99"], false);
+        table.add_row(["raft-rs", "37.7 µs ±5.6 %", "84.8 µs -7 +19 %"]);
+        let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap();
+        let whole = width(&table);
+        assert_eq!(width(&narrowed(&table, whole)[0]), whole);
+        let short = &narrowed(&table, whole - 1)[0];
+        assert!(short.to_string().contains(" 84.8 µs\n") && !short.to_string().contains('±'), "{short}");
+        assert!(narrowed(&table, 20).iter().all(|part| width(part) <= 20));
+    }
+}
