@@ -1,14 +1,15 @@
 //! Histories of operations, as Jepsen and its like record them: who asked what, when, and what came back.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use super::clock::{Clock, Suspects, Time};
 use super::histograms::{no_times, percentiles};
 use super::lines::{self, FAULTS};
-use super::moment::date_ns;
 use super::notation::{Entries, Form};
 use super::operation::{Action, Operation, Outcome};
 use super::values::{Value, Values};
-use super::verdict::judge;
+use super::verdict::{Verdict, judge};
 use super::{Found, Options, Row};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -28,7 +29,7 @@ struct Entry {
     action: Action,
     key: Option<Value>,
     value: Option<Value>,
-    at_ns: Option<i64>,
+    at: Option<Time>,
 }
 
 /// Fields of which an entry has two at the least.
@@ -57,13 +58,41 @@ fn found<'a>(
 ) -> Result<Found, String> {
     let mut values = Values::new();
     let mut entries: Vec<Entry> = Vec::new();
+    let (mut clock, mut suspects) = (None, Suspects::default());
     for (index, form) in forms.enumerate() {
-        entries.extend(entry(index + 1, &form?, options.ns_per_time, &mut values)?);
+        let form = form?;
+        let Some(mut entry) = entry(index + 1, &form, &mut values)? else { continue };
+        let clock = clock.get_or_insert_with(|| Clock::of(&form, options.ns_per_time));
+        entry.at = clock.time_of(entry.number, &form)?;
+        if entry.at.is_none() {
+            suspects.add(&form, entry.process, entry.kind == Kind::Invoke);
+        }
+        entries.push(entry);
     }
-    let length_s = order_by_time(&mut entries)?.map(|ns| ns as f64 / 1e9);
-    let operations = operations(entries, &values)?;
-    let rows = rows(&operations, length_s, &values);
-    Ok(Found { rows, verdict: Some(judge(operations, options, values)) })
+    let field = clock.map(|clock| clock.field).unwrap_or_default();
+    let length_s = order_by_time(&mut entries, &field)?.map(|ns| ns as f64 / 1e9);
+    let is_order_certain = overlap_ties(&mut entries);
+    let ordered = operations(&entries, &values)?;
+    let rows = rows(&ordered, length_s, &values);
+    if let Some(doubt) = suspects.doubt() {
+        let operations = ordered.iter().filter(|operation| operation.is_done()).count() as u64;
+        let verdict = Verdict { operations, undecided: vec![doubt], ..Verdict::default() };
+        return Ok(Found { rows, verdict: Some(verdict) });
+    }
+    let (mut verdict, values) = judge(ordered, options, values);
+    if !verdict.violations.is_empty() && !is_order_certain {
+        // A violation counts only if no order within a tick of the clock removes it.
+        let mut overlapping = operations(&entries, &values)?;
+        widen_to_ticks(&mut overlapping, &entries);
+        verdict = judge(overlapping, options, values).0;
+        if verdict.violations.is_empty() {
+            verdict.undecided.push(format!(
+                "the history: its verdict depends on the order of entries with equal times. Record finer times, or remove \
+                 `{field}` if the file has the true order"
+            ));
+        }
+    }
+    Ok(Found { rows, verdict: Some(verdict) })
 }
 
 fn kind_of(form: &Form) -> Option<Kind> {
@@ -77,8 +106,8 @@ fn kind_of(form: &Form) -> Option<Kind> {
     }
 }
 
-/// An entry; none if it is of what disturbs the system, and not of a client.
-fn entry(number: usize, form: &Form, ns_per_time: f64, values: &mut Values) -> Result<Option<Entry>, String> {
+/// An entry without its time; none if it is of what disturbs the system, and not of a client.
+fn entry(number: usize, form: &Form, values: &mut Values) -> Result<Option<Entry>, String> {
     let Form::Map(_) = form else { return Err(format!("entry {number} is not an operation")) };
     let process = form.field("process").filter(|process| **process != Form::Nil);
     if matches!(process, Some(Form::Text(name)) if name.trim_start_matches(':').eq_ignore_ascii_case(FAULTS))
@@ -95,12 +124,6 @@ fn entry(number: usize, form: &Form, ns_per_time: f64, values: &mut Values) -> R
         None | Some(Form::Nil) if value.is_some_and(is_list_of_lists) => "txn".into(),
         _ => return Err(format!("entry {number} has no `f`, which says what is done")),
     };
-    let at_ns = form.field("time").filter(|time| **time != Form::Nil);
-    let at_ns = at_ns.map(|time| {
-        ns_of(time, ns_per_time).ok_or(format!(
-            "entry {number}: its `time` is neither a number nor a date like 2026-12-23T18:00:00Z"
-        ))
-    });
     Ok(Some(Entry {
         number,
         process: process.map(|process| values.add(process)),
@@ -109,7 +132,7 @@ fn entry(number: usize, form: &Form, ns_per_time: f64, values: &mut Values) -> R
         what: values.add_text(&what),
         key: form.field("key").filter(|key| **key != Form::Nil).map(|key| values.add(key)),
         value: value.map(|value| values.add(value)),
-        at_ns: at_ns.transpose()?,
+        at: None,
     }))
 }
 
@@ -117,39 +140,64 @@ fn is_list_of_lists(form: &Form) -> bool {
     matches!(form, Form::List(steps) if steps.iter().all(|step| matches!(step, Form::List(_))))
 }
 
-/// A time in nanoseconds: a number, also as text, or a date.
-fn ns_of(time: &Form, ns_per_time: f64) -> Option<i64> {
-    let text = match time {
-        Form::Number(number) => number,
-        Form::Text(text) => text.trim(),
-        _ => return None,
-    };
-    if let Ok(whole) = text.parse::<i64>() {
-        return whole.checked_mul(ns_per_time as i64);
-    }
-    let fraction = || Some(text.parse::<f64>().ok()? * ns_per_time);
-    date_ns(text).or_else(|| fraction().filter(|ns| ns.abs() < i64::MAX as f64).map(|ns| ns as i64))
-}
-
 /// Puts entries in the order of their times if they have some, and says how long they last.
-fn order_by_time(entries: &mut [Entry]) -> Result<Option<i64>, String> {
-    if entries.iter().all(|entry| entry.at_ns.is_none()) {
+fn order_by_time(entries: &mut [Entry], field: &str) -> Result<Option<i64>, String> {
+    if entries.iter().all(|entry| entry.at.is_none()) {
         return Ok(None);
     }
-    if let Some(entry) = entries.iter().find(|entry| entry.at_ns.is_none()) {
+    if let Some(entry) = entries.iter().find(|entry| entry.at.is_none()) {
         return Err(format!(
-            "entry {} has no `time`, and others have one: give all of them one, or none",
+            "entry {} has no `{field}`, and others have one: give all of them one, or none",
             entry.number
         ));
     }
-    entries.sort_by_key(|entry| entry.at_ns);
-    let at = |entry: Option<&Entry>| entry.and_then(|entry| entry.at_ns);
+    entries.sort_by_key(|entry| entry.at);
+    let at = |entry: Option<&Entry>| Some(entry?.at?.ns);
     let length =
         at(entries.last()).zip(at(entries.first())).and_then(|(last, first)| last.checked_sub(first));
     Ok(length.filter(|ns| *ns > 0))
 }
 
-fn operations(entries: Vec<Entry>, values: &Values) -> Result<Vec<Operation>, String> {
+fn is_same_tick(one: &Entry, other: &Entry) -> bool {
+    one.at.is_some() && one.at == other.at
+}
+
+/// Equal times do not say which came first, so operations that meet at one overlap: within a tick of the clock, invocations move
+/// to the front and completions to the back, as far as the order of their own process allows. Returns whether no other order
+/// lets more of them overlap, which is so unless several processes complete one operation and invoke the next in one tick.
+fn overlap_ties(entries: &mut [Entry]) -> bool {
+    let mut is_certain = true;
+    for tick in entries.chunk_by_mut(is_same_tick).filter(|tick| tick.len() > 1) {
+        // By process, the numbers of its first and last entry.
+        let mut ends: HashMap<Option<Value>, (usize, usize)> = HashMap::new();
+        for entry in &*tick {
+            ends.entry(entry.process).or_insert((entry.number, entry.number)).1 = entry.number;
+        }
+        let place = |entry: &Entry| match (entry.kind == Kind::Invoke, ends[&entry.process]) {
+            (true, (first, _)) if first == entry.number => Ordering::Less,
+            (false, (_, last)) if last == entry.number => Ordering::Greater,
+            _ => Ordering::Equal,
+        };
+        tick.sort_by_key(place);
+        let mut chained = tick.iter().filter(|entry| place(entry).is_eq()).map(|entry| entry.process);
+        let first = chained.next();
+        is_certain &= chained.all(|process| Some(process) == first);
+    }
+    is_certain
+}
+
+/// Lets every operation begin before and end after all others of the same tick, those of its own process too.
+fn widen_to_ticks(operations: &mut [Operation], entries: &[Entry]) {
+    let mut order = Vec::from_iter(0..entries.len());
+    order.sort_by_key(|&place| (entries[place].at, entries[place].kind != Kind::Invoke));
+    let mut moved = vec![0; entries.len()];
+    order.into_iter().enumerate().for_each(|(new, old)| moved[old] = new);
+    for operation in operations {
+        (operation.began, operation.ended) = (moved[operation.began], operation.ended.map(|old| moved[old]));
+    }
+}
+
+fn operations(entries: &[Entry], values: &Values) -> Result<Vec<Operation>, String> {
     // Answers alone tell enough of transactions, but not when each began.
     let has_answers_only =
         entries.iter().all(|entry| entry.kind != Kind::Invoke && entry.action == Action::Transact);
@@ -157,7 +205,8 @@ fn operations(entries: Vec<Entry>, values: &Values) -> Result<Vec<Operation>, St
     // By process, its open operation: its place, when it began, and its entry's number.
     let mut open: HashMap<Option<Value>, (usize, Option<i64>, usize)> = HashMap::new();
     for (place, entry) in entries.iter().enumerate() {
-        let &Entry { number, process, kind, what, action, key, value, at_ns } = entry;
+        let &Entry { number, process, kind, what, action, key, value, at } = entry;
+        let at_ns = at.map(|at| at.ns);
         if kind == Kind::Invoke || has_answers_only {
             let known = open.insert(process, (operations.len(), at_ns, number));
             if let Some((.., before)) = known.filter(|_| !has_answers_only) {
@@ -181,7 +230,7 @@ fn operations(entries: Vec<Entry>, values: &Values) -> Result<Vec<Operation>, St
             }
         }
         let Some((index, began_ns, _)) = open.remove(&process) else {
-            return Err(without_question(&entries, entry, &name_of(process, number, values)?));
+            return Err(without_question(entries, entry, &name_of(process, number, values)?));
         };
         let operation = &mut operations[index];
         operation.outcome = match kind {
@@ -191,7 +240,7 @@ fn operations(entries: Vec<Entry>, values: &Values) -> Result<Vec<Operation>, St
         };
         if !has_answers_only {
             operation.ended = Some(place);
-            operation.ns = at_ns.zip(began_ns).map(|(ended, began)| ended - began);
+            operation.ns = at_ns.zip(began_ns).map(|(ended, began)| ended.saturating_sub(began));
         }
     }
     Ok(operations)
@@ -206,7 +255,7 @@ fn name_of(process: Option<Value>, number: usize, values: &Values) -> Result<Str
 fn without_question(entries: &[Entry], answer: &Entry, name: &str) -> String {
     let number = answer.number;
     // In the file it stands before the answer, but its time is later.
-    let mut later = entries.iter().filter(|entry| entry.at_ns > answer.at_ns && entry.number < number);
+    let mut later = entries.iter().filter(|entry| entry.at > answer.at && entry.number < number);
     match later.find(|entry| entry.process == answer.process && entry.kind == Kind::Invoke) {
         Some(question) => format!(
             "entry {number} answers entry {}, and has an earlier time: the clock was set back, or they are of two clocks. Without \

@@ -4,6 +4,8 @@
 //! A history of operations is checked for safety.
 
 mod beside;
+mod clock;
+mod etcd_benchmark;
 mod file;
 mod histograms;
 mod history;
@@ -127,7 +129,7 @@ pub enum ImportError {
     /// Of no tool that is known.
     #[error(
         "{}: not a file that can be imported: an HdrHistogram log, a history of operations (JSON or EDN, whose entries have \
-         `process`, `type` and `f`), or a result of k6, the OpenMessaging Benchmark or YCSB", path.display()
+         `process`, `type` and `f`), or a result of etcd's benchmark, k6, the OpenMessaging Benchmark or YCSB", path.display()
     )]
     Unknown { path: PathBuf },
     /// Nothing that any tool could read.
@@ -159,9 +161,10 @@ struct Found {
 }
 
 /// By tool, in the order in which they are asked. A history may be far larger than results, and is known by its first entry.
-const READERS: [(&str, Reader); 5] = [
+const READERS: [(&str, Reader); 6] = [
     ("history of operations", history::read),
     ("YCSB", ycsb::read),
+    ("etcd benchmark", etcd_benchmark::read),
     ("k6", k6::read),
     ("OpenMessaging Benchmark", open_messaging::read),
     ("HdrHistogram log", histograms::read),

@@ -16,8 +16,8 @@ use super::store;
 
 #[derive(Args)]
 pub(super) struct Import {
-    /// An HdrHistogram log, a history of operations (JSON, or what Jepsen writes), or a result of k6, the OpenMessaging
-    /// Benchmark or YCSB; also compressed with gzip
+    /// An HdrHistogram log, a history of operations (JSON, or what Jepsen writes), or a result of etcd's benchmark, k6,
+    /// the OpenMessaging Benchmark or YCSB; also compressed with gzip
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// What the numbers are about; by default the file's name
@@ -26,7 +26,7 @@ pub(super) struct Import {
     /// Unit of the values in a histogram log, which does not tell it
     #[arg(long, value_enum, default_value_t = Unit::Ns)]
     unit: Unit,
-    /// Unit of the times in a history, if they are numbers
+    /// Unit of the times in a history, if they are numbers and the name of their field has no unit
     #[arg(long, value_enum, default_value_t = Unit::Ns)]
     time_unit: Unit,
     /// What the registers of a history held at first, as its entries have values: 0, nil, … By default it is what explains the

@@ -266,6 +266,119 @@ fn times_are_dates_or_numbers_and_all_entries_have_one() {
 }
 
 #[test]
+fn times_may_have_other_usual_names() {
+    let joined = at(["100", "300", "500", "600", "350", "400"]);
+    let read_ns = |name: &str| {
+        let text = joined.replace("\"time\"", &format!("\"{name}\""));
+        says(&text, Safe("to 3 operations"));
+        parse_with(Path::new("history"), &text, &options()).unwrap().rows[0].ns[0].1
+    };
+    for (name, ns) in [("timestamp", 50.0), ("@timestamp", 50.0), ("time_us", 50e3), ("TimestampMs", 50e6)] {
+        assert!((read_ns(name) / ns - 1.0).abs() < 0.01, "{name}");
+    }
+    says(
+        &at(["100", "300", "500", "600", "350", ""]).replace("\"time\"", "\"timestamp\""),
+        Refused("entry 6 has no `timestamp`"),
+    );
+}
+
+#[test]
+fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
+    let named = |times, name: &str| at(times).replace("\"time\"", &format!("\"{name}\""));
+    let joined = ["100", "300", "500", "600", "350", "400"];
+    says(&named(joined, "wall"), Unchecked("by `wall` its entries are in another order"));
+    let apart = named(joined, "start");
+    let apart =
+        apart.lines().map(|line| line.replace("start", if line.contains("ok") { "end" } else { "start" }));
+    says(&Vec::from_iter(apart).join("\n"), Unchecked("by `start` and `end`"));
+    // Neither a clock that agrees with the file, nor ids of operations, nor numbers that fall within a process are a doubt.
+    for numbers in
+        [["1", "2", "3", "4", "5", "6"], ["1", "1", "3", "3", "2", "2"], ["5", "9", "2", "4", "1", "3"]]
+    {
+        says(&named(numbers, "other"), Unsafe("each replaced the other"));
+    }
+}
+
+#[test]
+fn operations_that_meet_at_one_time_overlap() {
+    says(&at(["1", "2", "3", "4", "4", "5"]), Safe("to 3 operations"));
+    says(&at(["1", "2", "3", "4", "5", "5"]), Unsafe("each replaced the other"));
+    // A process knows the order of its own operations.
+    says(
+        &at(["1", "2", "3", "4", "4", "5"]).replace("\"process\":1", "\"process\":0"),
+        Unsafe("each replaced"),
+    );
+    // Seconds that are taken for nanoseconds are no ties.
+    says(&at(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"]), Unsafe("each replaced the other"));
+    let timed = |entries: &[(u32, &str, &str, &str, u32)]| {
+        let line = |(process, kind, what, value, time): &(u32, &str, &str, &str, u32)| {
+            format!("{{:process {process} :type :{kind} :f :{what} :value {value} :time {time}}}\n")
+        };
+        entries.iter().map(line).collect::<String>()
+    };
+    for (change, changed, read, empty) in
+        [("add", "1", "read", "[]"), ("txn", "[[:append x 1]]", "txn", "[[:r x []]]")]
+    {
+        let missed_at = |time| {
+            let asked = if read == "txn" { empty } else { "nil" };
+            timed(&[
+                (0, "invoke", change, changed, 1),
+                (0, "ok", change, changed, 2),
+                (1, "invoke", read, asked, time),
+                (1, "ok", read, empty, 4),
+                (1, "invoke", read, asked, 5),
+                (1, "info", read, asked, 6),
+            ])
+        };
+        let is_unsafe =
+            |time| parse_with(Path::new("history"), &missed_at(time), &options()).unwrap().is_unsafe();
+        assert_eq!((is_unsafe(2), is_unsafe(3)), (false, true), "{change}");
+    }
+    // Two processes go on within one tick: only the order in which the second reads before the first has written explains it.
+    let chained = |last_at| {
+        timed(&[
+            (0, "invoke", "write", "1", 1),
+            (1, "invoke", "read", "nil", 1),
+            (0, "ok", "write", "1", 2),
+            (0, "invoke", "read", "nil", 2),
+            (1, "ok", "read", "nil", 2),
+            (1, "invoke", "read", "nil", 2),
+            (0, "ok", "read", "1", 3),
+            (1, "ok", "read", "nil", 3),
+            (1, "invoke", "read", "nil", last_at),
+            (1, "ok", "read", if last_at == 3 { "1" } else { "nil" }, 5),
+        ])
+    };
+    says(&chained(3), Unchecked("depends on the order of entries with equal times"));
+    says(&chained(4), Unsafe("nothing came back"));
+}
+
+#[test]
+fn the_text_of_an_error_may_have_several_lines() {
+    let with = |kind: &str, more: &str| {
+        format!(
+            "0 :invoke :write 3\n0 :ok :write 3\n0 :invoke :cas [3 4]\n0 {kind} :cas [3 4] io exception\n{more}\n\
+             1 :invoke :read nil\n1 :ok :read 3"
+        )
+    };
+    for more in [
+        "Channel Pipeline closed",
+        "\tat java.lang.Thread.run(Thread.java:750)\n\n\t... 12 more",
+        "503 Service Unavailable",
+        "{:type :fail :f :read}",
+        " :cause \"timeout\"}",
+        "while it answered 7 :ok :read 9",
+    ] {
+        says(&with(":info", more), Safe("to 2 operations"));
+        says(&with(":fail", more), Safe("to 2 operations"));
+    }
+    for damaged in ["2 :invo", "2", ":ok :read 3"] {
+        says(&with(":info", damaged), Refused("line 5 is damaged or cut off"));
+    }
+    says("0 :invoke :write 3\nChannel closed\n0 :ok :write 3", Refused("line 2 is damaged or cut off"));
+}
+
+#[test]
 fn text_histories_have_faults_errors_and_numbers() {
     says(
         "0\t:invoke\t:write\t3\n0\t:info\t:write\t3\tindeterminate: after 1000 ms. It is {type=UNKNOWN, at=[{10.0.0.1:27017}]}\n\

@@ -60,6 +60,29 @@ fn ycsb_is_read_from_spreadsheets_and_json() {
 }
 
 #[test]
+fn the_benchmark_of_etcd_has_rates_percentiles_and_errors() {
+    let text = " 10000 / 10000 [====] 100.00% 2s\n\nSummary:\n  Total:\t2.0000 secs.\n  Slowest:\t0.0300 secs.\n  \
+                Fastest:\t0.0010 secs.\n  Average:\t0.0040 secs.\n  Stddev:\t0.0020 secs.\n  Requests/sec:\t4500.0000\n\n\
+                Response time histogram:\n  0.0010 [1]\t|\n  0.0300 [8999]\t|∎∎\n\nLatency distribution:\n  \
+                10% in 0.0020 secs.\n  50% in 0.0035 secs.\n  99% in 12.000 ms.\n  99.9% in 0.0250 secs.\n";
+    let imported = import_text(text).unwrap();
+    let read = row(&imported, "requests");
+    assert_eq!(
+        (imported.tool.as_str(), read.per_s, read.success),
+        ("etcd benchmark", Some(4_500.0), Some(1.0))
+    );
+    let times = Vec::from_iter(read.ns.iter().map(|(percent, ns)| (*percent, ns.round())));
+    assert_eq!(times, [(50.0, 3.5e6), (99.0, 12e6), (99.9, 25e6), (100.0, 30e6)]);
+    let errors =
+        "\nError distribution:\n  [600]\tetcdserver: too many requests\n  [400]\t[::1]:2379: 5% in use\n";
+    let two = import_text(&format!("{text}{errors}{text}")).unwrap();
+    assert_eq!((two.rows[0].success, row(&two, "requests, result 2").success), (Some(0.9), Some(1.0)));
+    assert!(import_text(errors).unwrap_err().contains("no request succeeded"));
+    assert!(import_text(&text[..text.len() - 9]).unwrap_err().contains("line 19 is damaged or cut off"));
+    assert!(import_text(text.split("Requests/sec").next().unwrap()).unwrap_err().contains("is it cut off?"));
+}
+
+#[test]
 fn k6_2_lists_its_metrics() {
     let text = r#"{"version": "1.0.0", "config": {"duration": 10.0}, "results": {"metrics": [
         {"name": "http_reqs", "type": "counter", "values": {"count": 1000}},

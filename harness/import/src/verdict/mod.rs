@@ -82,8 +82,8 @@ const OTHERWISE: &str = "what was read is written otherwise than what was put th
 /// Objects of which it is said what they are supposed to have held.
 const MOST_SUPPOSED: usize = 3;
 
-/// Checks what the operations are about, if it is known.
-pub(super) fn judge(operations: Vec<Operation>, options: &Options, mut values: Values) -> Verdict {
+/// Checks what the operations are about, if it is known. The values come back for another check.
+pub(super) fn judge(operations: Vec<Operation>, options: &Options, mut values: Values) -> (Verdict, Values) {
     let initial = options.initial.as_deref().map(|text| match Entries::of_edn(text).value() {
         Some(Ok(form)) => values.add(&form),
         _ => values.add_text(text),
@@ -98,7 +98,7 @@ pub(super) fn judge(operations: Vec<Operation>, options: &Options, mut values: V
     } else {
         judge.objects(operations);
     }
-    judge.verdict
+    (judge.verdict, judge.values)
 }
 
 impl Judge {

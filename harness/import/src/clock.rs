@@ -1,0 +1,156 @@
+//! The times of a history: which field has them, and whether a field that is not read as times may be a clock.
+
+use std::collections::HashMap;
+
+use super::moment::date_ns;
+use super::notation::Form;
+use super::values::Value;
+
+/// What the field of times may be called, without capitals and separators. A unit may follow.
+const NAMES: [&str; 2] = ["timestamp", "time"];
+/// Ends of such a name, with the nanoseconds in their unit.
+const UNITS: [(&[&str], f64); 4] = [
+    (&["ns", "nanos"], 1.0),
+    (&["us", "micros"], 1e3),
+    (&["ms", "millis"], 1e6),
+    (&["sec", "secs", "seconds"], 1e9),
+];
+/// Fields that have a meaning, and so are no clock.
+const UNDERSTOOD: [&str; 5] = ["process", "type", "f", "key", "value"];
+/// Fields of invocations, and of completions, that are watched for being a clock.
+const MOST_WATCHED: usize = 8;
+
+/// A time. Times that differ in the file differ here, even if they are read in too small a unit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Time {
+    pub(super) ns: i64,
+    billionths_of_ns: u32,
+}
+
+impl Time {
+    /// A number, also as text, or a date.
+    fn of(time: &Form, ns_per_time: f64) -> Option<Time> {
+        let text = match time {
+            Form::Number(number) => number,
+            Form::Text(text) => text.trim(),
+            _ => return None,
+        };
+        let whole = |ns| Time { ns, billionths_of_ns: 0 };
+        if let Ok(number) = text.parse::<i64>() {
+            return number.checked_mul(ns_per_time as i64).map(whole);
+        }
+        date_ns(text).map(whole).or_else(|| {
+            let ns = text.parse::<f64>().ok()? * ns_per_time;
+            let time = Time { ns: ns.floor() as i64, billionths_of_ns: ((ns - ns.floor()) * 1e9) as u32 };
+            (ns.abs() < i64::MAX as f64).then_some(time)
+        })
+    }
+}
+
+/// The field that has the times of a history.
+pub(super) struct Clock {
+    pub(super) field: String,
+    ns_per_time: f64,
+}
+
+impl Clock {
+    /// By the first entry of a client. The unit in the field's name overrides the one that was given.
+    pub(super) fn of(first: &Form, ns_per_time: f64) -> Clock {
+        let known = |(name, time): (&str, &Form)| {
+            let plain = name.replace(['_', '-', '@'], "").to_ascii_lowercase();
+            let ns_per_time = match NAMES.iter().find_map(|known| plain.strip_prefix(known))? {
+                "" => ns_per_time,
+                unit => UNITS.iter().find(|(names, _)| names.contains(&unit))?.1,
+            };
+            Time::of(time, ns_per_time).map(|_| Clock { field: name.into(), ns_per_time })
+        };
+        let other = fields(first).find_map(known).filter(|_| first.field("time").is_none());
+        other.unwrap_or(Clock { field: "time".into(), ns_per_time })
+    }
+
+    /// The time of entry `number`, if it has one.
+    pub(super) fn time_of(&self, number: usize, entry: &Form) -> Result<Option<Time>, String> {
+        let read = |time| {
+            Time::of(time, self.ns_per_time).ok_or_else(|| {
+                let field = &self.field;
+                format!(
+                    "entry {number}: its `{field}` is neither a number nor a date like 2026-12-23T18:00:00Z"
+                )
+            })
+        };
+        entry.field(&self.field).filter(|time| **time != Form::Nil).map(read).transpose()
+    }
+}
+
+fn fields<'a>(entry: &'a Form) -> impl Iterator<Item = (&'a str, &'a Form<'a>)> {
+    let pairs = if let Form::Map(pairs) = entry { &pairs[..] } else { &[] };
+    pairs
+        .iter()
+        .filter_map(|(name, value)| if let Form::Text(name) = name { Some((&**name, value)) } else { None })
+}
+
+/// The numbers and dates of a history without times. If some of them behave like a clock and contradict the order of the file,
+/// that order can't be trusted: the logs of several clients may have been joined.
+#[derive(Default)]
+pub(super) struct Suspects {
+    /// Of each entry its process, and whether it is an invocation.
+    entries: Vec<(Option<Value>, bool)>,
+    /// Of completions, and of invocations: the fields that all of them have.
+    columns: [Option<Vec<Column>>; 2],
+}
+
+struct Column {
+    field: String,
+    times: Vec<Time>,
+}
+
+impl Suspects {
+    pub(super) fn add(&mut self, entry: &Form, process: Option<Value>, is_invocation: bool) {
+        self.entries.push((process, is_invocation));
+        let columns = self.columns[usize::from(is_invocation)].get_or_insert_with(|| {
+            let is_watched = |(name, time): &(&str, &Form)| {
+                !UNDERSTOOD.iter().any(|known| name.eq_ignore_ascii_case(known))
+                    && Time::of(time, 1.0).is_some()
+            };
+            let watched = fields(entry).filter(is_watched).take(MOST_WATCHED);
+            watched.map(|(name, _)| Column { field: name.into(), times: Vec::new() }).collect()
+        });
+        columns.retain_mut(|column| {
+            let time = entry.field(&column.field).and_then(|time| Time::of(time, 1.0));
+            column.times.extend(time);
+            time.is_some()
+        });
+    }
+
+    /// Why the order of the file is in doubt, if it is.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let [Some(ends), Some(starts)] = &self.columns else { return None };
+        let mut pairs = starts.iter().flat_map(|start| ends.iter().map(move |end| (start, end)));
+        let (start, end) = pairs.find(|(start, end)| self.is_contrary_clock(start, end))?;
+        let named = match start.field == end.field {
+            true => format!("`{}`", start.field),
+            false => format!("`{}` and `{}`", start.field, end.field),
+        };
+        Some(format!(
+            "the history: by {named} its entries are in another order than in the file. Rename that to `time` if it is a \
+             time, or else remove it"
+        ))
+    }
+
+    /// Whether the numbers never fall within a process, rise during some operation, and fall somewhere in the file.
+    fn is_contrary_clock(&self, start: &Column, end: &Column) -> bool {
+        let mut columns = [end.times.iter(), start.times.iter()];
+        let mut latest: HashMap<Option<Value>, Time> = HashMap::new();
+        let (mut before, mut rises, mut falls) = (None, false, false);
+        for &(process, is_invocation) in &self.entries {
+            let Some(&time) = columns[usize::from(is_invocation)].next() else { return false };
+            match latest.insert(process, time) {
+                Some(own) if time < own => return false,
+                Some(own) => rises |= !is_invocation && time > own,
+                None => {}
+            }
+            falls |= before.replace(time).is_some_and(|before| time < before);
+        }
+        rises && falls
+    }
+}
