@@ -99,6 +99,13 @@ pub(crate) fn shown(value: &str) -> String {
     shown
 }
 
+/// Text for a cell of a CSV file. Spreadsheets take a cell that begins with one of these signs for a formula, unless an apostrophe
+/// stands in front. Numbers do not need it, and would no longer be numbers.
+pub fn for_spreadsheets(text: &str) -> String {
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    if is_formula || text.starts_with(['\t', '\r', '\n']) { format!("'{text}") } else { text.into() }
+}
+
 /// `println!` for a reader that may go away.
 #[macro_export]
 macro_rules! say {
@@ -136,6 +143,14 @@ mod tests {
         std::fs::write(folder.path().join(".cargo/config.toml"), "[alias] # ours\nmy-suite = \"run --\"\n")
             .unwrap();
         assert!(knows(&inner, "cargo my-suite") && !knows(&inner, "cargo other-suite"));
+    }
+
+    #[test]
+    fn text_is_no_formula_in_a_spreadsheet() {
+        for formula in ["=1+1", "+1", "-A1", "@SUM(A1)", " =1", "\t1", "＝1"] {
+            assert_eq!(for_spreadsheets(formula), format!("'{formula}"));
+        }
+        assert_eq!(["raft-rs", ""].map(for_spreadsheets), ["raft-rs", ""]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::ValueEnum;
+use consensus_bench_data::output::for_spreadsheets;
 use consensus_bench_data::results::Metric;
 
 use super::{Entry, Filter, History, HistoryError, Summary, metrics_of};
@@ -112,21 +113,21 @@ fn line(entry: &Summary, metric: Option<&Metric>) -> [String; HEADS.len()] {
     [
         entry.id.to_string(),
         timestamp(entry.recorded_unix_ms),
-        entry.namespace.clone(),
-        entry.key.clone(),
-        entry.scenario.clone(),
-        entry.protocol.clone(),
-        entry.run_id.clone(),
-        entry.commit.clone().unwrap_or_default(),
-        entry.fingerprint.clone(),
-        entry.outcome.clone(),
+        for_spreadsheets(&entry.namespace),
+        for_spreadsheets(&entry.key),
+        for_spreadsheets(&entry.scenario),
+        for_spreadsheets(&entry.protocol),
+        for_spreadsheets(&entry.run_id),
+        for_spreadsheets(entry.commit.as_deref().unwrap_or_default()),
+        for_spreadsheets(&entry.fingerprint),
+        for_spreadsheets(&entry.outcome),
         entry.disturbed.to_string(),
         entry.pinned.to_string(),
         entry.expires_unix_ms.map(timestamp).unwrap_or_default(),
-        metric.map(|metric| metric.name.clone()).unwrap_or_default(),
+        metric.map(|metric| for_spreadsheets(&metric.name)).unwrap_or_default(),
         number(metric.map(|metric| metric.value)),
         number(metric.and_then(|metric| metric.lower)),
         number(metric.and_then(|metric| metric.upper)),
-        metric.map(|metric| metric.unit.clone()).unwrap_or_default(),
+        metric.map(|metric| for_spreadsheets(&metric.unit)).unwrap_or_default(),
     ]
 }

@@ -75,6 +75,17 @@ fn ids(history: &History, filter: &Filter) -> Vec<i64> {
 }
 
 #[test]
+fn the_csv_guards_text_and_leaves_numbers_as_they_are() {
+    let place = Place::new();
+    let mut history = place.open();
+    history.record(&run(), &result_of("=cmd()", "-A1", -5.0), &in_namespace("-B2")).unwrap();
+    let csv = history.export(&Filter::default(), ExportFormat::Csv).unwrap();
+    assert!([",'-B2,", ",'-A1,", ",'=cmd(),", ",-5,"].iter().all(|cell| csv.contains(cell)), "{csv}");
+    let is_formula = |cell: &str| cell.starts_with(['=', '-']) && cell.parse::<f64>().is_err();
+    assert!(!csv.split([',', '\n']).any(is_formula), "{csv}");
+}
+
+#[test]
 fn an_entry_says_where_it_is_from_and_when_it_goes() {
     let place = Place::new();
     let mut history = place.open();

@@ -1,5 +1,7 @@
 //! The data of every chart for other tools: CSV with a line for each point, and JSON with everything.
 
+use consensus_bench_data::output::for_spreadsheets;
+
 use super::charts::chart::{Card, ChartData, View};
 use super::charts::{cards, svg::shown};
 use super::material::Material;
@@ -43,17 +45,21 @@ fn csv(chart: &ChartData) -> String {
     for series in &chart.series {
         for point in &series.points {
             let value = |value: f64, axis: &super::charts::chart::Axis| {
-                if axis.categories.is_empty() { value.to_string() } else { shown(value, axis) }
+                if axis.categories.is_empty() {
+                    value.to_string()
+                } else {
+                    for_spreadsheets(&shown(value, axis))
+                }
             };
             let end = |end: Option<f64>| end.map(|end| end.to_string()).unwrap_or_default();
             let record = [
-                series.name.clone(),
-                series.protocol.clone().unwrap_or_default(),
+                for_spreadsheets(&series.name),
+                for_spreadsheets(series.protocol.as_deref().unwrap_or_default()),
                 value(point.x, &chart.x),
                 value(point.y, &chart.y),
                 end(point.lower),
                 end(point.upper),
-                point.note.clone(),
+                for_spreadsheets(&point.note),
             ];
             writer.write_record(record).ok();
         }
@@ -63,4 +69,24 @@ fn csv(chart: &ChartData) -> String {
 
 fn head(axis: &str, label: &str, unit: &str) -> String {
     if unit.is_empty() { format!("{axis}: {label}") } else { format!("{axis}: {label} [{unit}]") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::samples;
+
+    #[test]
+    fn names_are_no_formulas_and_numbers_stay_numbers() {
+        let mut chart = cards(&samples::material(), ALL).remove(0).views.remove(0).chart;
+        (chart.x.categories, chart.y.categories) = (vec!["@category".into()], Vec::new());
+        chart.series.truncate(1);
+        let series = &mut chart.series[0];
+        (series.name, series.protocol) = ("-series".into(), Some("=protocol".into()));
+        series.points.truncate(1);
+        let point = &mut series.points[0];
+        (point.x, point.y, point.lower, point.upper) = (0.0, -2.5, Some(-3.0), None);
+        point.note = "+note".into();
+        assert_eq!(csv(&chart).lines().nth(1), Some("'-series,'=protocol,'@category,-2.5,-3,,'+note"));
+    }
 }
