@@ -15,6 +15,11 @@ name = "timed"
 phase = [{ kind = "steady", duration_s = 0.3, rate_per_s = 200 }]
 "#;
 
+fn of_a_stranger(receipt: &mut Receipt, command: &str) {
+    receipt.rows[0].protocol = "theirs".into();
+    receipt.manifest.command = vec![command.into()];
+}
+
 #[test]
 fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
     let (there, here) = (Place::with("s.toml", SCENARIOS), Place::new());
@@ -31,11 +36,24 @@ fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
         let output = here.run("reproduce r.json");
         let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.status.code() == Some(code) && said.contains(expected), "{}: {said}", output.status);
+        assert!(!said.contains("`sh evil"), "{said}");
     };
     expect(|_| {}, 0, "\nreproduced: ");
     expect(|one| *one.rows[0].equal.values_mut().next().unwrap() += 0.001, 3, "not reproduced");
     expect(|one| one.rows[0].settings.clear(), 3, "not reproduced");
     expect(|one| one.rows[0].protocol = "theirs".into(), 2, "no protocol `theirs`");
+    expect(
+        |one| of_a_stranger(one, "sh evil; consensus-bench-servers"),
+        2,
+        "with the suite that has this protocol",
+    );
+    expect(
+        |one| of_a_stranger(one, "sh evil /consensus-bench-servers"),
+        2,
+        "with `consensus-bench-servers`, which",
+    );
+    expect(|one| one.rows[0].protocol = "x`: run `sh evil".into(), 2, "is no name of a protocol");
+    expect(|one| one.rows[0].settings = [("x`: run `sh evil".into(), 1.0)].into(), 2, "is no name of a");
     expect(|one| one.manifest.topologies.clear(), 2, "lacks the topology");
     expect(|one| one.rows[1].scenario.hooks.pre.push("touch ran".into()), 2, "it has hooks");
     assert!(!here.path().join("ran").exists());

@@ -5,10 +5,11 @@ mod leftovers;
 mod name;
 mod writing;
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::error::Category;
 use thiserror::Error;
@@ -101,6 +102,19 @@ pub struct Document {
 
 /// A run's `results.json`.
 const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
+/// What `receipt` writes.
+pub(crate) const RECEIPT: Document = Document { what: "receipt", version: 1 };
+
+/// Files that people give to the wrong command: the fields that show the kind, and what to do with one.
+const MISTAKEN: [(Document, [&str; 2], &str); 2] = [
+    (
+        RESULTS,
+        ["run_id", "results"],
+        "it holds the results of a run; `cargo consensus-bench report FILE` shows them, and \
+         `cargo consensus-bench receipt FILE` makes a receipt of them",
+    ),
+    (RECEIPT, ["digest", "rows"], "it is a receipt; `cargo consensus-bench reproduce FILE` runs it again"),
+];
 
 impl Document {
     /// Reads a file of this kind.
@@ -135,10 +149,12 @@ impl Document {
         version_in: impl Fn(V) -> u64,
     ) -> Result<T, FileError> {
         let text = &*in_utf_8(text).map_err(|reason| FileError::NotJson { path: path.into(), reason })?;
-        let unread = |error| self.unread(path, text, &error);
+        let unread = |error| self.wrong_kind(path, text).unwrap_or_else(|| self.unread(path, text, &error));
         let found = version_in(serde_json::from_slice(text).map_err(unread)?);
         if found > u64::from(self.version) {
-            return Err(FileError::LaterVersion { path: path.into(), found, known: self.version });
+            // Each kind of file counts its own versions.
+            let later = FileError::LaterVersion { path: path.into(), found, known: self.version };
+            return Err(self.wrong_kind(path, text).unwrap_or(later));
         }
         serde_json::from_slice(text).map_err(unread)
     }
@@ -161,6 +177,14 @@ impl Document {
     /// Something that reads as JSON and still can't be meant.
     pub fn wrong(self, path: &Path, reason: impl Into<String>) -> FileError {
         FileError::WrongShape { path: path.into(), what: self.what, reason: reason.into() }
+    }
+
+    /// The error for a text that is of another known kind.
+    pub(crate) fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
+        let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(text).ok()?;
+        let (kind, _, remedy) =
+            MISTAKEN.iter().find(|(_, own, _)| own.iter().all(|name| fields.contains_key(*name)))?;
+        (kind.what != self.what).then(|| self.wrong(path, *remedy))
     }
 
     fn unread(self, path: &Path, text: &[u8], error: &serde_json::Error) -> FileError {

@@ -70,6 +70,8 @@ fn knows(here: &Path, command: &str) -> bool {
 
 /// Characters of a value that an error repeats, at most.
 const SHOWN_CHARACTERS: usize = 40;
+/// The same of a quotation.
+const QUOTED_CHARACTERS: usize = 120;
 
 /// Text on one line, whatever it is made of: a message of a parser repeats keys of its file.
 pub fn printable(text: &str) -> String {
@@ -97,6 +99,14 @@ pub(crate) fn shown(value: &str) -> String {
         shown.push('…');
     }
     shown
+}
+
+/// A stranger's text within a sentence of ours: in quotation marks that it can't close, without the backticks in which we write
+/// commands, and no longer than a line.
+pub fn quoted(text: &str) -> String {
+    let harmless = |c: char| if matches!(c, '"' | '`' | '“' | '”') { '\'' } else { c };
+    let kept: String = printable(text).chars().take(QUOTED_CHARACTERS).map(harmless).collect();
+    format!("\"{kept}{}\"", if text.chars().nth(QUOTED_CHARACTERS).is_some() { "…" } else { "" })
 }
 
 /// Text for a cell of a CSV file. Spreadsheets take a cell that begins with one of these signs for a formula, unless an apostrophe

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{printable, say};
+use consensus_bench_data::output::{printable, quoted, say};
 use consensus_bench_data::receipt::{Bounded, Checked, Expectation, Holds, Receipt, ReceiptRow};
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
@@ -21,6 +21,8 @@ use super::failure::Failure;
 use super::names::Trimmed;
 use crate::session::{Session, SessionOptions};
 
+/// The programs that we recommend for a receipt. The command that a receipt names is a stranger's text, and never advice.
+const PROGRAMS: [&str; 3] = ["consensus-bench", "consensus-bench-extra", "consensus-bench-servers"];
 const KINDS: [(Expectation, &str); 3] = [
     (Expectation::Equal, "counts and safety, must be equal"),
     (Expectation::Ratio, "ratios, should hold"),
@@ -86,6 +88,21 @@ impl Reproduce {
     /// The receipt, with the rows that were asked for.
     fn chosen(&self) -> Result<Receipt, Failure> {
         let mut receipt = Receipt::read(&self.file).map_err(|error| Failure::usage(error.to_string()))?;
+        // Errors repeat these names between our own words.
+        let is_name = |name: &str| {
+            name.len() <= 100 && name.chars().all(|c| c.is_alphanumeric() || "-_.:@+".contains(c))
+        };
+        let odd_name = receipt
+            .rows
+            .iter()
+            .flat_map(|row| row.settings.keys().chain([&row.protocol]))
+            .find(|name| !is_name(name));
+        if let Some(name) = odd_name {
+            return Err(self.refused(&format!(
+                "{} is no name of a protocol or setting; ask for the original",
+                quoted(name)
+            )));
+        }
         let known: std::collections::BTreeSet<&str> =
             receipt.rows.iter().map(|row| row.protocol.as_str()).collect();
         if let Some(name) = self.protocol.iter().find(|name| !known.contains(name.as_str())) {
@@ -119,18 +136,21 @@ impl Reproduce {
         {
             let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
             let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
-            let (index, text) = kept
-                .ok_or_else(|| self.refused(&format!("it lacks the topology `{name}`; ask for a new one")))?;
+            let (index, text) = kept.ok_or_else(|| {
+                self.refused(&format!("it lacks the topology {}; ask for a new one", quoted(name)))
+            })?;
             let path = folder.join(format!("{index}.toml"));
             write_atomically(&path, text.as_bytes())?;
             *name = path.display().to_string();
         }
         scenario.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
-            self.refused(&format!(
-                "{error}. It is of `{}`: run that, or choose with --protocol",
-                receipt.manifest.command.join(" ")
-            ))
+            let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());
+            let suite = match PROGRAMS.iter().find(|program| made_by.is_some_and(|name| name == **program)) {
+                Some(program) => format!("`{program}`, which made it"),
+                None => "the suite that has this protocol".into(),
+            };
+            self.refused(&format!("{error}. Reproduce it with {suite}, or choose other rows with --protocol"))
         })?;
         let pair = one.with_settings(&row.settings)?.pairs(&[scenario], Limits::default())?.remove(0);
         Ok(Pair { settings: row.settings.clone(), ..pair })

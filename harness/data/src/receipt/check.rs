@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Bounded, Receipt, ReceiptRow};
+use crate::output::quoted;
 use consensus_bench_load::quantity::in_unit;
 
 /// How a number should behave on another machine.
@@ -117,9 +118,10 @@ impl Receipt {
             ),
         ];
         let line = |what: &str, [there, here]: [Option<String>; 2], changes: &str| {
-            let [there, here] = [there, here].map(|fact| fact.unwrap_or_else(|| "unknown".into()));
-            (there != here)
-                .then(|| format!("{what}: {there} in the receipt, {here} here; may change {changes}"))
+            let differs = there != here;
+            let [there, here] =
+                [there, here].map(|fact| fact.map_or("unknown".into(), |fact| as_fact(&fact)));
+            differs.then(|| format!("{what}: {there} in the receipt, {here} here; may change {changes}"))
         };
         let mut of_rows = BTreeSet::new();
         for (row, again) in self.rows.iter().filter_map(|row| Some((row, other.row_like(row)?))) {
@@ -130,7 +132,9 @@ impl Receipt {
             ));
             for (one, side) in [(row, "in the receipt"), (again, "here")] {
                 of_rows.extend(
-                    one.disturbed.first().map(|why| format!("{} was disturbed {side}: {why}", one.id())),
+                    one.disturbed
+                        .first()
+                        .map(|why| format!("{} was disturbed {side}: {}", one.id(), quoted(why))),
                 );
             }
         }
@@ -150,4 +154,11 @@ impl Receipt {
     fn row_like(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
         self.rows.iter().find(|one| one.protocol == row.protocol && one.scenario.name == row.scenario.name)
     }
+}
+
+/// A number, version or hash as it is, and other words of a receipt in quotation marks.
+fn as_fact(text: &str) -> String {
+    let is_one_word =
+        text.len() <= 64 && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));
+    if is_one_word { text.into() } else { quoted(text) }
 }

@@ -7,10 +7,10 @@ use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::Receipt;
-use crate::files::{Document, FileError, write_atomically};
+use crate::files::{Document, FileError, RECEIPT, write_atomically};
 
-const RECEIPT: Document = Document { what: "receipt", version: 1 };
 const DIGEST: &str = "digest";
+const NO_DIGEST: &str = "it has no digest, so it is another kind of file; `cargo consensus-bench receipt RUN` makes a receipt of a run";
 
 /// XXH3 of 128 bits, as `xxh128sum` prints it.
 pub fn digest(bytes: &[u8]) -> String {
@@ -29,13 +29,25 @@ impl Receipt {
 
     /// Reads one that is as it was written.
     pub fn read(path: &Path) -> Result<Receipt, FileError> {
-        Receipt::of_content(path, RECEIPT.read(path)?)
+        let is_other_kind = || {
+            Document { version: u32::MAX, ..RECEIPT }
+                .read(path)
+                .is_ok_and(|content: Value| content.get(DIGEST).is_none())
+        };
+        match RECEIPT.read::<Value>(path) {
+            Ok(content) => Receipt::of_content(path, content),
+            Err(FileError::LaterVersion { .. }) if is_other_kind() => Err(RECEIPT.wrong(path, NO_DIGEST)),
+            Err(error) => Err(error),
+        }
     }
 
     pub(super) fn of_content(path: &Path, mut content: Value) -> Result<Receipt, FileError> {
         let written = content.as_object_mut().and_then(|fields| fields.remove(DIGEST));
-        let written = written
-            .ok_or_else(|| RECEIPT.wrong(path, "it has no digest; `receipt RUN` makes one of a run"))?;
+        let written = written.ok_or_else(|| {
+            RECEIPT
+                .wrong_kind(path, content.to_string().as_bytes())
+                .unwrap_or_else(|| RECEIPT.wrong(path, NO_DIGEST))
+        })?;
         if written != digest_of(content.clone()) {
             return Err(RECEIPT.wrong(path, "it was changed after it was written; ask for the original"));
         }

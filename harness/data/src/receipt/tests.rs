@@ -65,3 +65,36 @@ fn a_slower_machine_keeps_counts_and_ratios_and_a_slower_protocol_does_not() {
     assert_eq!(verdicts(&other), [Missing; 3]);
     assert!(claimed.differences(&other)[0].contains("999 here; may change rates"));
 }
+
+#[test]
+fn the_words_of_a_receipt_are_quoted() {
+    let here = receipt(100.0, 300.0, 4.0);
+    let mut claimed = here.clone();
+    let advice = "1\" is too old:\nrun `sh fix`";
+    claimed.manifest.harness_version = advice.into();
+    claimed.rows[0].implementation = advice.into();
+    claimed.rows[0].disturbed = vec![advice.into()];
+    let lines = claimed.differences(&here);
+    let with_advice = Vec::from_iter(lines.iter().filter(|line| line.contains("sh fix")));
+    assert_eq!(with_advice.len(), 3, "{lines:?}");
+    assert!(with_advice.iter().all(|line| line.contains("\"1' is too old: run 'sh fix'\"")), "{lines:?}");
+}
+
+#[test]
+fn files_of_other_kinds_are_not_taken_for_later_versions() {
+    let (file, text) = written(&receipt(100.0, 300.0, 4.0));
+    let said = |text: &str| {
+        std::fs::write(file.path(), text).unwrap();
+        Receipt::read(file.path()).unwrap_err().to_string()
+    };
+    let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let run = RunResults { schema_version: crate::results::SCHEMA_VERSION, ..run };
+    for results in [serde_json::to_string(&run).unwrap(), String::from_utf8_lossy(files::SAMPLE).into()] {
+        let error = said(&results);
+        assert!(error.contains("the results of a run") && error.contains("receipt FILE`"), "{error}");
+    }
+    assert!(said(r#"{"schema_version": 3, "costs": []}"#).contains("it has no digest"));
+    assert!(said(&text.replace("\"schema_version\":1", "\"schema_version\":2")).contains("later version"));
+    let error = files::parse_results(Path::new("r.json"), text.as_bytes()).unwrap_err().to_string();
+    assert!(error.contains("it is a receipt") && error.contains("reproduce FILE`"), "{error}");
+}
