@@ -239,8 +239,40 @@ pub fn main(suite: &Suite) -> ExitCode {
     if let Some(answered) = answer::take_over(suite) {
         return answered;
     }
+    run_command(suite, with_own_examples(Arguments::command()).get_matches())
+}
+
+/// Runs the command line of a suite that depends on flags of its own. They are accepted before and after every subcommand, and
+/// its help lists them.
+///
+/// `suite` gets the flags of the program and of each subcommand in the order in which they were typed, or none in a child process
+/// of a run. Its error is printed as one of usage.
+pub fn main_with_flags<Flags: clap::Args>(
+    suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
+) -> ExitCode {
+    let is_child = std::env::var_os(consensus_bench_data::child::VARIABLE).is_some();
+    let matches =
+        (!is_child).then(|| with_flags::<Flags>(with_own_examples(Arguments::command())).get_matches());
+    let levels = std::iter::successors(matches.as_ref(), |level| Some(level.subcommand()?.1));
+    let flags = levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(|error| error.exit()));
+    match (suite(flags.collect()), matches) {
+        (Ok(suite), Some(matches)) => run_command(&suite, matches),
+        (Ok(suite), None) => main(&suite),
+        (Err(error), _) => {
+            eprintln!("error: {}", printable(&error));
+            ExitCode::from(consensus_bench_data::exit::EXIT_USAGE)
+        }
+    }
+}
+
+/// Not as global arguments, of which clap keeps only the values of one subcommand.
+fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
+    let own = Flags::augment_args(clap::Command::new("flags"));
+    command.args(own.get_arguments().cloned()).mut_subcommands(with_flags::<Flags>)
+}
+
+fn run_command(suite: &Suite, mut matches: clap::ArgMatches) -> ExitCode {
     fit_terminal();
-    let mut matches = with_own_examples(Arguments::command()).get_matches();
     let arguments = Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit());
     let mut command = arguments.command;
     names::settle(&mut command, suite);

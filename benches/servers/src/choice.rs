@@ -1,16 +1,18 @@
-//! Which servers are measured: flags that the harness's own command line does not know.
+//! Which servers are measured: the flags that this suite adds to the command line and to bench targets.
 //!
 //! `--program NAME=FILE` names a program, `--endpoints NAME=HOST:PORT,…` a cluster that others run. NAME is a product, or a
 //! product and a word for this one: `etcd-next` is measured beside `etcd`.
 //!
 //! The choice is passed on in the environment, so that every process of a run has it: this program starts itself again
-//! without the flags.
+//! with the variables set.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
+use clap::Parser;
 use consensus_bench::place::{ARGUMENTS, PROGRAMS, typed_arguments};
 use protocol_live::{Access, Running, endpoints};
 
@@ -19,6 +21,27 @@ const PROGRAM: (&str, &str) = ("--program", PROGRAMS);
 const ENDPOINTS: (&str, &str) = ("--endpoints", "CONSENSUS_BENCH_ENDPOINTS_");
 /// Nobody loads a cluster in use by a slip.
 const YES: (&str, &str) = ("--yes-load-this-cluster", "CONSENSUS_BENCH_YES_LOAD_THIS_CLUSTER");
+
+/// The flags that choose servers.
+#[derive(Debug, Parser)]
+#[command(no_binary_name = true)]
+pub(crate) struct Flags {
+    /// A server's program, if not the installed one. NAME is a server, or a server and a word (etcd-next) to measure it beside the
+    /// installed one
+    #[arg(id = "server_program", long = "program", value_name = "NAME=FILE", value_parser = program, help_heading = HEADING)]
+    programs: Vec<Variable>,
+    /// A cluster that is already running, instead of one that is started here. NAME is as for --program
+    #[arg(id = "server_endpoints", long = "endpoints", value_name = "NAME=HOST:PORT,…", value_parser = cluster, help_heading = HEADING)]
+    clusters: Vec<Variable>,
+    /// Allows writing to the clusters of --endpoints
+    #[arg(long, overrides_with = "yes_load_this_cluster", help_heading = HEADING)]
+    yes_load_this_cluster: bool,
+}
+
+const HEADING: &str = "Servers";
+
+/// A variable of the environment, with its value.
+type Variable = (String, OsString);
 
 /// Where the nodes of a server come from.
 #[derive(Clone, Debug)]
@@ -34,17 +57,28 @@ pub(crate) struct Choice {
 }
 
 impl Choice {
-    /// That of the environment, after that of the command line was put there.
-    pub(crate) fn made(products: &[&str]) -> Result<Choice, String> {
-        let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-        let (mut variables, others) = split(arguments, products)?;
-        if !variables.is_empty() {
-            let typed = serde_json::to_string(&typed_arguments()).unwrap_or_default();
-            variables.push((ARGUMENTS.into(), typed.into()));
-            let itself = std::env::current_exe().map_err(|error| format!("this program: {error}"))?;
-            let error = Command::new(itself).args(others).envs(variables).exec();
-            return Err(format!("this program: {error}"));
+    /// That of the environment, after that of the flags was put there.
+    pub(crate) fn of_command_line(flags: Vec<Flags>) -> Result<Choice, String> {
+        let variables = variables(flags);
+        if variables.iter().any(|(name, value)| std::env::var_os(name).as_ref() != Some(value)) {
+            return Err(start_again(std::env::args_os().skip(1).collect(), variables));
         }
+        Choice::of_environment()
+    }
+
+    /// The same for a bench target. Criterion reads its arguments and refuses our flags, so it starts again without them.
+    pub(crate) fn of_bench_target() -> Result<Choice, String> {
+        let (ours, others) = split(std::env::args_os().skip(1));
+        if !ours.is_empty() {
+            let mut variables = variables(vec![Flags::parse_from(ours)]);
+            let typed = serde_json::to_string(&typed_arguments()).unwrap_or_default();
+            variables.insert(ARGUMENTS.into(), typed.into());
+            return Err(start_again(others, variables));
+        }
+        Choice::of_environment()
+    }
+
+    fn of_environment() -> Result<Choice, String> {
         let mut variables: Vec<(String, String)> = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
@@ -90,81 +124,108 @@ fn is_of(name: &str, product: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || (rest.starts_with('-') && rest.len() > 1))
 }
 
-type Variables = Vec<(String, OsString)>;
-
-/// The variables for flags of this module, and the other arguments.
-fn split(arguments: Vec<OsString>, products: &[&str]) -> Result<(Variables, Vec<OsString>), String> {
-    let (mut variables, mut others) = (Variables::new(), Vec::new());
-    let mut arguments = arguments.into_iter();
-    while let Some(argument) = arguments.next() {
-        let text = argument.to_string_lossy();
-        if text == YES.0 {
-            variables.push((YES.1.into(), "1".into()));
-            continue;
-        }
-        let (name, value) = text.split_once('=').map_or((&*text, None), |(name, value)| (name, Some(value)));
-        let Some((flag, prefix)) = [PROGRAM, ENDPOINTS].into_iter().find(|(flag, _)| *flag == name) else {
-            others.push(argument);
-            continue;
-        };
-        let value = match value {
-            Some(value) => value.to_string(),
-            None => {
-                let next = arguments.next().ok_or_else(|| format!("{flag} needs NAME=VALUE"))?;
-                next.to_string_lossy().into_owned()
-            }
-        };
-        let (name, value) = named(flag, &value, products)?;
-        let value = if flag == PROGRAM.0 { program(&name, value)?.into() } else { value.into() };
-        variables.push((format!("{prefix}{}", name.to_uppercase()), value));
-    }
-    Ok((variables, others))
+/// Of two values for one name the later one counts.
+fn variables(flags: Vec<Flags>) -> BTreeMap<String, OsString> {
+    let of = |flags: Flags| {
+        let yes = flags.yes_load_this_cluster.then(|| (YES.1.into(), "1".into()));
+        flags.programs.into_iter().chain(flags.clusters).chain(yes)
+    };
+    flags.into_iter().flat_map(of).collect()
 }
 
-/// `NAME=VALUE`, whose name is that of a product or begins with it.
-fn named<'a>(flag: &str, text: &'a str, products: &[&str]) -> Result<(String, &'a str), String> {
-    let (name, value) = text.split_once('=').ok_or_else(|| format!("{flag} {text} is not NAME=VALUE"))?;
+/// Replaces this process, or returns why it could not.
+fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
+    let error = match std::env::current_exe() {
+        // Hints name the program as it was called.
+        Ok(itself) => Command::new(&itself)
+            .arg0(std::env::args_os().next().unwrap_or(itself.into()))
+            .args(arguments)
+            .envs(variables)
+            .exec(),
+        Err(error) => error,
+    };
+    format!("this program can't start itself again: {error}")
+}
+
+/// The flags of this module with their values, and the other arguments. Nothing after `--` is a flag.
+fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<OsString>) {
+    let (mut ours, mut others) = (Vec::new(), Vec::new());
+    while let Some(argument) = arguments.next() {
+        let text = argument.to_string_lossy().into_owned();
+        let flag = text.split('=').next().unwrap_or_default();
+        if text == "--" {
+            others.extend([argument].into_iter().chain(arguments.by_ref()));
+        } else if [PROGRAM.0, ENDPOINTS.0, YES.0].contains(&flag) {
+            ours.push(argument);
+            if text == flag && flag != YES.0 {
+                ours.extend(arguments.next());
+            }
+        } else {
+            others.push(argument);
+        }
+    }
+    (ours, others)
+}
+
+/// The variable and the value of `NAME=VALUE`, whose name is that of a product or begins with it.
+fn named<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
+    let products = Vec::from_iter(crate::products().iter().map(|(service, _)| service.product().name));
+    let (name, value) = text
+        .split_once('=')
+        .ok_or_else(|| format!("it must begin with a server's name and `=`, as in `{}=`", products[0]))?;
     let name = name.trim().to_lowercase();
     if products.iter().any(|product| is_of(&name, product)) {
-        return Ok((name, value));
+        return Ok((format!("{prefix}{}", name.to_uppercase()), value));
     }
     Err(format!(
-        "{flag}: no server `{name}`; available: {}, each also with a word after it, such as `{}-next`",
+        "no server `{name}`; available: {}, each also with a word after it, such as `{}-next`",
         products.join(", "),
         products[0]
     ))
 }
 
-/// The program may be started in another folder.
-fn program(name: &str, file: &str) -> Result<PathBuf, String> {
-    let path = std::path::absolute(file).map_err(|error| format!("{} {name}: {error}", PROGRAM.0))?;
+fn program(text: &str) -> Result<Variable, String> {
+    let (variable, file) = named(PROGRAM.1, text)?;
+    // The program may be started in another folder.
+    let path = std::path::absolute(file).map_err(|error| error.to_string())?;
     if !path.is_file() {
-        return Err(format!("{} {name}: there is no file {}", PROGRAM.0, path.display()));
+        return Err(format!("there is no file {}", path.display()));
     }
-    Ok(path)
+    Ok((variable, path.into()))
+}
+
+fn cluster(text: &str) -> Result<Variable, String> {
+    let (variable, nodes) = named(ENDPOINTS.1, text)?;
+    // An error of clap would repeat the credentials. They are refused later, without being shown.
+    if !nodes.contains('@') {
+        endpoints(nodes)?;
+    }
+    Ok((variable, nodes.into()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn split_texts(arguments: &[&str]) -> Result<(Variables, Vec<OsString>), String> {
-        split(arguments.iter().map(OsString::from).collect(), &["etcd"])
+    #[test]
+    fn a_bench_target_takes_the_flags_out_of_its_arguments_in_both_spellings() {
+        let arguments =
+            ["low", "--program", "etcd=a", "--bench", "--endpoints=etcd=b:1", YES.0, "--", "--program"];
+        let (ours, others) = split(arguments.into_iter().map(OsString::from));
+        assert_eq!(ours, ["--program", "etcd=a", "--endpoints=etcd=b:1", YES.0]);
+        assert_eq!(others, ["low", "--bench", "--", "--program"]);
     }
 
     #[test]
-    fn the_choice_is_taken_out_of_the_arguments_in_both_spellings() {
+    fn flags_become_variables_and_these_a_choice() {
         let itself = std::env::current_exe().unwrap();
-        let file = itself.to_str().unwrap();
-        let (variables, others) =
-            split_texts(&["run", "--program", &format!("ETCD={file}"), "--scenario", "low_load"]).unwrap();
-        assert_eq!(variables, [("CONSENSUS_BENCH_PROGRAM_ETCD".to_string(), OsString::from(file))]);
-        assert_eq!(others, ["run", "--scenario", "low_load"]);
-        let (variables, others) = split_texts(&["--endpoints=etcd-live=db1:2379,db2:2379", YES.0]).unwrap();
-        assert_eq!((variables.len(), others.len()), (2, 0));
-        let variables: Vec<(String, String)> =
-            variables.into_iter().map(|(name, value)| (name, value.into_string().unwrap())).collect();
+        let program = format!("ETCD={}", itself.display());
+        let flags =
+            Flags::try_parse_from([PROGRAM.0, &program, "--endpoints=etcd-live=db1:2379,db2:2379", YES.0]);
+        let variables = variables(vec![flags.unwrap()]).into_iter();
+        let variables = Vec::from_iter(variables.map(|(name, value)| (name, value.into_string().unwrap())));
         let choice = Choice::from(&variables).unwrap();
+        assert!(matches!(choice.get("etcd"), Some(Source::Program(path)) if *path == itself));
         let Some(Source::Running(running)) = choice.get("etcd-live") else { panic!("no cluster") };
         assert_eq!(running.endpoints, [("db1".to_string(), 2379), ("db2".to_string(), 2379)]);
         assert_eq!(choice.beside("etcd").count(), 1);
@@ -175,15 +236,15 @@ mod tests {
     #[test]
     fn slips_are_named() {
         for (value, expected) in [
-            ("etcd", "is not NAME=VALUE"),
+            ("etcd", "must begin with a server's name and `=`"),
             ("etdc=/bin/sh", "no server `etdc`; available: etcd"),
             ("etcd-=/bin/sh", "no server `etcd-`"),
             ("etcdx=/bin/sh", "no server `etcdx`"),
             ("etcd=/no/such", "there is no file /no/such"),
         ] {
-            let error = split_texts(&[PROGRAM.0, value]).unwrap_err();
+            let error = Flags::try_parse_from([PROGRAM.0, value]).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
-        assert!(split_texts(&[PROGRAM.0]).is_err());
+        assert!(Flags::try_parse_from([PROGRAM.0]).is_err());
     }
 }

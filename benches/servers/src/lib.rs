@@ -26,17 +26,25 @@ const LIBRARY: &str = "raft-rs";
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// Runs a bench target or the command line over all servers that are found or were named.
+/// Runs a bench target over all servers that are found or were named.
 pub fn main(run: impl FnOnce(&Suite) -> ExitCode) -> ExitCode {
-    use_profile("servers");
-    use_command("cargo consensus-bench-servers");
-    let suite = chosen().and_then(|choice| suite(&choice).map_err(|error| error.to_string()));
-    suite.map_or_else(refuse, |suite| run(&suite))
+    introduce();
+    Choice::of_bench_target().and_then(suite_of).map_or_else(refuse, |suite| run(&suite))
 }
 
-fn chosen() -> Result<Choice, String> {
-    let names: Vec<&str> = products().iter().map(|(service, _)| service.product().name).collect();
-    Choice::made(&names)
+/// Runs the command line over all servers that are found or were named.
+pub fn command_line() -> ExitCode {
+    introduce();
+    consensus_bench::cli::main_with_flags(|flags| Choice::of_command_line(flags).and_then(suite_of))
+}
+
+fn introduce() {
+    use_profile("servers");
+    use_command("cargo consensus-bench-servers");
+}
+
+fn suite_of(choice: Choice) -> Result<Suite, String> {
+    suite(&choice).map_err(|error| error.to_string())
 }
 
 fn refuse(error: String) -> ExitCode {
@@ -55,7 +63,7 @@ pub fn own_tools() -> ExitCode {
             });
         own_tools::compare(&found.collect::<Vec<_>>())
     };
-    chosen().map_or_else(refuse, find)
+    Choice::of_bench_target().map_or_else(refuse, find)
 }
 
 /// The bench target of a scenario. Of registers, and where it takes long of libraries and gossip too, nothing is measured

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod faults;
+mod flags;
 mod hosts;
 mod installed;
 mod mock;

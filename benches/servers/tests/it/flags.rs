@@ -1,0 +1,45 @@
+//! The flags that choose servers are part of the command line like all others.
+
+use std::fs::{Permissions, write};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+/// Exit code and output of the program, in a folder where `./etcd` is a stand-in that only knows its version.
+fn said(arguments: &str) -> (Option<i32>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("etcd");
+    write(&program, "#!/bin/sh\necho etcd Version: 9.8.7\n").unwrap();
+    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_consensus-bench-servers"))
+        .args(arguments.split(' '))
+        .current_dir(folder.path())
+        .env("CONSENSUS_BENCH_HOME", folder.path())
+        .output()
+        .unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[test]
+fn help_lists_them_and_slips_get_a_suggestion() {
+    for arguments in ["--help", "run --help", "history list -h"] {
+        let (code, help) = said(arguments);
+        let flags = ["--program <NAME=FILE>", "--endpoints <", "--yes-load-this-cluster"];
+        assert!(code == Some(0) && flags.iter().all(|flag| help.contains(flag)), "{help}");
+    }
+    for (arguments, expected) in [
+        ("run --progam etcd=./etcd", "a similar argument exists: '--program'"),
+        ("run --program --quiet", "a value is required for '--program <NAME=FILE>'"),
+        ("run --endpoints etcd=", "invalid value 'etcd=' for '--endpoints"),
+    ] {
+        let (code, error) = said(arguments);
+        assert!(code == Some(2) && error.contains(expected), "{arguments}: {error}");
+    }
+}
+
+#[test]
+fn they_count_before_and_after_the_subcommand_but_not_after_two_dashes() {
+    let (code, listed) = said("--program etcd-one=./etcd list --program=etcd-two=./etcd");
+    assert!(code == Some(0) && listed.contains("etcd-one") && listed.contains("etcd-two"), "{listed}");
+    let (_, error) = said("import -- --program");
+    assert!(error.contains("--program: No such file"), "{error}");
+}
