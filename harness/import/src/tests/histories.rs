@@ -288,8 +288,9 @@ fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
     let joined = ["100", "300", "500", "600", "350", "400"];
     says(&named(joined, "wall"), Unchecked("by `wall` its entries are in another order"));
     let apart = named(joined, "start");
-    let apart =
-        apart.lines().map(|line| line.replace("start", if line.contains("ok") { "end" } else { "start" }));
+    let apart = apart
+        .lines()
+        .map(|line| line.replace("start", if line.contains("\"ok\"") { "end" } else { "start" }));
     says(&Vec::from_iter(apart).join("\n"), Unchecked("by `start` and `end`"));
     // Neither a clock that agrees with the file, nor ids of operations, nor numbers that fall within a process are a doubt.
     for numbers in

@@ -74,12 +74,14 @@ fn head(axis: &str, label: &str, unit: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::charts::chart::Scale;
     use crate::report::samples;
 
     #[test]
     fn names_are_no_formulas_and_numbers_stay_numbers() {
         let mut chart = cards(&samples::material(), ALL).remove(0).views.remove(0).chart;
         (chart.x.categories, chart.y.categories) = (vec!["@category".into()], Vec::new());
+        chart.x.scale = Scale::Categories;
         chart.series.truncate(1);
         let series = &mut chart.series[0];
         (series.name, series.protocol) = ("-series".into(), Some("=protocol".into()));
