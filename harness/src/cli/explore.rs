@@ -4,11 +4,13 @@ use std::io::IsTerminal;
 
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE};
 use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_study::explore::{
-    ExploreError, Finding, Plan, Schedule, Sweep, SweepReport, differs_again, sweep,
+    ExploreError, Plan, Schedule, Survey, Sweep, SweepReport, differs_again, survey,
 };
 use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -59,7 +61,7 @@ pub(super) struct Explore {
 }
 
 /// One protocol's part of the report.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Explored {
     protocol: String,
     /// Why there is no report.
@@ -72,21 +74,33 @@ struct Explored {
     report: Option<SweepReport>,
     /// The command that runs each finding again, in their order.
     replay: Vec<String>,
+    /// Seeds that were cut off at the limit of events, and so have no verdict.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    undecided: Vec<u64>,
+    /// Whether Ctrl-C ended it before all seeds were run and all findings were shrunk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    interrupted: bool,
 }
 
 impl Explore {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let suite = suite.select(&self.protocol)?.with_settings(&settings::parse(&self.settings)?)?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose the findings: {error}");
+        }
         let mut all = Vec::new();
-        for registration in suite.all() {
+        for registration in suite.all().iter().take_while(|_| !interrupt::requested()) {
             let explored = self.explore(registration)?;
             if self.format == Format::Text {
-                print(&explored);
+                self.print(&explored);
             }
             all.push(explored);
         }
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&all)?);
+        }
+        if interrupt::requested() {
+            return Ok(EXIT_INTERRUPTED);
         }
         if all.iter().all(|explored| explored.report.is_none()) {
             return Err(Failure::usage(NOT_SIMULATED));
@@ -94,8 +108,10 @@ impl Explore {
         if all.iter().any(|explored| !explored.replay.is_empty()) {
             return Ok(EXIT_UNSAFE);
         }
-        let varies = all.iter().any(|explored| explored.not_deterministic.is_some());
-        Ok(if varies { EXIT_TOOL } else { EXIT_OK })
+        if all.iter().any(|explored| explored.not_deterministic.is_some()) {
+            return Ok(EXIT_TOOL);
+        }
+        Ok(if all.iter().all(|explored| explored.undecided.is_empty()) { EXIT_OK } else { EXIT_UNCHECKED })
     }
 
     fn explore(&self, registration: &Registration) -> Result<Explored, Failure> {
@@ -107,33 +123,29 @@ impl Explore {
         let plan = self.plan(&protocol.descriptor(), &settings)?;
         let bar = progress_bar(&name, self.seeds);
         let sweep_options = Sweep { plan, seeds: self.seeds, shrink_budget: SHRINK_BUDGET };
-        let swept = sweep(protocol, &settings, &sweep_options, || bar.inc(1));
+        let swept = survey(protocol, &settings, &sweep_options, || bar.inc(1));
         bar.finish_and_clear();
         match swept {
-            Ok(report) => {
+            Ok(Survey { report, undecided, .. }) => {
                 let replay =
-                    report.findings.iter().map(|finding| self.replay(&name, &plan, finding)).collect();
-                let not_deterministic = not_repeated(protocol, &settings, &report).map_err(failed)?;
+                    report.findings.iter().map(|found| self.replay(&name, &plan, found.seed)).collect();
+                // Ctrl-C ends the repetition, and must not take the findings with it.
+                let repeated = stoppable(None, || not_repeated(protocol, &settings, &report, &undecided));
                 Ok(Explored {
                     protocol: name,
                     not_simulated: None,
-                    not_deterministic,
+                    not_deterministic: repeated.unwrap_or(Ok(None)).map_err(failed)?,
                     report: Some(report),
                     replay,
+                    undecided,
+                    interrupted: interrupt::requested(),
                 })
             }
             // A request for all explores those that it can, and reports the others.
             Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
                 if self.protocol.is_empty() =>
             {
-                let not_simulated = Some(error.to_string());
-                Ok(Explored {
-                    protocol: name,
-                    not_simulated,
-                    not_deterministic: None,
-                    report: None,
-                    replay: Vec::new(),
-                })
+                Ok(Explored { protocol: name, not_simulated: Some(error.to_string()), ..Explored::default() })
             }
             Err(error) => Err(failed(error)),
         }
@@ -155,15 +167,49 @@ impl Explore {
         })
     }
 
-    fn replay(&self, name: &str, plan: &Plan, finding: &Finding) -> String {
+    fn replay(&self, name: &str, plan: &Plan, seed: u64) -> String {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let liars = if self.liars > 0 { format!(" --liars {}", self.liars) } else { String::new() };
         let set: String = self.settings.iter().map(|setting| format!(" --set {setting}")).collect();
         with_own_command(format!(
-            "cargo consensus-bench explore --protocol {name} --first-seed {} --seeds 1 --replicas {} --commands {} \
+            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 --replicas {} --commands {} \
              --horizon-ms {}{liars}{fifo}{set}",
-            finding.seed, plan.replicas, self.commands, self.horizon_ms
+            plan.replicas, self.commands, self.horizon_ms
         ))
+    }
+
+    fn print(&self, explored: &Explored) {
+        let Explored { protocol, undecided, .. } = explored;
+        if let Some(why) = &explored.not_simulated {
+            return say!("{protocol}: not explored: {why}");
+        }
+        let Some(report) = &explored.report else { return };
+        let of = if explored.interrupted { format!(" of {}", self.seeds) } else { String::new() };
+        say!(
+            "{protocol}: {}{of} seeds from {} in {:.1} s, {} events/s, {} commands acknowledged: {}",
+            report.seeds,
+            report.plan.seed,
+            report.elapsed_s,
+            quantity::count(report.events_per_s),
+            report.acknowledged,
+            match (report.findings.len(), undecided.len()) {
+                (0, 0) if report.seeds == 0 => "no verdict".to_string(),
+                (0, 0) => "no violations".to_string(),
+                (0, count) => format!("{count} without a verdict"),
+                (count, _) => format!("{count} VIOLATED A GUARANTEE"),
+            }
+        );
+        if let Some(what) = &explored.not_deterministic {
+            say!("{what}");
+        }
+        print_findings(report, &explored.replay);
+        if !undecided.is_empty() {
+            say!(
+                "no verdict on seeds {}: {}; try fewer `--commands` or `--replicas`, or longer timers",
+                first_of(undecided),
+                Survey::why_undecided()
+            );
+        }
     }
 }
 
@@ -183,16 +229,19 @@ fn too_many(byzantine: usize, replicas: usize, protocol: &Descriptor, settings: 
     }
 }
 
-/// Runs the first seed that broke nothing again, with the first event that differs, if one does. Seeds that broke
+/// Runs the first seed that passed again, with the first event that differs, if one does. Seeds that broke
 /// a promise are run again before their schedules are made smaller.
 fn not_repeated(
     protocol: &dyn Protocol,
     settings: &Settings,
     report: &SweepReport,
+    undecided: &[u64],
 ) -> Result<Option<String>, ExploreError> {
     let Plan { seed: first, .. } = report.plan;
     let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
-    let healthy = (0..report.seeds).map(|index| first.wrapping_add(index)).find(|seed| !broke(seed));
+    let healthy = (0..report.seeds)
+        .map(|index| first.wrapping_add(index))
+        .find(|seed| !broke(seed) && !undecided.contains(seed));
     let Some(seed) = healthy else { return Ok(None) };
     let schedule = Schedule::of(protocol, settings, &report.plan, seed);
     let found = differs_again(protocol, settings, &schedule)?;
@@ -211,31 +260,16 @@ fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
     }
 }
 
-fn print(explored: &Explored) {
-    let Explored { protocol, not_simulated, not_deterministic, report, replay } = explored;
-    if let Some(why) = not_simulated {
-        return say!("{protocol}: not explored: {why}");
-    }
-    let Some(report) = report else { return };
-    say!(
-        "{protocol}: {} seeds from {} in {:.1} s, {} events/s, {} commands acknowledged: {}",
-        report.seeds,
-        report.plan.seed,
-        report.elapsed_s,
-        quantity::count(report.events_per_s),
-        report.acknowledged,
-        match report.findings.len() {
-            0 => "no violations".to_string(),
-            count => format!("{count} VIOLATED A GUARANTEE"),
+fn print_findings(report: &SweepReport, replay: &[String]) {
+    let (mut shown, mut others) = (Vec::new(), Vec::new());
+    for (finding, replay) in report.findings.iter().zip(replay) {
+        // The first that breaks a guarantee is shown in full, also when there was no time to shrink it.
+        let promise = finding.violations.first().map(|violation| violation.promise);
+        if shown.contains(&promise) {
+            others.push(finding.seed);
+            continue;
         }
-    );
-    if let Some(what) = not_deterministic {
-        say!("{what}");
-    }
-    // Those that are not shown break what one that is shown breaks too.
-    let (shown, others): (Vec<_>, Vec<_>) =
-        report.findings.iter().zip(replay).partition(|(finding, _)| finding.is_first_of_its_kind());
-    for (finding, replay) in shown {
+        shown.push(promise);
         say!("seed {}", finding.seed);
         finding.violations.iter().for_each(|found| say!("  {}: {}", found.promise.name(), found.what));
         say!("replay: {replay}");
@@ -244,12 +278,12 @@ fn print(explored: &Explored) {
         say!("{schedule}");
         violations.iter().for_each(|found| say!("  {}: {}", found.promise.name(), found.what));
     }
-    let seeds: Vec<String> = others.iter().map(|(finding, _)| finding.seed.to_string()).collect();
-    if !seeds.is_empty() {
-        let more = if seeds.len() > NAMED_SEEDS { ", …" } else { "" };
-        say!(
-            "the same guarantees are violated with seeds {}{more}",
-            seeds[..seeds.len().min(NAMED_SEEDS)].join(", ")
-        );
+    if !others.is_empty() {
+        say!("the same guarantees are violated with seeds {}", first_of(&others));
     }
+}
+
+fn first_of(seeds: &[u64]) -> String {
+    let named: Vec<String> = seeds.iter().take(NAMED_SEEDS).map(u64::to_string).collect();
+    named.join(", ") + if seeds.len() > NAMED_SEEDS { ", …" } else { "" }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::child::{PartError, ask};
 use consensus_bench_run::run::{stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::explore::{self, ExploreError, Plan, Sweep, sweep};
+use consensus_bench_study::explore::{self, ExploreError, Plan, Survey, Sweep, survey};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use super::error::GateError;
 use super::tiers::{Gate, not_run, ran};
 use crate::part::{Part, Schedules};
 use crate::policy::SafetyPolicy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport};
+use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
 /// Runs that shrinking a schedule may take: the command that replays it shrinks it further.
 const SHRINK_BUDGET: usize = 0;
@@ -25,11 +25,14 @@ const AT_ONCE: u64 = 500;
 const HANGS: Duration = Duration::from_secs(3_600);
 
 /// What schedules of one plan came to.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Explored {
-    /// How many were run.
+    /// How many were run to a verdict.
     pub(super) schedules: u64,
     pub(super) findings: Vec<explore::Finding>,
+    /// Seeds that were cut off at the limit of events.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) undecided: Vec<u64>,
 }
 
 impl Gate<'_> {
@@ -43,8 +46,21 @@ impl Gate<'_> {
         // Schedules that were cut off are counted below, and Ctrl-C is seen where the tiers are run.
         let (judged, findings, notes) = stoppable(Some(limit), || judge_safety(self.suite, policy, progress))
             .unwrap_or(Ok(Default::default()))?;
-        Ok(TierReport { judged, findings, notes, ..ran(Tier::Safety) })
+        Ok(report_of(judged, findings, notes))
     }
+}
+
+/// A schedule that was cut off broke no promise, but a change that makes messages storm must not pass for that.
+fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
+    let is_open =
+        |found: &&Finding| found.verdict == FindingVerdict::Inconclusive && found.effect == Effect::Block;
+    let status = match findings.iter().find(is_open) {
+        Some(open) => {
+            TierStatus::Failed { reason: open.reason.clone().unwrap_or_default(), of_baseline: false }
+        }
+        None => TierStatus::Ran,
+    };
+    TierReport { status, judged, findings, notes, ..ran(Tier::Safety) }
 }
 
 /// Runs the schedules; how many were run, what they found, and what could not be run.
@@ -68,11 +84,14 @@ pub fn judge_safety(
         progress(&format!("safety/{name} with {liars} Byzantine"));
         let explore = || explored(registration, *plan, policy.schedules);
         let swept = stoppable(share_of_time(sweeps.len() - index), explore);
-        let Explored { schedules, findings: found } =
-            swept.unwrap_or(Ok(Explored { schedules: 0, findings: Vec::new() }))?;
+        let Explored { schedules, findings: found, undecided } = swept.unwrap_or(Ok(Explored::default()))?;
         judged += schedules as usize;
         findings.extend(found.iter().map(|found| finding(registration, plan, found, policy)));
-        if schedules < policy.schedules {
+        findings.extend(undecided.iter().map(|&seed| {
+            let why = format!("no verdict: {}", Survey::why_undecided());
+            finding_of_seed(registration, plan, seed, (FindingVerdict::Inconclusive, &why), policy)
+        }));
+        if schedules + (undecided.len() as u64) < policy.schedules {
             notes.push(format!(
                 "{name}: {schedules} of {} schedules with {liars} Byzantine replicas: there was no time for more \
                  (`minutes` in [budget] of the policy)",
@@ -146,8 +165,8 @@ fn explored(registration: &Registration, plan: Plan, schedules: u64) -> Result<E
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
     let options = Sweep { plan, seeds: schedules, shrink_budget: SHRINK_BUDGET };
-    let swept = sweep(protocol, &settings, &options, || {})?;
-    Ok(Explored { schedules: swept.seeds, findings: swept.findings })
+    let Survey { report, undecided, .. } = survey(protocol, &settings, &options, || {})?;
+    Ok(Explored { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 
 /// When the next of so many sweeps has to end, for each to have as much of the time that is left; never where time
@@ -163,17 +182,44 @@ fn finding(
     found: &explore::Finding,
     policy: &SafetyPolicy,
 ) -> Finding {
-    let name = &registration.name;
     let broken: Vec<String> =
         found.violations.iter().map(|found| format!("{}: {}", found.promise.name(), found.what)).collect();
+    finding_of_seed(registration, plan, found.seed, (FindingVerdict::Unsafe, &broken.join("; ")), policy)
+}
+
+fn finding_of_seed(
+    registration: &Registration,
+    plan: &Plan,
+    seed: u64,
+    (verdict, why): (FindingVerdict, &str),
+    policy: &SafetyPolicy,
+) -> Finding {
+    let name = &registration.name;
     let liars = if plan.liars > 0 { format!(" --liars {}", plan.liars) } else { String::new() };
-    let replay = format!(
-        "cargo consensus-bench explore --protocol {name} --first-seed {} --seeds 1{liars}",
-        found.seed
-    );
+    let replay =
+        format!("cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1{liars}");
     Finding {
-        verdict: FindingVerdict::Unsafe,
-        reason: Some(format!("{}; `{replay}`", broken.join("; "))),
-        ..Finding::about(&format!("safety/{name}/seed={}", found.seed), policy.effect)
+        verdict,
+        reason: Some(format!("{why}; `{replay}`")),
+        ..Finding::about(&format!("safety/{name}/seed={seed}"), policy.effect)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::GateVerdict;
+
+    #[test]
+    fn a_schedule_that_was_cut_off_is_neither_a_pass_nor_a_violation() {
+        let verdict = |effect| {
+            let open = Finding {
+                verdict: FindingVerdict::Inconclusive,
+                ..Finding::about("safety/a/seed=1", effect)
+            };
+            GateVerdict::of(&[report_of(99, vec![open], Vec::new())])
+        };
+        assert_eq!(verdict(Effect::Block), GateVerdict::ToolFailure);
+        assert_eq!(verdict(Effect::Warn), GateVerdict::Pass);
     }
 }

@@ -1,15 +1,17 @@
 //! Draws schedules from seeds.
 
 use std::array;
+use std::time::Duration;
 
 use consensus_bench_run::run::bears_faults;
-use protocol_core::{Behaviour, Descriptor, Protocol, Settings};
+use protocol_core::{Behaviour, Descriptor, Fault, Protocol, ReplicaId, Settings};
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::event::{Disk, Event, Timed};
 use super::operator::Task;
-use super::schedule::{Action, Conditions, Plan, Schedule, Step};
+use super::timeline::{Conditions, Plan, Timeline};
 
 /// Clocks of real machines are off by some 100 ppm; a bad one is found sooner.
 const MAX_SKEW_PPM: i64 = 50_000;
@@ -17,16 +19,14 @@ const MAX_SKEW_PPM: i64 = 50_000;
 const MAJORITY_CRASH: f64 = 0.15;
 const MAJORITY_AWAY_US: f64 = 200_000.0;
 
-impl Schedule {
-    /// Draws a schedule. Each kind of fault is missing in one seed of four, and how often the others
-    /// come differs by two orders of magnitude (swarm testing, Groce et al., 2012): some faults show
-    /// only when others keep quiet.
-    pub fn draw(plan: &Plan) -> Schedule {
+impl Timeline {
+    /// Draws faults of replicas, links and disks.
+    pub(super) fn draw(plan: &Plan) -> Timeline {
         let mut draw = Draw {
             random: ChaCha8Rng::seed_from_u64(plan.seed),
             replicas: plan.replicas as u32,
             horizon_us: plan.horizon_ms * 1_000,
-            steps: Vec::new(),
+            events: Vec::new(),
             back_at_us: vec![0; plan.replicas],
         };
         let conditions = draw.conditions(plan.fifo);
@@ -39,66 +39,63 @@ impl Schedule {
             (0..plan.commands).map(|_| draw.random.random_range(0..=draw.horizon_us)).collect();
         commands_us.sort_unstable();
         draw.faults();
-        let Draw { mut steps, horizon_us, .. } = draw;
-        steps.extend(byzantine_steps(plan));
-        steps.extend(disk_steps(plan));
-        steps.retain(|step| step.at_us < horizon_us);
-        steps.sort_by_key(|step| step.at_us);
+        let Draw { mut events, horizon_us, .. } = draw;
+        events.extend(byzantine_events(plan));
+        events.extend(disk_events(plan));
+        events.retain(|timed| timed.at_us < horizon_us);
+        events.sort_by_key(|timed| timed.at_us);
         let (seed, replicas) = (plan.seed, plan.replicas);
-        Schedule { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, steps, horizon_us }
+        Timeline { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, events, horizon_us }
     }
-}
 
-impl Schedule {
     /// Draws a schedule of what a protocol tolerates: without crashes and cuts where it promises nothing
     /// about them.
-    pub fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
-        let mut schedule = Schedule::draw(&Plan { seed, ..*plan });
+    pub(super) fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
+        let mut schedule = Timeline::draw(&Plan { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
-            schedule.steps.retain(|step| {
-                let loses =
-                    matches!(step.action, Action::Crash { .. } | Action::Restart { .. } | Action::Cut { .. });
-                !loses && step.action.of_disk().is_none()
+            schedule.events.retain(|timed| {
+                use Fault::{Crash, Cut, Restart};
+                !matches!(timed.event, Event::Fault(Crash(_) | Restart(_) | Cut { .. }) | Event::Disk(..))
             });
         }
         schedule
     }
 
     /// The same with the changes of members and the snapshots that the protocol supports.
-    pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
-        let mut schedule = Schedule::borne(&protocol.descriptor(), settings, plan, seed);
+    pub(super) fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
+        let mut schedule = Timeline::borne(&protocol.descriptor(), settings, plan, seed);
         let is_supported =
-            |step: &Step| step.action.task().is_some_and(|(task, _)| task.is_supported(protocol));
-        schedule.steps.extend(operator_steps(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
-        schedule.steps.sort_by_key(|step| step.at_us);
+            |timed: &Timed| matches!(timed.event, Event::Operator(task, _) if task.is_supported(protocol));
+        schedule.events.extend(operator_events(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
+        schedule.events.sort_by_key(|timed| timed.at_us);
         schedule
     }
 }
 
 /// In every other schedule an operator is at work. Drawn from its own stream, so that the faults are the same without.
-fn operator_steps(plan: &Plan) -> Vec<Step> {
+fn operator_events(plan: &Plan) -> Vec<Timed> {
     const OPERATOR: u64 = 3;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(OPERATOR);
     // With fewer members fewer Byzantine replicas would be tolerated.
     let tasks = if plan.liars == 0 && random.random_bool(0.5) { random.random_range(1..=30) } else { 0 };
-    let step = |_| {
+    let timed = |_| {
         let task = Task::ALL[random.random_range(0..Task::ALL.len())];
-        let action = Action::by_operator(task, random.random_range(0..plan.replicas as u32));
-        Step { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), action }
+        let event = Event::Operator(task, ReplicaId(random.random_range(0..plan.replicas as u32)));
+        Timed { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), event }
     };
-    (0..tasks).map(step).collect()
+    (0..tasks).map(timed).collect()
 }
 
 /// Each Byzantine replica starts with one behaviour and may change to others. Drawn from its own stream, so
 /// that the rest of a schedule is the same with and without Byzantine replicas.
-fn byzantine_steps(plan: &Plan) -> Vec<Step> {
+fn byzantine_events(plan: &Plan) -> Vec<Timed> {
     const LIES: u64 = 1;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(LIES);
     let mut replicas: Vec<u32> = (0..plan.replicas as u32).collect();
     replicas.shuffle(&mut random);
-    let mut steps = Vec::new();
+    let mut events = Vec::new();
     for &replica in replicas.iter().take(plan.liars) {
         let turns = random.random_range(1..=4u64);
         for turn in 0..turns {
@@ -106,41 +103,39 @@ fn byzantine_steps(plan: &Plan) -> Vec<Step> {
             // The first one early, so that most of the run has a Byzantine replica.
             let latest = if turn == 0 { plan.horizon_ms * 100 } else { plan.horizon_ms * 1_000 };
             let at_us = random.random_range(0..latest.max(1));
-            steps.push(Step { at_us, action: Action::Corrupt { replica, behaviour } });
+            events.push(Timed { at_us, event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)) });
         }
     }
-    steps
+    events
 }
 
 /// In every other schedule disks stand still, are slow or refuse flushes: one, or, as with shared storage, all at once. Drawn
 /// from their own stream, as above.
-fn disk_steps(plan: &Plan) -> Vec<Step> {
+fn disk_events(plan: &Plan) -> Vec<Timed> {
     const DISKS: u64 = 2;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(DISKS);
-    let mut steps = Vec::new();
+    let mut events = Vec::new();
     let faults = if random.random_bool(0.5) { random.random_range(1..=6) } else { 0 };
     for _ in 0..faults {
         let (all, one) = (random.random_bool(0.3), random.random_range(0..plan.replicas as u32));
         let at_us = random.random_range(0..(plan.horizon_ms * 1_000).max(1));
         let lasts_us = random.random_range(1_000..1_000_000);
         let (kind, extra_us) = (random.random_range(0..4), random.random_range(1_000..200_000));
-        for replica in (0..plan.replicas as u32).filter(|&replica| all || replica == one) {
-            let (from, to) = (replica, replica);
-            let degraded = |extra_delay_us, loss| Action::Degrade { from, to, extra_delay_us, loss };
-            let action = match kind {
-                0 => Action::Cut { from, to },
-                1 => degraded(extra_us, 0.0),
-                2 => degraded(0, 1.0),
-                _ => degraded(0, 0.5),
-            };
-            steps.push(Step { at_us, action });
-            steps.push(Step { at_us: at_us + lasts_us, action: degraded(0, 0.0) });
+        let disk = match kind {
+            0 => Disk::Stalled,
+            1 => Disk::Slow(Duration::from_micros(extra_us)),
+            2 => Disk::Failing,
+            _ => Disk::FailingOnce,
+        };
+        for replica in ReplicaId::all(plan.replicas).filter(|replica| all || replica.0 == one) {
+            events.push(Timed { at_us, event: Event::Disk(replica, disk) });
+            events.push(Timed { at_us: at_us + lasts_us, event: Event::Disk(replica, Disk::Healthy) });
             // It may have stopped.
-            steps.push(Step { at_us: at_us + lasts_us + 1, action: Action::Restart { replica } });
+            events.push(Timed { at_us: at_us + lasts_us + 1, event: Event::Fault(Fault::Restart(replica)) });
         }
     }
-    steps
+    events
 }
 
 fn pick<'a>(behaviours: &'a [Behaviour], random: &mut ChaCha8Rng) -> Option<&'a Behaviour> {
@@ -153,7 +148,7 @@ struct Draw {
     random: ChaCha8Rng,
     replicas: u32,
     horizon_us: u64,
-    steps: Vec<Step>,
+    events: Vec<Timed>,
     /// When each replica is back from its latest crash.
     back_at_us: Vec<u64>,
 }
@@ -209,8 +204,8 @@ impl Draw {
         }
     }
 
-    fn push(&mut self, at_us: u64, action: Action) {
-        self.steps.push(Step { at_us, action });
+    fn push(&mut self, at_us: u64, fault: Fault) {
+        self.events.push(Timed { at_us, event: Event::Fault(fault) });
     }
 
     fn replica(&mut self) -> u32 {
@@ -240,15 +235,15 @@ impl Draw {
             let most_us = if beyond { away_us.min(MAJORITY_AWAY_US) } else { away_us };
             let back_at_us = self.until(at_us, most_us) + 1;
             self.back_at_us[replica as usize] = back_at_us;
-            self.push(at_us, Action::Crash { replica });
-            self.push(back_at_us, Action::Restart { replica });
+            self.push(at_us, Fault::Crash(ReplicaId(replica)));
+            self.push(back_at_us, Fault::Restart(ReplicaId(replica)));
         }
     }
 
     fn pause(&mut self, at_us: u64, away_us: f64) {
         let (replica, until_us) = (self.replica(), self.until(at_us, away_us));
-        self.push(at_us, Action::Pause { replica });
-        self.push(until_us, Action::Resume { replica });
+        self.push(at_us, Fault::Pause(ReplicaId(replica)));
+        self.push(until_us, Fault::Resume(ReplicaId(replica)));
     }
 
     /// Links one way, both ways, all of one replica, or all between two halves.
@@ -266,26 +261,26 @@ impl Draw {
                     _ => side(a) != side(b),
                 };
                 if cut {
-                    self.push(at_us, Action::Cut { from: a, to: b });
+                    self.push(at_us, Fault::Cut { from: ReplicaId(a), to: ReplicaId(b) });
                 }
             }
         }
         let until_us = self.until(at_us, away_us);
-        self.push(until_us, Action::Heal);
+        self.push(until_us, Fault::Heal);
     }
 
     /// One link, or all that leave a replica. What is on its way when this ends is overtaken, and may
     /// arrive terms later.
     fn slow_down(&mut self, at_us: u64, away_us: f64) {
         let (from, only) = (self.replica(), self.replica());
-        let extra_delay_us = self.log_uniform(1_000.0, 2_000_000.0) as u64;
+        let extra_delay = Duration::from_micros(self.log_uniform(1_000.0, 2_000_000.0) as u64);
         let loss = self.share(0.9);
         let all = self.random.random_bool(0.5);
         for to in (0..self.replicas).filter(|&to| to != from && (all || to == only)) {
-            self.push(at_us, Action::Degrade { from, to, extra_delay_us, loss });
+            self.push(at_us, Fault::Degrade { from: ReplicaId(from), to: ReplicaId(to), extra_delay, loss });
         }
         let until_us = self.until(at_us, away_us);
-        self.push(until_us, Action::Heal);
+        self.push(until_us, Fault::Heal);
     }
 }
 
@@ -299,29 +294,32 @@ mod tests {
 
     #[test]
     fn the_same_seed_draws_the_same_schedule_and_another_seed_another() {
-        assert_eq!(Schedule::draw(&plan(3)), Schedule::draw(&plan(3)));
-        assert_ne!(Schedule::draw(&plan(3)), Schedule::draw(&plan(4)));
+        assert_eq!(Timeline::draw(&plan(3)), Timeline::draw(&plan(3)));
+        assert_ne!(Timeline::draw(&plan(3)), Timeline::draw(&plan(4)));
     }
 
     #[test]
     fn a_schedule_is_in_order_and_within_its_bounds() {
         for seed in 0..300 {
-            let schedule = Schedule::draw(&plan(seed));
-            assert!(schedule.steps.is_sorted_by_key(|step| step.at_us), "seed {seed}");
+            let schedule = Timeline::draw(&plan(seed));
+            assert!(schedule.events.is_sorted_by_key(|timed| timed.at_us), "seed {seed}");
             assert!(schedule.commands_us.is_sorted(), "seed {seed}");
-            for step in &schedule.steps {
-                assert_eq!(step.action.fault().check(5), Ok(()), "seed {seed}: {step}");
-                assert!(step.at_us < schedule.horizon_us, "seed {seed}: {step}");
+            for timed in &schedule.events {
+                match timed.event {
+                    Event::Fault(fault) => assert_eq!(fault.check(5), Ok(()), "seed {seed}: {timed}"),
+                    Event::Disk(id, _) | Event::Operator(_, id) => assert!(id.0 < 5, "seed {seed}: {timed}"),
+                }
+                assert!(timed.at_us < schedule.horizon_us, "seed {seed}: {timed}");
             }
             assert!(schedule.clock_skew_ppm.iter().all(|skew| skew.abs() <= MAX_SKEW_PPM), "seed {seed}");
         }
-        let fifo = |seed| Schedule::draw(&Plan { fifo: true, ..plan(seed) }).conditions.fifo;
+        let fifo = |seed| Timeline::draw(&Plan { fifo: true, ..plan(seed) }).conditions.fifo;
         assert!((0..100).all(fifo));
     }
 
     #[test]
     fn every_kind_of_fault_is_drawn() {
-        let text: String = (0..50).map(|seed| Schedule::draw(&plan(seed)).to_string()).collect();
+        let text: String = (0..50).map(|seed| Timeline::draw(&plan(seed)).to_string()).collect();
         for kind in
             ["crash", "restart", "pause", "resume", "cut", "degrade", "heal", "in any order", "in order"]
         {
@@ -331,14 +329,14 @@ mod tests {
 
     #[test]
     fn byzantine_replicas_misbehave_in_ways_that_are_known_and_change_nothing_else() {
-        let honest = Schedule::draw(&plan(5));
+        let honest = Timeline::draw(&plan(5));
         let lying = Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
-        let mut schedule = Schedule::draw(&lying);
+        let mut schedule = Timeline::draw(&lying);
         let liars: Vec<(u32, Behaviour)> = schedule
-            .steps
+            .events
             .iter()
-            .filter_map(|step| match step.action {
-                Action::Corrupt { replica, behaviour } => Some((replica, behaviour)),
+            .filter_map(|timed| match timed.event {
+                Event::Fault(Fault::Corrupt(replica, behaviour)) => Some((replica.0, behaviour)),
                 _ => None,
             })
             .collect();
@@ -347,16 +345,7 @@ mod tests {
         replicas.dedup();
         assert_eq!(replicas.len(), 2);
         assert!(liars.iter().all(|liar| lying.behaviours.contains(&liar.1)));
-        schedule.steps.retain(|step| !matches!(step.action, Action::Corrupt { .. }));
+        schedule.events.retain(|timed| !matches!(timed.event, Event::Fault(Fault::Corrupt(..))));
         assert_eq!(schedule, honest);
-    }
-
-    #[test]
-    fn a_schedule_survives_json() {
-        let mut schedule = Schedule::draw(&Plan { liars: 2, behaviours: &Behaviour::LIES, ..plan(9) });
-        schedule.steps.extend(Task::ALL.map(|task| Step { at_us: 7, action: Action::by_operator(task, 2) }));
-        let json = serde_json::to_string(&schedule).unwrap();
-        assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");
-        assert_eq!(serde_json::from_str::<Schedule>(&json).unwrap(), schedule);
     }
 }

@@ -2,16 +2,19 @@
 //! clients were promised. A schedule that breaks a promise is made smaller until a person can read it.
 
 mod draw;
+mod event;
+mod legacy;
 mod operator;
+mod outcome;
 mod panics;
 mod repeat;
 mod run;
-mod schedule;
 mod shrink;
 mod sweep;
+mod timeline;
 
-pub use repeat::{differs_again, not_deterministic};
-pub use run::{ExploreError, Outcome, Promise, Violation, run};
-pub use schedule::{Action, Conditions, Plan, Schedule, Step};
-pub use shrink::{Shrunk, shrink};
-pub use sweep::{Finding, Sweep, SweepReport, sweep};
+pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
+pub use outcome::{ExploreError, Outcome, Promise, Violation};
+pub use repeat::not_deterministic;
+pub use sweep::{Finding, Survey, Sweep, SweepReport, survey, sweep};
+pub use timeline::{Conditions, Plan};

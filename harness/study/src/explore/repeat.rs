@@ -4,8 +4,9 @@
 use protocol_core::simulation::Trace;
 use protocol_core::{Protocol, Settings};
 
-use super::run::{ExploreError, run_traced};
-use super::schedule::{Plan, Schedule};
+use super::outcome::ExploreError;
+use super::run::run_timeline;
+use super::timeline::{Plan, Timeline};
 
 /// Schedules that are run twice before counting: a few kinds of faults, in milliseconds.
 const SCHEDULES: u64 = 3;
@@ -14,25 +15,26 @@ pub(super) const VARIES: &str = "this replica is not deterministic";
 
 /// Runs a schedule twice. Says that the protocol is not deterministic, with the first event that differs;
 /// nothing when both runs are the same.
-pub fn differs_again(
+pub(super) fn first_difference(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Schedule,
+    schedule: &Timeline,
 ) -> Result<Option<String>, ExploreError> {
     let traces = [Trace::default(), Trace::default()];
     for trace in &traces {
-        run_traced(protocol, settings, schedule, Some(trace))?;
+        run_timeline(protocol, settings, schedule, Some(trace))?;
     }
     Ok(traces[0].difference(&traces[1]))
 }
 
-/// The same under a few schedules of the smallest usual cluster. What can't be run here says so where it is
+/// Runs a few schedules of the smallest usual cluster twice, and names the first event that differs.
+/// What can't be run here says so where it is
 /// counted.
 pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
     let descriptor = protocol.descriptor();
     let plan = Plan { replicas: descriptor.size_for(Plan::default().replicas), ..Plan::default() };
     (0..SCHEDULES).find_map(|seed| {
-        let schedule = Schedule::of(protocol, settings, &plan, seed);
-        differs_again(protocol, settings, &schedule).ok().flatten()
+        let schedule = Timeline::of(protocol, settings, &plan, seed);
+        first_difference(protocol, settings, &schedule).ok().flatten()
     })
 }

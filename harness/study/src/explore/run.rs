@@ -7,21 +7,23 @@ use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    AppliedLog, Command, CommandId, DiskFault, FaultError, IdSet, LaunchError, Observation, Operation, Order,
+    AppliedLog, Command, CommandId, DiskFault, Fault, FaultError, IdSet, Observation, Operation, Order,
     Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
-use serde::{Deserialize, Serialize};
-use thiserror::Error;
 
+use super::event::{Disk, Event, Timed};
 use super::operator::Operator;
+use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
-use super::schedule::{Action, Schedule, Step};
+use super::timeline::Timeline;
 
 /// How often replicas are compared while they run. A restart forgets what was applied before it, so
 /// looking at the end alone would miss it.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// Events of one run, at most: several times what a healthy run takes.
-const MOST_EVENTS: u64 = 2_000_000;
+/// Events after which a run is cut off: several times what a healthy run of the usual length takes.
+pub(super) const MOST_EVENTS: u64 = 2_000_000;
+/// A longer run gets as many events anew for every stretch of faults of this length.
+const STRETCH: Duration = Duration::from_secs(5);
 /// Virtual time after the last fault within which every replica must have caught up and answer.
 const RECOVERY: Duration = Duration::from_secs(60);
 /// Commands sent after the last fault.
@@ -37,111 +39,46 @@ const READS_OF_LOG: f64 = 40.0;
 /// Of so many reads one goes to a replica that need not lead.
 const ASKED_ANYWHERE: u64 = 2;
 
-/// Why a schedule could not be run. What a protocol does wrong is a [`Violation`] instead.
-#[derive(Debug, Error)]
-pub enum ExploreError {
-    /// The protocol can't be simulated, or not in this size.
-    #[error(transparent)]
-    Launch(#[from] LaunchError),
-    /// The simulation refuses a kind of fault.
-    #[error("the simulation can't follow the schedule: {0}")]
-    Fault(#[from] FaultError),
+/// What came of a run.
+pub(super) struct Ran {
+    pub(super) outcome: Outcome,
+    /// Whether it reached the limit of events. Its violations are real, but without any it has no verdict.
+    pub(super) is_cut_off: bool,
 }
 
-/// What a cluster promises.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Promise {
-    /// No replica panics, stops by itself, or fails to start from its own log; and each does the same again under the
-    /// same seed, which is looked at before a schedule is made smaller.
-    Health,
-    /// All replicas apply the same commands in the same slots, in all their lives.
-    Agreement,
-    /// Only what clients sent is applied.
-    Validity,
-    /// Slots ascend, and a command comes twice only if a client sent it twice.
-    Integrity,
-    /// What was acknowledged is applied on every replica; where replicas share no order, on every one that
-    /// did not crash.
-    Durability,
-    /// Reads and writes of a register take effect one after the other, each while it is under way.
-    Linearizability,
-    /// Once all faults have ended, commands are answered and replicas catch up. Where replicas share no
-    /// order, no single command is promised to reach them all, and it is enough that some of the new ones
-    /// do.
-    Liveness,
-}
-
-impl Promise {
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Promise::Health => "health",
-            Promise::Agreement => "agreement",
-            Promise::Validity => "validity",
-            Promise::Integrity => "integrity",
-            Promise::Durability => "durability",
-            Promise::Linearizability => "linearizability",
-            Promise::Liveness => "liveness",
+impl Ran {
+    /// The outcome for those who take one without violations for a pass.
+    pub(super) fn without_open_end(mut self) -> Outcome {
+        if self.is_cut_off && self.outcome.violations.is_empty() {
+            self.outcome.violations.push(no_end());
         }
+        self.outcome
     }
 }
 
-/// A broken promise.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Violation {
-    /// Which.
-    pub promise: Promise,
-    /// How it was broken.
-    pub what: String,
+/// What stands for a run that was cut off where a type can't say "no verdict".
+pub(super) fn no_end() -> Violation {
+    let what = format!("{MOST_EVENTS} events without an end: possible message storm");
+    Violation { promise: Promise::Liveness, what }
 }
 
-/// What came of a schedule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
-    /// Broken promises, the first one first; none is a pass.
-    pub violations: Vec<Violation>,
-    /// Events that were handled; 0 after a panic, which takes the count with it.
-    pub events: u64,
-    /// Commands that were acknowledged to clients.
-    pub acknowledged: u64,
-    /// Digest of what the replicas applied: distinguishes two runs.
-    pub digest: u64,
-}
-
-impl Outcome {
-    /// Whether this promise was broken.
-    pub fn breaks(&self, promise: Promise) -> bool {
-        self.violations.iter().any(|violation| violation.promise == promise)
-    }
-}
-
-/// Runs a schedule, ends all faults, and checks what clients and replicas know then.
-pub fn run(
+/// Runs a schedule, ends all faults, and checks what clients and replicas know then. A trace gets every event.
+pub(super) fn run_timeline(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Schedule,
-) -> Result<Outcome, ExploreError> {
-    run_traced(protocol, settings, schedule, None)
-}
-
-/// The same, with a trace that gets every event.
-pub(super) fn run_traced(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    schedule: &Schedule,
+    schedule: &Timeline,
     trace: Option<&Trace>,
-) -> Result<Outcome, ExploreError> {
-    let ran = panics::catch(|| -> Result<Outcome, ExploreError> {
+) -> Result<Ran, ExploreError> {
+    let ran = panics::catch(|| -> Result<Ran, ExploreError> {
         let mut run = Run::start(protocol, &with_reads(protocol, settings), schedule, trace)?;
         run.follow(schedule)?;
-        run.recover(schedule)?;
-        run.judge();
-        Ok(run.outcome)
+        let is_cut_off = run.is_at_limit() || !run.recover(schedule)?;
+        run.judge(is_cut_off);
+        Ok(Ran { outcome: run.outcome, is_cut_off })
     });
     ran.unwrap_or_else(|what| {
         let violations = vec![Violation { promise: Promise::Health, what }];
-        Ok(Outcome { violations, ..Outcome::default() })
+        Ok(Ran { outcome: Outcome { violations, ..Outcome::default() }, is_cut_off: false })
     })
 }
 
@@ -175,6 +112,10 @@ struct Run {
     digests: BTreeMap<u64, (u64, usize)>,
     /// Hears where replicas stand, of a simulation that can't be traced.
     looks: Option<Trace>,
+    /// The count of events at which the run is cut off.
+    most_events: u64,
+    /// When the next stretch begins. None for a traced run, whose events all stay in memory.
+    next_stretch: Option<Time>,
     outcome: Outcome,
 }
 
@@ -182,7 +123,7 @@ impl Run {
     fn start(
         protocol: &dyn Protocol,
         settings: &Settings,
-        schedule: &Schedule,
+        schedule: &Timeline,
         trace: Option<&Trace>,
     ) -> Result<Run, ExploreError> {
         let descriptor = protocol.descriptor();
@@ -202,6 +143,8 @@ impl Run {
             answered: BTreeMap::new(),
             digests: BTreeMap::new(),
             looks,
+            most_events: MOST_EVENTS,
+            next_stretch: trace.is_none().then_some(Time(0) + STRETCH),
             outcome: Outcome::default(),
         };
         run.simulation.limit_events(MOST_EVENTS);
@@ -226,8 +169,18 @@ impl Run {
         }
     }
 
-    fn is_storm(&self) -> bool {
-        self.simulation.events() >= MOST_EVENTS
+    fn is_at_limit(&self) -> bool {
+        self.simulation.events() >= self.most_events
+    }
+
+    /// Allows as many events anew when a stretch of faults is over.
+    fn renew_limit(&mut self) {
+        let now = self.simulation.now();
+        if self.next_stretch.is_some_and(|next| now > next) && !self.is_at_limit() {
+            self.next_stretch = Some(now + STRETCH);
+            self.most_events = self.simulation.events() + MOST_EVENTS;
+            self.simulation.limit_events(self.most_events);
+        }
     }
 
     fn break_promise(&mut self, promise: Promise, what: String) {
@@ -236,18 +189,24 @@ impl Run {
         }
     }
 
-    fn follow(&mut self, schedule: &Schedule) -> Result<(), ExploreError> {
-        for &Step { at_us, action } in &schedule.steps {
+    fn follow(&mut self, schedule: &Timeline) -> Result<(), ExploreError> {
+        for &Timed { at_us, event } in &schedule.events {
             self.run_until(micros(at_us));
-            self.act(action)?;
+            if self.is_at_limit() {
+                return Ok(());
+            }
+            self.act(event)?;
         }
         self.run_until(micros(schedule.horizon_us));
+        // Recovery counts towards the last stretch.
+        self.next_stretch = None;
         Ok(())
     }
 
     /// Runs, and compares replicas on the way.
     fn run_until(&mut self, until: Time) {
-        while self.simulation.now() < until && !self.is_storm() {
+        while self.simulation.now() < until && !self.is_at_limit() {
+            self.renew_limit();
             let look_at = (self.simulation.now() + LOOK_EVERY).min(until);
             self.simulation.run_until(look_at);
             let now = self.look();
@@ -255,50 +214,50 @@ impl Run {
         }
     }
 
-    /// An action on a replica that is in no state for it does nothing: shrinking takes the crash out
-    /// before the restart.
-    fn act(&mut self, action: Action) -> Result<(), ExploreError> {
+    fn act(&mut self, event: Event) -> Result<(), ExploreError> {
         self.look();
-        if let Some((task, replica)) = action.task() {
-            self.operator.begin(task, replica, &mut *self.simulation);
-            return Ok(());
+        match event {
+            Event::Fault(fault) => self.inject(fault)?,
+            Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
+            Event::Disk(replica, disk) => {
+                self.may_stop[replica.index()] |= matches!(disk, Disk::Failing | Disk::FailingOnce);
+                // A simulation that gives disks no faults follows the rest of the schedule.
+                self.simulation.break_disk(replica, disk.fault()).ok();
+            }
         }
-        let applies = match action {
-            Action::Crash { replica } => !self.down[replica as usize],
-            Action::Restart { replica } => self.down[replica as usize],
-            Action::Pause { replica } => !self.down[replica as usize] && !self.paused[replica as usize],
-            Action::Resume { replica } => self.paused[replica as usize],
-            Action::Corrupt { replica, .. } => !self.down[replica as usize],
-            Action::Cut { .. } | Action::Degrade { .. } | Action::Heal => true,
+        Ok(())
+    }
+
+    /// A fault of a replica that is in no state for it does nothing: shrinking takes the crash out
+    /// before the restart.
+    fn inject(&mut self, fault: Fault) -> Result<(), ExploreError> {
+        let applies = match fault {
+            Fault::Crash(id) | Fault::Corrupt(id, _) => !self.down[id.index()],
+            Fault::Restart(id) => self.down[id.index()],
+            Fault::Pause(id) => !self.down[id.index()] && !self.paused[id.index()],
+            Fault::Resume(id) => self.paused[id.index()],
+            Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => true,
         };
         if !applies {
             return Ok(());
         }
-        if let Some((replica, fault)) = action.of_disk() {
-            self.may_stop[replica.index()] |= matches!(fault, DiskFault::Fail | DiskFault::FailOnce);
-            // A simulation that gives disks no faults follows the rest of the schedule.
-            self.simulation.break_disk(replica, fault).ok();
-            return Ok(());
-        }
-        if action == Action::Heal {
+        if fault == Fault::Heal {
             let all = ReplicaId::all(self.down.len());
             all.for_each(|replica| drop(self.simulation.break_disk(replica, DiskFault::Heal)));
         }
-        match (action, self.simulation.inject(action.fault())) {
-            (Action::Restart { replica }, Err(FaultError::NotApplicable { why, .. })) => {
-                self.break_promise(Promise::Health, format!("replica {replica} can't restart: {why}"));
+        match (fault, self.simulation.inject(fault)) {
+            (Fault::Restart(id), Err(FaultError::NotApplicable { why, .. })) => {
+                self.break_promise(Promise::Health, format!("replica {} can't restart: {why}", id.0));
                 return Ok(());
             }
             (_, injected) => injected?,
         }
-        match action {
-            Action::Crash { replica } => {
-                (self.down[replica as usize], self.paused[replica as usize]) = (true, false);
-            }
-            Action::Restart { replica } => self.down[replica as usize] = false,
-            Action::Pause { replica } => self.paused[replica as usize] = true,
-            Action::Resume { replica } => self.paused[replica as usize] = false,
-            Action::Cut { .. } | Action::Degrade { .. } | Action::Heal | Action::Corrupt { .. } => {}
+        match fault {
+            Fault::Crash(id) => (self.down[id.index()], self.paused[id.index()]) = (true, false),
+            Fault::Restart(id) => self.down[id.index()] = false,
+            Fault::Pause(id) => self.paused[id.index()] = true,
+            Fault::Resume(id) => self.paused[id.index()] = false,
+            Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal | Fault::Corrupt(..) => {}
         }
         Ok(())
     }
@@ -360,13 +319,14 @@ impl Run {
         }
     }
 
-    /// Ends all faults, and waits until commands are answered and replicas stand at the same point.
-    fn recover(&mut self, schedule: &Schedule) -> Result<(), ExploreError> {
-        self.act(Action::Heal)?;
+    /// Ends all faults, and waits until commands are answered and replicas stand at the same point. Returns
+    /// whether that was decided within the limit of events.
+    fn recover(&mut self, schedule: &Timeline) -> Result<bool, ExploreError> {
+        self.act(Event::Fault(Fault::Heal))?;
         self.operator.add_all();
-        for replica in 0..schedule.replicas as u32 {
-            self.act(Action::Resume { replica })?;
-            self.act(Action::Restart { replica })?;
+        for replica in ReplicaId::all(schedule.replicas) {
+            self.act(Event::Fault(Fault::Resume(replica)))?;
+            self.act(Event::Fault(Fault::Restart(replica)))?;
         }
         let end = self.simulation.now() + RECOVERY;
         self.run_until(self.simulation.now() + CALM);
@@ -376,9 +336,9 @@ impl Run {
         let mut probe_again = self.simulation.now() + CALM;
         loop {
             // Those that hear only now that a flush had failed. One that can't restart would be tried for ever.
-            let all = 0..schedule.replicas as u32;
+            let all = ReplicaId::all(schedule.replicas);
             for replica in all.filter(|_| !self.outcome.breaks(Promise::Health)).collect::<Vec<_>>() {
-                self.act(Action::Restart { replica })?;
+                self.act(Event::Fault(Fault::Restart(replica)))?;
             }
             let observation = self.look();
             let mut replicas = observation.replicas.iter().filter(|replica| !replica.corrupted);
@@ -388,12 +348,10 @@ impl Run {
             let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
             let are_members = self.operator.follow_up(&observation, &mut *self.simulation);
             if missing == 0 && level && are_members {
-                return Ok(());
+                return Ok(true);
             }
-            if self.is_storm() {
-                let what = format!("{MOST_EVENTS} events without an end: possible message storm");
-                self.break_promise(Promise::Liveness, what);
-                return Ok(());
+            if self.is_at_limit() {
+                return Ok(false);
             }
             if self.simulation.now() >= end {
                 let counts: Vec<u64> = observation.replicas.iter().map(|replica| replica.delivered).collect();
@@ -404,7 +362,7 @@ impl Run {
                     if are_members { "" } else { "; not all are members again" }
                 );
                 self.break_promise(Promise::Liveness, what);
-                return Ok(());
+                return Ok(true);
             }
             if self.order == Order::Set && self.simulation.now() >= probe_again {
                 first_probe = self.submitted;
@@ -415,7 +373,7 @@ impl Run {
         }
     }
 
-    fn judge(&mut self) {
+    fn judge(&mut self, is_cut_off: bool) {
         let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
         self.outcome.events = self.simulation.events();
         self.outcome.acknowledged = self.acknowledged.len();
@@ -423,7 +381,8 @@ impl Run {
             .replicas
             .iter()
             .fold(0, |digest: u64, replica| digest.rotate_left(7) ^ replica.digest ^ replica.delivered);
-        if let Some(what) = safety::stopped(&observation) {
+        // In a run that was cut off, replicas may be down or behind because of a fault that had not ended.
+        if let Some(what) = safety::stopped(&observation).filter(|_| !is_cut_off) {
             self.break_promise(Promise::Health, what);
         }
         if let Some(mut registers) = self.registers.take() {
@@ -431,7 +390,8 @@ impl Run {
                 self.break_promise(Promise::Linearizability, what);
             }
         }
-        let claims = Claims { submitted: self.submitted, acknowledged: self.acknowledged.clone() };
+        let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
+        let claims = Claims { submitted: self.submitted, acknowledged };
         let safety = safety::check(&logs, &observation, &claims);
         if safety.violations.is_empty() {
             return;

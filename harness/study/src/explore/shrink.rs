@@ -1,23 +1,19 @@
 //! Makes a failing schedule smaller: delta debugging (Zeller and Hildebrandt, 2002) over its faults,
 //! then over its commands, then over its conditions.
 
-use super::schedule::Schedule;
+use super::timeline::Timeline;
 
-/// A smaller schedule that still fails.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Shrunk {
-    /// The smallest that was found.
-    pub schedule: Schedule,
-    /// Runs that it took.
-    pub runs: usize,
-}
-
-/// Removes what is not needed for `fails` to hold, in `budget` runs at most.
-pub fn shrink(schedule: &Schedule, budget: usize, fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-    let mut search = Search { best: schedule.clone(), runs: 0, budget, fails };
+/// Removes what is not needed for `fails` to hold, in `budget` runs at most. Returns the smallest that was found, and the
+/// runs that it took.
+pub(super) fn smallest(
+    timeline: Timeline,
+    budget: usize,
+    fails: impl FnMut(&Timeline) -> bool,
+) -> (Timeline, usize) {
+    let mut search = Search { best: timeline, runs: 0, budget, fails };
     loop {
         let size = search.best.size();
-        search.thin_out(|schedule| &mut schedule.steps);
+        search.thin_out(|schedule| &mut schedule.events);
         search.thin_out(|schedule| &mut schedule.commands_us);
         // With fewer commands some faults may have become needless.
         if search.best.size() == size || search.runs >= budget {
@@ -25,19 +21,19 @@ pub fn shrink(schedule: &Schedule, budget: usize, fails: impl FnMut(&Schedule) -
         }
     }
     search.calm_down();
-    Shrunk { schedule: search.best, runs: search.runs }
+    (search.best, search.runs)
 }
 
 struct Search<F> {
-    best: Schedule,
+    best: Timeline,
     runs: usize,
     budget: usize,
     fails: F,
 }
 
-impl<F: FnMut(&Schedule) -> bool> Search<F> {
+impl<F: FnMut(&Timeline) -> bool> Search<F> {
     /// Takes the candidate if it fails too.
-    fn attempt(&mut self, candidate: Schedule) -> bool {
+    fn attempt(&mut self, candidate: Timeline) -> bool {
         if self.runs >= self.budget || candidate == self.best {
             return false;
         }
@@ -51,7 +47,7 @@ impl<F: FnMut(&Schedule) -> bool> Search<F> {
 
     /// Removes halves of a list, then quarters, down to single items. From the end, because what comes
     /// after a failure is never needed.
-    fn thin_out<T>(&mut self, list: impl Fn(&mut Schedule) -> &mut Vec<T>) {
+    fn thin_out<T>(&mut self, list: impl Fn(&mut Timeline) -> &mut Vec<T>) {
         let mut chunk = list(&mut self.best).len().div_ceil(2);
         while chunk > 0 {
             let mut end = list(&mut self.best).len();
@@ -68,7 +64,7 @@ impl<F: FnMut(&Schedule) -> bool> Search<F> {
 
     /// Perfect links and true clocks, one after the other.
     fn calm_down(&mut self) {
-        let calmer: [fn(&mut Schedule); 5] = [
+        let calmer: [fn(&mut Timeline); 5] = [
             |schedule| schedule.conditions.loss = 0.0,
             |schedule| schedule.conditions.duplication = 0.0,
             |schedule| schedule.conditions.jitter_us = 0,
@@ -85,8 +81,7 @@ impl<F: FnMut(&Schedule) -> bool> Search<F> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::explore::{Action, Plan};
+    use crate::explore::{Action, Plan, Schedule, shrink};
 
     fn crashes(schedule: &Schedule) -> usize {
         schedule.steps.iter().filter(|step| matches!(step.action, Action::Crash { .. })).count()

@@ -10,10 +10,12 @@ use consensus_bench_run::run::{stoppable, time_limit};
 use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
 
-use super::repeat::{VARIES, differs_again};
-use super::run::{ExploreError, Promise, Violation, run};
-use super::schedule::{Plan, Schedule};
-use super::shrink::shrink;
+use super::legacy::Schedule;
+use super::outcome::{ExploreError, Promise, Violation};
+use super::repeat::{VARIES, first_difference};
+use super::run::{MOST_EVENTS, Ran, no_end, run_timeline};
+use super::shrink::smallest;
+use super::timeline::{Plan, Timeline};
 
 /// Which seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +67,24 @@ pub struct SweepReport {
     pub findings: Vec<Finding>,
 }
 
+/// What a sweep found, and where it could not tell.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Survey {
+    /// The seeds that were run, and those that broke a promise.
+    pub report: SweepReport,
+    /// Seeds among them that were cut off at the limit of events before they broke any, ascending. They neither passed nor
+    /// failed.
+    pub undecided: Vec<u64>,
+}
+
+impl Survey {
+    /// Why a seed is [undecided](Survey::undecided).
+    pub fn why_undecided() -> String {
+        format!("cut off after {MOST_EVENTS} events, by a message storm or too much work")
+    }
+}
+
 /// What threads add up.
 #[derive(Default)]
 struct Tally {
@@ -72,17 +92,33 @@ struct Tally {
     events: u64,
     acknowledged: u64,
     findings: Vec<Finding>,
+    undecided: Vec<u64>,
     /// The lowest seed that could not be run.
     error: Option<(u64, ExploreError)>,
 }
 
-/// Runs all seeds, and shrinks what they found. `progress` is called with each finished seed.
+/// A [`survey`] for those who take a report without findings for a pass: undecided seeds are reported as not live.
 pub fn sweep(
     protocol: &dyn Protocol,
     settings: &Settings,
     sweep: &Sweep,
     progress: impl Fn() + Sync,
 ) -> Result<SweepReport, ExploreError> {
+    let Survey { mut report, undecided } = survey(protocol, settings, sweep, progress)?;
+    let not_live = |seed| Finding { seed, violations: vec![no_end()], shrunk: None };
+    report.findings.extend(undecided.into_iter().map(not_live));
+    report.findings.sort_by_key(|finding| finding.seed);
+    Ok(report)
+}
+
+/// Runs all seeds, and shrinks what they found. `progress` is called with each finished seed. After Ctrl-C it returns what
+/// was found until then.
+pub fn survey(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    sweep: &Sweep,
+    progress: impl Fn() + Sync,
+) -> Result<Survey, ExploreError> {
     let descriptor = protocol.descriptor();
     check_size(&descriptor, sweep.plan.replicas)?;
     let begin = Instant::now();
@@ -94,20 +130,22 @@ pub fn sweep(
                 return;
             }
             let seed = sweep.plan.seed.wrapping_add(index);
-            let schedule = Schedule::of(protocol, settings, &sweep.plan, seed);
-            let Ok(ran) = stoppable(limit, || run(protocol, settings, &schedule)) else {
+            let schedule = Timeline::of(protocol, settings, &sweep.plan, seed);
+            let Ok(ran) = stoppable(limit, || run_timeline(protocol, settings, &schedule, None)) else {
                 next.store(sweep.seeds, Relaxed);
                 return;
             };
             let mut tally = locked(&tally);
             match ran {
-                Ok(outcome) => {
+                Ok(Ran { outcome, is_cut_off }) => {
                     tally.seeds += 1;
                     tally.events += outcome.events;
                     tally.acknowledged += outcome.acknowledged;
                     if !outcome.violations.is_empty() {
                         let violations = outcome.violations;
                         tally.findings.push(Finding { seed, violations, shrunk: None });
+                    } else if is_cut_off {
+                        tally.undecided.push(seed);
                     }
                 }
                 Err(error) => {
@@ -127,18 +165,20 @@ pub fn sweep(
         (1..threads).for_each(|_| drop(scope.spawn(work)));
         work();
     });
-    let Tally { seeds, events, acknowledged, mut findings, error } =
+    let Tally { seeds, events, acknowledged, mut findings, mut undecided, error } =
         tally.into_inner().unwrap_or_else(PoisonError::into_inner);
     if let Some((_, error)) = error {
         return Err(error);
     }
     let elapsed_s = begin.elapsed().as_secs_f64();
     findings.sort_by_key(|finding| finding.seed);
+    undecided.sort_unstable();
     // What there was no time to make smaller is a finding all the same.
     stoppable(None, || shrink_first_of_each(protocol, settings, sweep, &mut findings)).unwrap_or(Ok(()))?;
     let events_per_s = if elapsed_s > 0.0 { events as f64 / elapsed_s } else { 0.0 };
     let plan = sweep.plan;
-    Ok(SweepReport { plan, seeds, elapsed_s, events, events_per_s, acknowledged, findings })
+    let report = SweepReport { plan, seeds, elapsed_s, events, events_per_s, acknowledged, findings };
+    Ok(Survey { report, undecided })
 }
 
 fn shrink_first_of_each(
@@ -154,18 +194,16 @@ fn shrink_first_of_each(
             continue;
         }
         shrunk.push(promise);
-        let schedule = Schedule::of(protocol, settings, &sweep.plan, finding.seed);
+        let schedule = Timeline::of(protocol, settings, &sweep.plan, finding.seed);
         // What goes differently each time can't be made smaller: each attempt would fail or pass by chance.
-        if let Some(what) = differs_again(protocol, settings, &schedule)? {
+        if let Some(what) = first_difference(protocol, settings, &schedule)? {
             finding.violations.push(Violation { promise: Promise::Health, what });
             continue;
         }
-        let fails = |candidate: &Schedule| {
-            run(protocol, settings, candidate).is_ok_and(|outcome| outcome.breaks(promise))
-        };
-        let smallest = shrink(&schedule, sweep.shrink_budget, fails).schedule;
-        let violations = run(protocol, settings, &smallest)?.violations;
-        finding.shrunk = Some((smallest, violations));
+        let run = |timeline: &Timeline| run_timeline(protocol, settings, timeline, None);
+        let fails = |candidate: &Timeline| run(candidate).is_ok_and(|ran| ran.outcome.breaks(promise));
+        let (timeline, _) = smallest(schedule, sweep.shrink_budget, fails);
+        finding.shrunk = Some((Schedule::from(&timeline), run(&timeline)?.outcome.violations));
     }
     Ok(())
 }

@@ -1,0 +1,348 @@
+//! The released types and functions of schedules, and their conversion to and from the [`Timeline`] that is drawn, run and
+//! shrunk. [`Action`] can have no new variants, because released programs may match all of them. So a disk is written as a
+//! replica's link to itself, and a task of the operator as a link from [`OPERATOR`]. No other file knows that.
+
+use std::fmt;
+use std::time::Duration;
+
+use consensus_bench_data::behaviour;
+use protocol_core::{Behaviour, Descriptor, DiskFault, Fault, Protocol, ReplicaId, Settings, SimulationSpec};
+use serde::{Deserialize, Serialize};
+
+use super::event::{Disk, Event, Timed};
+use super::operator::Task;
+use super::outcome::{ExploreError, Outcome};
+use super::repeat::first_difference;
+use super::run::{Ran, run_timeline};
+use super::shrink::smallest;
+use super::timeline::{Conditions, Plan, Timeline};
+
+/// Stands for the operator in an [`Action`].
+const OPERATOR: u32 = u32::MAX;
+
+/// One run, complete.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Schedule {
+    /// Seed of the links' and the replicas' own random numbers.
+    pub seed: u64,
+    /// Size of the cluster.
+    pub replicas: usize,
+    /// Links without faults.
+    pub conditions: Conditions,
+    /// What a flush of the log takes, in microseconds: what is written meanwhile is lost in a crash.
+    pub fsync_us: u64,
+    /// How much faster than true each replica's clock runs.
+    pub clock_skew_ppm: Vec<i64>,
+    /// Times at which clients send a command, ascending; the first is command 0.
+    pub commands_us: Vec<u64>,
+    /// Faults, in order of time.
+    pub steps: Vec<Step>,
+    /// When all faults end, in microseconds.
+    pub horizon_us: u64,
+}
+
+/// An action and its time, in microseconds since the start.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "WrittenStep", into = "WrittenStep")]
+pub struct Step {
+    /// When.
+    pub at_us: u64,
+    /// What.
+    pub action: Action,
+}
+
+/// A fault, as data. A replica's way to itself is its disk: cut, its flushes stand still; degraded, each takes longer, and
+/// some fail.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "fault", rename_all = "snake_case")]
+#[allow(missing_docs, reason = "each is the fault of the same name, with its numbers")]
+pub enum Action {
+    Crash {
+        replica: u32,
+    },
+    Restart {
+        replica: u32,
+    },
+    Pause {
+        replica: u32,
+    },
+    Resume {
+        replica: u32,
+    },
+    Cut {
+        from: u32,
+        to: u32,
+    },
+    Degrade {
+        from: u32,
+        to: u32,
+        extra_delay_us: u64,
+        loss: f64,
+    },
+    Heal,
+    Corrupt {
+        replica: u32,
+        #[serde(with = "behaviour::as_name")]
+        behaviour: Behaviour,
+    },
+}
+
+/// A smaller schedule that still fails.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shrunk {
+    /// The smallest that was found.
+    pub schedule: Schedule,
+    /// Runs that it took.
+    pub runs: usize,
+}
+
+/// Runs a schedule, ends all faults, and checks what clients and replicas know then. An [`Outcome`] without violations is a
+/// pass, so a run that is cut off at the limit of events is reported as not live; [`survey`](super::survey) tells the two
+/// apart.
+pub fn run(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    schedule: &Schedule,
+) -> Result<Outcome, ExploreError> {
+    run_timeline(protocol, settings, &schedule.into(), None).map(Ran::without_open_end)
+}
+
+/// Removes what is not needed for `fails` to hold, in `budget` runs at most.
+pub fn shrink(schedule: &Schedule, budget: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
+    let (timeline, runs) = smallest(schedule.into(), budget, |candidate| fails(&candidate.into()));
+    Shrunk { schedule: (&timeline).into(), runs }
+}
+
+/// Runs a schedule twice. Says that the protocol is not deterministic, with the first event that differs;
+/// nothing when both runs are the same.
+pub fn differs_again(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    schedule: &Schedule,
+) -> Result<Option<String>, ExploreError> {
+    first_difference(protocol, settings, &schedule.into())
+}
+
+impl Schedule {
+    /// Draws a schedule. Each kind of fault is missing in one seed of four, and how often the others
+    /// come differs by two orders of magnitude (swarm testing, Groce et al., 2012): some faults show
+    /// only when others keep quiet.
+    pub fn draw(plan: &Plan) -> Schedule {
+        (&Timeline::draw(plan)).into()
+    }
+
+    /// Draws a schedule of what a protocol tolerates: without crashes and cuts where it promises nothing
+    /// about them.
+    pub fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
+        (&Timeline::borne(protocol, settings, plan, seed)).into()
+    }
+
+    /// The same with the changes of members and the snapshots that the protocol supports.
+    pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
+        (&Timeline::of(protocol, settings, plan, seed)).into()
+    }
+
+    /// The cluster that the schedule runs on.
+    pub fn spec(&self, settings: &Settings) -> SimulationSpec {
+        Timeline::from(self).spec(settings)
+    }
+
+    /// Steps and commands together: what shrinking makes fewer.
+    pub fn size(&self) -> usize {
+        self.steps.len() + self.commands_us.len()
+    }
+}
+
+impl Action {
+    /// What it does to which replica's disk; none where it is a fault of anything else.
+    pub fn of_disk(self) -> Option<(ReplicaId, DiskFault)> {
+        match Event::from(self) {
+            Event::Disk(replica, disk) => Some((replica, disk.fault())),
+            Event::Fault(_) | Event::Operator(..) => None,
+        }
+    }
+
+    /// The fault of the contract.
+    pub fn fault(self) -> Fault {
+        match self {
+            Action::Crash { replica } => Fault::Crash(ReplicaId(replica)),
+            Action::Restart { replica } => Fault::Restart(ReplicaId(replica)),
+            Action::Pause { replica } => Fault::Pause(ReplicaId(replica)),
+            Action::Resume { replica } => Fault::Resume(ReplicaId(replica)),
+            Action::Cut { from, to } => Fault::Cut { from: ReplicaId(from), to: ReplicaId(to) },
+            Action::Degrade { from, to, extra_delay_us, loss } => Fault::Degrade {
+                from: ReplicaId(from),
+                to: ReplicaId(to),
+                extra_delay: Duration::from_micros(extra_delay_us),
+                loss,
+            },
+            Action::Heal => Fault::Heal,
+            Action::Corrupt { replica, behaviour } => Fault::Corrupt(ReplicaId(replica), behaviour),
+        }
+    }
+}
+
+impl From<Action> for Event {
+    fn from(action: Action) -> Event {
+        match action {
+            Action::Degrade { from: OPERATOR, to, extra_delay_us: number, .. }
+                if number < Task::ALL.len() as u64 =>
+            {
+                Event::Operator(Task::ALL[number as usize], ReplicaId(to))
+            }
+            Action::Cut { from, to } if from == to => Event::Disk(ReplicaId(to), Disk::Stalled),
+            Action::Degrade { from, to, extra_delay_us, loss } if from == to => {
+                let disk = match loss {
+                    0.0 if extra_delay_us == 0 => Disk::Healthy,
+                    0.0 => Disk::Slow(Duration::from_micros(extra_delay_us)),
+                    1.0 => Disk::Failing,
+                    _ => Disk::FailingOnce,
+                };
+                Event::Disk(ReplicaId(to), disk)
+            }
+            _ => Event::Fault(action.fault()),
+        }
+    }
+}
+
+impl From<Event> for Action {
+    fn from(event: Event) -> Action {
+        let degrade = |from, to, extra_delay: Duration, loss| Action::Degrade {
+            from,
+            to,
+            extra_delay_us: extra_delay.as_micros() as u64,
+            loss,
+        };
+        match event {
+            Event::Operator(task, id) => degrade(OPERATOR, id.0, Duration::from_micros(task as u64), 0.0),
+            Event::Disk(ReplicaId(id), disk) => match disk {
+                Disk::Stalled => Action::Cut { from: id, to: id },
+                Disk::Slow(by) => degrade(id, id, by, 0.0),
+                Disk::Failing => degrade(id, id, Duration::ZERO, 1.0),
+                Disk::FailingOnce => degrade(id, id, Duration::ZERO, 0.5),
+                Disk::Healthy => degrade(id, id, Duration::ZERO, 0.0),
+            },
+            Event::Fault(fault) => match fault {
+                Fault::Crash(id) => Action::Crash { replica: id.0 },
+                Fault::Restart(id) => Action::Restart { replica: id.0 },
+                Fault::Pause(id) => Action::Pause { replica: id.0 },
+                Fault::Resume(id) => Action::Resume { replica: id.0 },
+                Fault::Cut { from, to } => Action::Cut { from: from.0, to: to.0 },
+                Fault::Degrade { from, to, extra_delay, loss } => degrade(from.0, to.0, extra_delay, loss),
+                Fault::Heal => Action::Heal,
+                Fault::Corrupt(id, behaviour) => Action::Corrupt { replica: id.0, behaviour },
+            },
+        }
+    }
+}
+
+impl From<&Step> for Timed {
+    fn from(step: &Step) -> Timed {
+        Timed { at_us: step.at_us, event: step.action.into() }
+    }
+}
+
+impl From<&Schedule> for Timeline {
+    fn from(schedule: &Schedule) -> Timeline {
+        let &Schedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = schedule;
+        let (clock_skew_ppm, commands_us) = (schedule.clock_skew_ppm.clone(), schedule.commands_us.clone());
+        let events = schedule.steps.iter().map(Timed::from).collect();
+        Timeline { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, events, horizon_us }
+    }
+}
+
+impl From<&Timeline> for Schedule {
+    fn from(timeline: &Timeline) -> Schedule {
+        let &Timeline { seed, replicas, conditions, fsync_us, horizon_us, .. } = timeline;
+        let (clock_skew_ppm, commands_us) = (timeline.clock_skew_ppm.clone(), timeline.commands_us.clone());
+        let step = |&Timed { at_us, event }: &Timed| Step { at_us, action: event.into() };
+        let steps = timeline.events.iter().map(step).collect();
+        Schedule { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, steps, horizon_us }
+    }
+}
+
+/// A step as JSON has it.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum WrittenStep {
+    Task {
+        at_us: u64,
+        change: Task,
+        replica: u32,
+    },
+    Fault {
+        at_us: u64,
+        #[serde(flatten)]
+        action: Action,
+    },
+}
+
+impl From<Step> for WrittenStep {
+    fn from(Step { at_us, action }: Step) -> Self {
+        match action.into() {
+            Event::Operator(change, ReplicaId(replica)) => WrittenStep::Task { at_us, change, replica },
+            Event::Fault(_) | Event::Disk(..) => WrittenStep::Fault { at_us, action },
+        }
+    }
+}
+
+impl From<WrittenStep> for Step {
+    fn from(written: WrittenStep) -> Self {
+        match written {
+            WrittenStep::Task { at_us, change, replica } => {
+                Step { at_us, action: Event::Operator(change, ReplicaId(replica)).into() }
+            }
+            WrittenStep::Fault { at_us, action } => Step { at_us, action },
+        }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Timed::from(self).fmt(f)
+    }
+}
+
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Timeline::from(self).fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_event_survives_the_released_types_and_json() {
+        for seed in 0..50 {
+            let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
+            let mut timeline = Timeline::draw(&plan);
+            let tasks = Task::ALL.map(|task| Timed { at_us: 7, event: Event::Operator(task, ReplicaId(2)) });
+            timeline.events.extend(tasks);
+            let json = serde_json::to_string(&Schedule::from(&timeline)).unwrap();
+            assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");
+            let read: Schedule = serde_json::from_str(&json).unwrap();
+            assert_eq!(read.steps, Schedule::from(&timeline).steps, "seed {seed}");
+            assert_eq!(Timeline::from(&read).events, timeline.events, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn released_actions_keep_their_meaning() {
+        let degrade = |from, extra_delay_us, loss| Action::Degrade { from, to: 1, extra_delay_us, loss };
+        for (action, meaning) in [
+            (degrade(u32::MAX, 0, 0.0), "add member 1"),
+            (degrade(u32::MAX, 3, 0.0), "compact the log of 1"),
+            (Action::Cut { from: 1, to: 1 }, "the disk of 1 stands still"),
+            (degrade(1, 2_000, 0.0), "flushes of 1 take 2ms more"),
+            (degrade(1, 0, 1.0), "all flushes of 1 fail"),
+            (degrade(1, 0, 0.5), "the next flush of 1 fails"),
+            (degrade(1, 0, 0.0), "the disk of 1 works again"),
+            (degrade(0, 2_000, 0.5), "degrade 0 to 1: 2.000 ms later, 50 % lost"),
+        ] {
+            assert!(Step { at_us: 0, action }.to_string().ends_with(meaning), "{meaning}");
+            assert_eq!(Action::from(Event::from(action)), action);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! What happens to a cluster and when: plain data, drawn from a seed, so that it can be printed,
+//! replayed and made smaller.
+
+use std::fmt;
+use std::time::Duration;
+
+use protocol_core::{Behaviour, Costs, LinkSpec, Settings, SimulationSpec, Timing};
+use serde::{Deserialize, Serialize};
+
+use super::event::Timed;
+
+/// Short against the horizon, so that leaders change often; long against [`Conditions`], so that a
+/// healed cluster can keep one.
+const TIMING: Timing = Timing {
+    heartbeat: Duration::from_millis(30),
+    election_min: Duration::from_millis(150),
+    election_max: Duration::from_millis(300),
+};
+
+/// What a schedule is drawn from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Plan {
+    /// Decides everything else. The same seed of the same plan gives the same schedule.
+    pub seed: u64,
+    /// Size of the cluster.
+    pub replicas: usize,
+    /// Commands that clients send.
+    pub commands: usize,
+    /// How long faults go on, in milliseconds of virtual time.
+    pub horizon_ms: u64,
+    /// Whether links always keep order, as TCP does; otherwise they do for one seed in four.
+    pub fifo: bool,
+    /// Byzantine replicas, from some time on and to the end of the run.
+    pub liars: usize,
+    /// Their possible behaviours: those that the protocol's descriptor lists.
+    #[serde(skip)]
+    pub behaviours: &'static [Behaviour],
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        Plan {
+            seed: 0,
+            replicas: 3,
+            commands: 200,
+            horizon_ms: 5_000,
+            fifo: false,
+            liars: 0,
+            behaviours: &[],
+        }
+    }
+}
+
+/// The condition of every link while nothing is degraded.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Conditions {
+    /// One-way delay, in microseconds.
+    pub delay_us: u64,
+    /// Added to it, uniform from zero to this.
+    pub jitter_us: u64,
+    /// Share of messages lost.
+    pub loss: f64,
+    /// Share of messages that arrive twice.
+    pub duplication: f64,
+    /// Whether messages arrive in the order they were sent.
+    pub fifo: bool,
+}
+
+/// One run, complete. Times are in microseconds.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Timeline {
+    /// Seed of the links' and the replicas' own random numbers.
+    pub(super) seed: u64,
+    pub(super) replicas: usize,
+    /// Links without faults.
+    pub(super) conditions: Conditions,
+    /// What a flush of the log takes: what is written meanwhile is lost in a crash.
+    pub(super) fsync_us: u64,
+    /// How much faster than true each replica's clock runs.
+    pub(super) clock_skew_ppm: Vec<i64>,
+    /// Times at which clients send a command, ascending; the first is command 0.
+    pub(super) commands_us: Vec<u64>,
+    /// In order of time.
+    pub(super) events: Vec<Timed>,
+    /// When all faults end.
+    pub(super) horizon_us: u64,
+}
+
+impl Timeline {
+    /// The cluster that the schedule runs on.
+    pub(super) fn spec(&self, settings: &Settings) -> SimulationSpec {
+        let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.conditions;
+        let delay = Duration::from_micros(delay_us);
+        let jitter = Duration::from_micros(jitter_us);
+        let link = LinkSpec { delay, jitter, loss, duplication, fifo, ..LinkSpec::default() };
+        SimulationSpec {
+            timing: TIMING.set_by(settings),
+            settings: settings.clone(),
+            links: vec![vec![link; self.replicas]; self.replicas],
+            client_delays: vec![delay; self.replicas],
+            costs: Costs { fsync_ns: self.fsync_us as f64 * 1e3, ..Costs::default() },
+            durable: true,
+            clock_skew_ppm: self.clock_skew_ppm.clone(),
+            ..SimulationSpec::uniform(self.replicas, delay, self.seed)
+        }
+    }
+
+    /// Events and commands together: what shrinking makes fewer.
+    pub(super) fn size(&self) -> usize {
+        self.events.len() + self.commands_us.len()
+    }
+}
+
+impl fmt::Display for Timeline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.conditions;
+        let order = if fifo { "in order" } else { "in any order" };
+        writeln!(
+            f,
+            "{} replicas; links {delay_us} us + up to {jitter_us} us, {order}, {:.1} % lost, {:.1} % twice; \
+             flush {} us; clocks off by {:?} ppm",
+            self.replicas,
+            100.0 * loss,
+            100.0 * duplication,
+            self.fsync_us,
+            self.clock_skew_ppm
+        )?;
+        let mut commands = self.commands_us.iter().enumerate().peekable();
+        for event in &self.events {
+            while let Some((id, at_us)) = commands.next_if(|(_, at_us)| **at_us <= event.at_us) {
+                writeln!(f, "{:>12.3} ms  command {id}", *at_us as f64 / 1e3)?;
+            }
+            writeln!(f, "{event}")?;
+        }
+        for (id, at_us) in commands {
+            writeln!(f, "{:>12.3} ms  command {id}", *at_us as f64 / 1e3)?;
+        }
+        write!(f, "{:>12.3} ms  all faults end", self.horizon_us as f64 / 1e3)
+    }
+}
