@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, Side, keep_to_cores_of};
-use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
     Book, OpenLoop, Pacer, PhaseRecord, Recorder, SpanTotals, drain, run_phase,
 };
 use consensus_bench_load::progress::Progress;
+use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, measure_closed, require_safe};
 use consensus_bench_run::measure::{disturbances, phase_metrics};
 use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage, await_first_commit};
 use consensus_bench_run::safety::{Claims, Registers};
@@ -30,8 +30,6 @@ pub(super) const PROBE_COMMANDS: u64 = 100;
 const ROUNDS: f64 = 12.0;
 /// A round has this many commands per client at least: its end, when clients fall idle, must not weigh.
 pub(super) const COMMANDS_PER_CLIENT: u64 = 4;
-/// A round may take this long before the cluster counts as hung.
-pub(super) const ROUND_LIMIT: Duration = Duration::from_secs(60);
 /// How long an observer may take to evaluate what it saw.
 const STOP_LIMIT: Duration = Duration::from_secs(120);
 /// A process that spent this little CPU time gave too few samples, at the slowest usual clock tick of 100 Hz.
@@ -95,7 +93,8 @@ fn commits_of_halves(parts: &[(Option<u64>, u64)]) -> Option<[u64; 2]> {
 
 /// Puts a load on the pair's cluster; once it is warm, `start` is called, and after `time` `stop` with what
 /// that returned. A load that leaves the processor idle goes on for up to five times as long, for its samples
-/// would be too few. Logs are kept below `folder` meanwhile. Nothing is returned of a run that was not safe.
+/// would be too few. Logs are kept below `folder` meanwhile. Nothing is returned of a run that was not safe, and replicas
+/// in other processes are refused.
 pub fn run_load<W: 'static, S: Send + 'static>(
     pair: &Pair,
     load: ProfiledLoad,
@@ -124,6 +123,15 @@ pub fn watch_load<W: 'static, S: Send + 'static>(
     }
 }
 
+/// What watches this process would see only the clients of replicas that run in others.
+fn require_in_this_process(stage: &Stage) -> Result<(), RunError> {
+    if stage.cluster().processes().is_empty() {
+        return Ok(());
+    }
+    let why = "a profile samples this process only, and the replicas run in others: attach `perf record -p` to those";
+    Err(RunError::Failed(why.into()))
+}
+
 fn closed_loop<W, S>(
     pair: &Pair,
     clients: usize,
@@ -133,6 +141,7 @@ fn closed_loop<W, S>(
     stop: impl FnOnce(W) -> Result<S, ProfileError>,
 ) -> Result<WatchedLoad<S>, ProfileError> {
     let closed = ClosedStage::launch(pair, &pair.scenario, folder)?;
+    require_in_this_process(closed.stage())?;
     closed.round(1, PROBE_COMMANDS, pair.limits.start)?;
     let per_s = warm_up(&closed, clients)?;
     let least = clients as u64 * COMMANDS_PER_CLIENT;
@@ -147,12 +156,12 @@ fn closed_loop<W, S>(
     let mut blocks = Vec::new();
     let mut service_ns = 0_u64;
     while !length.is_over() {
-        let before = CpuTimes::now();
-        let took = closed.round(clients, commands, ROUND_LIMIT)?;
-        let cpu = CpuTimes::now().zip(before).map(|(now, before)| now - before);
-        blocks.push((cpu.map(|cpu| cpu.process_ns), commands));
-        // Each client always has one request under way.
-        service_ns = service_ns.saturating_add(took.as_nanos() as u64 * (clients as u64).min(commands));
+        for round in measure_closed(&closed, BlockShape::round(clients, commands))?.rounds {
+            blocks.push((round.cpu_ns, round.commits));
+            // Each client always has one request under way.
+            service_ns =
+                service_ns.saturating_add(round.took.as_nanos() as u64 * (clients as u64).min(commands));
+        }
     }
     let commits = blocks.iter().map(|block| block.1).sum();
     let runtime = look.until_now(&runtime, Some(commits));
@@ -160,7 +169,7 @@ fn closed_loop<W, S>(
     let counters = closed.stage().observe()?.total() - counted;
     let mut spans = closed.take_spans().unwrap_or_default();
     spans.add_service_ns(service_ns);
-    safe(&closed.check()?)?;
+    require_safe(&closed.check()?)?;
     let record = record(pair, &blocks, &spans, runtime, Vec::new());
     Ok(WatchedLoad { record, parts: blocks, counters, seen })
 }
@@ -189,6 +198,7 @@ fn open_loop<W: 'static, S: Send + 'static>(
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
+    require_in_this_process(&stage)?;
     let runtime = stage.runtime().clone();
     let (scenario, registers, limit) = (pair.scenario.clone(), pair.registers()?, pair.limits.start);
     let counted = stage.observe()?.total();
@@ -222,7 +232,7 @@ fn open_loop<W: 'static, S: Send + 'static>(
     if let Some(registers) = book.take_registers() {
         registers.judge(&mut safety);
     }
-    safe(&safety)?;
+    require_safe(&safety)?;
     if let Some(stopped) = stage.replica_stopped() {
         return Err(stopped.into());
     }
@@ -353,10 +363,6 @@ fn cpu_per_commit(blocks: &[(Option<u64>, u64)], seed: u64) -> Option<Bounded> {
     let ends = bootstrap_interval(&known, RESAMPLES, seed, ratio).unwrap_or((value, value));
     let bounded = Bounded { value, lower: ends.0.min(value), upper: ends.1.max(value) };
     [bounded.value, bounded.upper].iter().all(|end| end.is_finite()).then_some(bounded)
-}
-
-pub(super) fn safe(safety: &Safety) -> Result<(), RunError> {
-    if safety.violations.is_empty() { Ok(()) } else { Err(RunError::Unsafe(safety.violations.join("; "))) }
 }
 
 #[cfg(test)]

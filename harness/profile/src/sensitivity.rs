@@ -4,15 +4,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::burn_ns;
+use consensus_bench_run::block::{BlockShape, measure_closed, require_safe};
 use consensus_bench_run::run::{ClosedStage, Pair};
 use consensus_bench_stats::bootstrap_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::load::{COMMANDS_PER_CLIENT, PROBE_COMMANDS, ROUND_LIMIT, safe, warm_up};
+use super::load::{COMMANDS_PER_CLIENT, PROBE_COMMANDS, warm_up};
 use super::{Bounded, ProfileError};
 
 /// Pairs of a round with and one without additional cost.
@@ -61,12 +61,11 @@ impl Sensitivity {
             }
             let round = |more: bool| -> Result<Option<[f64; 3]>, ProfileError> {
                 closed.burn(if more { iterations } else { 0 });
-                let before = CpuTimes::now();
-                let (took, mut times) = closed.timed_round(clients, commands, ROUND_LIMIT)?;
-                let spent = CpuTimes::now().zip(before).map(|(now, before)| (now - before).process_ns);
-                times.sort_unstable();
-                let p99 = times.get(times.len() * 99 / 100).copied().unwrap_or(took);
-                Ok(spent.map(|spent| [spent as f64, took.as_secs_f64(), p99.as_secs_f64()]))
+                let shape = BlockShape { with_latencies: true, ..BlockShape::round(clients, commands) };
+                let block = measure_closed(&closed, shape)?;
+                let p99 = block.latencies_ns.get(block.latencies_ns.len() * 99 / 100);
+                let known = block.cpu_ns_per_commit().zip(p99);
+                Ok(known.map(|(cpu, &p99)| [cpu, block.throughput_per_s().recip(), p99 as f64]))
             };
             // In turns, so that what drifts meets both alike.
             let first = round(pair % 2 == 0)?;
@@ -76,7 +75,7 @@ impl Sensitivity {
             let [cpu, time, p99] = std::array::from_fn(|of| (with[of] / without[of]).ln());
             seen.push(Seen { cpu, time, p99 });
         }
-        safe(&closed.check()?)?;
+        require_safe(&closed.check()?)?;
         Ok(Sensitivity::of(&seen, pair.scenario.seed))
     }
 

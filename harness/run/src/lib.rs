@@ -1,6 +1,7 @@
 //! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured. Programs use it through
 //! `consensus_bench`.
 
+pub mod block;
 pub mod costs;
 pub mod expectation;
 pub mod histogram_log;

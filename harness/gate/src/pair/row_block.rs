@@ -10,7 +10,7 @@ use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_study::trial::open_loop;
 
-use super::block::{BLOCK_VERSION, Block, measure_closed};
+use super::block::{BLOCK_VERSION, Block, closed_block};
 use crate::part::{BlockLoad, RowBlock};
 
 /// Measures the block in this process, and checks the safety of its cluster.
@@ -25,7 +25,7 @@ pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Block,
     })?;
     match spec.load {
         BlockLoad::Closed { clients, commits } => {
-            measure_closed(&pair, clients, commits, spec.burn, folder.path())
+            closed_block(&pair, clients, commits, spec.burn, folder.path())
         }
         BlockLoad::Open { rate_per_s, seconds } => {
             let length = Duration::from_secs_f64(seconds);

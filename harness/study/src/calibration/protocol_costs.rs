@@ -4,23 +4,21 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::CpuTimes;
-use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario, StorageConfig};
-use consensus_bench_load::progress::Progress;
-use consensus_bench_run::run::{ClosedStage, RunError, VirtualCluster, complete};
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
+use consensus_bench_run::run::{ClosedStage, RunError, VirtualCluster};
 use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration};
 use consensus_bench_stats::median;
 use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationSpec};
 
 use super::{FittedCell, ProtocolCosts, WorkCosts, fit, within};
 
-/// A round may take this long before the cluster counts as hung.
-const ROUND_LIMIT: Duration = Duration::from_secs(30);
 /// Commands of the round that shows how fast a cell is, per client and at least.
 const PROBE_PER_CLIENT: u64 = 4;
 const PROBE_AT_LEAST: u64 = 500;
 /// Requests per second that find the cluster asleep, and how long they are sent in each round.
 const SPARSE_PER_S: f64 = 1_000.0;
-const SPARSE_S: f64 = 0.5;
+const SPARSE_FOR: Duration = Duration::from_millis(500);
 /// Numbers of clients of the loops that show how fast the machine is.
 const SPEED_CLIENTS: std::ops::RangeInclusive<usize> = 8..=512;
 /// Commits that show what one takes without sleep.
@@ -86,16 +84,12 @@ pub fn measure_protocol(
         for &payload_bytes in &design.payloads {
             let scenario = Scenario { replicas, payload_bytes, ..closed_scenario() };
             let pair = registration.pair(&scenario, Default::default());
-            let closed = ClosedStage::launch(&pair, &scenario, folder)?;
-            closed.round(1, 1, pair.limits.start)?;
+            let closed = launch_serving(&pair, &scenario, folder)?;
             for &clients in &design.clients {
                 let cell = FittedCell { replicas, clients, payload_bytes, ..FittedCell::default() };
                 cells.push(measure_cell(&closed, cell, design)?);
             }
-            let safety = closed.check()?;
-            if let Some(violation) = safety.violations.first() {
-                return Err(RunError::Unsafe(violation.clone()));
-            }
+            require_safe(&closed.check()?)?;
         }
     }
     let known = within(&cells, known);
@@ -125,24 +119,17 @@ fn closed_scenario() -> Scenario {
 
 fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Result<FittedCell, RunError> {
     let probe = (cell.clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST);
-    let took = closed.round(cell.clients, probe, ROUND_LIMIT)?.as_secs_f64();
-    let commands = ((probe as f64 * design.round_s / took) as u64).max(2 * cell.clients as u64);
-    let mut per_commit = Vec::with_capacity(design.rounds);
+    let length = Duration::from_secs_f64(design.round_s);
+    let shape = BlockShape::round(cell.clients, probe).sized_to(closed, length, 2)?;
     let before = closed.stage().observe()?;
-    for _ in 0..design.rounds {
-        let started = CpuTimes::now();
-        let took = closed.round(cell.clients, commands, ROUND_LIMIT)?;
-        // The calling thread only waits. Where the system counts no CPU time, wall time stands for it:
-        // in a closed loop in memory the cluster's thread never sleeps.
-        let spent = CpuTimes::now().zip(started).map(|(now, before)| now - before);
-        let spent_ns = spent.map_or(took.as_nanos() as u64, |spent| spent.others_ns());
-        per_commit.push(spent_ns as f64 / commands as f64);
-    }
+    let block = measure_closed(closed, BlockShape { rounds: design.rounds, ..shape })?;
     let after = closed.stage().observe()?;
-    per_commit.sort_by(f64::total_cmp);
+    // Where the system counts no CPU time, wall time stands for it: in a closed loop in memory the cluster's thread never
+    // sleeps.
+    let measured_ns = block.cpu_ns_per_commit().unwrap_or_else(|| 1e9 / block.throughput_per_s());
     let delivered = |seen: &Observation| seen.replicas.iter().map(|replica| replica.delivered).sum::<u64>();
-    let cell = FittedCell { measured_ns: per_commit[per_commit.len() / 2], ..cell };
-    let commits = commands * design.rounds as u64;
+    let cell = FittedCell { measured_ns, ..cell };
+    let commits = shape.commands * design.rounds as u64;
     let deliveries = delivered(&after) - delivered(&before);
     Ok(cell.with_work(&(after.total() - before.total()), deliveries, commits))
 }
@@ -154,8 +141,7 @@ pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Pat
     let scenario =
         Scenario { replicas: first.replicas, payload_bytes: first.payload_bytes, ..closed_scenario() };
     let pair = registration.pair(&scenario, Default::default());
-    let closed = ClosedStage::launch(&pair, &scenario, folder)?;
-    closed.round(1, 1, pair.limits.start)?;
+    let closed = launch_serving(&pair, &scenario, folder)?;
     let cluster = |cell: &&FittedCell| {
         (cell.replicas, cell.payload_bytes) == (first.replicas, first.payload_bytes)
             && SPEED_CLIENTS.contains(&cell.clients)
@@ -183,14 +169,11 @@ fn measure_resume(
     folder: &Path,
 ) -> Result<f64, RunError> {
     let (replicas, _) = registration.protocol.descriptor().cluster_sizes;
-    let phase =
-        |kind, duration_s| Phase { kind, duration_s, requests: None, rate_per_s: SPARSE_PER_S, ramp: None };
-    let phases = vec![phase(PhaseKind::WarmUp, SPARSE_S / 5.0), phase(PhaseKind::Steady, SPARSE_S)];
-    let scenario = Scenario { replicas, phases, ..closed_scenario() };
+    let scenario = Scenario { replicas, ..closed_scenario() };
+    let pair = registration.pair(&scenario, Default::default());
     let mut medians = Vec::with_capacity(rounds);
     for _ in 0..rounds {
-        let result = registration.pair(&scenario, Default::default()).run(folder, &Progress::default());
-        let result = complete(result)?;
+        let result = measure_open(&pair, SPARSE_PER_S, SPARSE_FOR / 5, SPARSE_FOR, folder)?;
         medians.extend(result.metric("service_ns_p50").map(|metric| metric.value));
     }
     medians.sort_by(f64::total_cmp);

@@ -1,26 +1,23 @@
 //! One block of a load in real time.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use consensus_bench_data::machine::CpuTimes;
-use consensus_bench_data::machine::run_delay_ns;
-use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::{
-    FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Phase, PhaseKind, Scenario, StorageConfig,
+    FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Scenario, StorageConfig,
 };
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::run::{ClosedStage, RunError, complete};
+use consensus_bench_run::run::{RunError, complete};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::Spread;
 
 use super::{Effort, Load, LoadKind, Quantity};
 use crate::calibration::{Calibration, measure_rare_flushes, slowness};
 
-const ROUND_LIMIT: Duration = Duration::from_secs(60);
-const WARM_UP_S: f64 = 0.3;
+const WARM_UP: Duration = Duration::from_millis(300);
 /// Commands that show how fast a closed loop is, per client and at least.
 const PROBE_PER_CLIENT: u64 = 8;
 const PROBE_AT_LEAST: u64 = 200;
@@ -61,7 +58,7 @@ pub(super) fn run(
     let simulated = core.unwrap_or(registration);
     let slowness = slowness(simulated, calibration.of(&simulated.name)?, folder)?;
     let (values, disturbed) = match load.kind {
-        LoadKind::Open(rate_per_s) => open_block(registration, scenario, rate_per_s, effort, folder),
+        LoadKind::Open(rate_per_s) => open_block(registration, &scenario, rate_per_s, effort, folder),
         LoadKind::Closed(clients) => closed_block(registration, &scenario, clients, effort, folder),
         LoadKind::LeaderCrash(rate_per_s) => crash_block(registration, scenario, rate_per_s, folder),
     }?;
@@ -72,14 +69,6 @@ pub(super) fn run(
 /// What a block gave, and whether the machine disturbed it.
 type Measured = (Vec<(Quantity, f64)>, bool);
 
-fn measured(
-    registration: &Registration,
-    scenario: &Scenario,
-    folder: &Path,
-) -> Result<ScenarioResult, RunError> {
-    complete(registration.pair(scenario, Default::default()).run(folder, &Progress::default()))
-}
-
 fn crash_block(
     registration: &Registration,
     scenario: Scenario,
@@ -88,7 +77,8 @@ fn crash_block(
 ) -> Result<Measured, RunError> {
     let lasts_s = if is_server(&*registration.protocol) { OUTAGE_OF_SERVERS_S } else { OUTAGE_S };
     let scenario = Scenario { measure: crash_plan(rate_per_s, lasts_s), ..scenario };
-    let result = measured(registration, &scenario, folder)?;
+    let result =
+        complete(registration.pair(&scenario, Default::default()).run(folder, &Progress::default()))?;
     let cycles = result.faults.iter().flat_map(|fault| &fault.cycles);
     let times: Vec<u64> = cycles.filter_map(|cycle| cycle.first_commit_ns).collect();
     let mean = times.iter().sum::<u64>() as f64 / times.len() as f64;
@@ -98,14 +88,13 @@ fn crash_block(
 
 fn open_block(
     registration: &Registration,
-    scenario: Scenario,
+    scenario: &Scenario,
     rate_per_s: f64,
     effort: Effort,
     folder: &Path,
 ) -> Result<Measured, RunError> {
-    let phase = |kind, duration_s| Phase { kind, duration_s, requests: None, rate_per_s, ramp: None };
-    let phases = vec![phase(PhaseKind::WarmUp, WARM_UP_S), phase(PhaseKind::Steady, effort.block_s)];
-    let result = measured(registration, &Scenario { phases, ..scenario }, folder)?;
+    let pair = registration.pair(scenario, Default::default());
+    let result = measure_open(&pair, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
     let value = |name: &str| result.metric(name).map(|metric| metric.value);
     let named = [(Quantity::P50, "response_ns_p50"), (Quantity::P99, "response_ns_p99")];
     let values = named.into_iter().filter_map(|(quantity, name)| Some((quantity, value(name)?)));
@@ -120,25 +109,14 @@ fn closed_block(
     folder: &Path,
 ) -> Result<Measured, RunError> {
     let pair = registration.pair(scenario, Default::default());
-    let closed = ClosedStage::launch(&pair, scenario, folder)?;
-    closed.round(1, 1, pair.limits.start)?;
-    let probe = (clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST);
-    let took = closed.round(clients, probe, ROUND_LIMIT)?.as_secs_f64();
-    let commands = ((probe as f64 * effort.block_s / took) as u64).max(2 * clients as u64);
-    let (started, waited, cpu) = (Instant::now(), run_delay_ns(), CpuTimes::now());
-    let took = closed.round(clients, commands, ROUND_LIMIT)?;
-    let cpu = CpuTimes::now().zip(cpu).map(|(now, before)| now - before);
-    let elapsed = started.elapsed().as_nanos() as f64;
-    let waited = run_delay_ns().zip(waited).map(|(after, before)| after.saturating_sub(before));
-    let safety = closed.check()?;
-    if !safety.violations.is_empty() {
-        return Err(RunError::Unsafe(safety.violations.join("; ")));
-    }
-    let mut values = vec![(Quantity::Throughput, commands as f64 / took.as_secs_f64())];
-    // The calling thread only waits.
-    let spent_ns = cpu.map(|cpu| cpu.others_ns() as f64);
-    values.extend(spent_ns.map(|spent_ns| (Quantity::PerCpuSecond, commands as f64 * 1e9 / spent_ns)));
-    Ok((values, waited.is_some_and(|waited| waited as f64 / elapsed > RUN_DELAY_AT_MOST)))
+    let closed = launch_serving(&pair, scenario, folder)?;
+    let probe = BlockShape::round(clients, (clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST));
+    let block =
+        measure_closed(&closed, probe.sized_to(&closed, Duration::from_secs_f64(effort.block_s), 2)?)?;
+    require_safe(&closed.check()?)?;
+    let mut values = vec![(Quantity::Throughput, block.throughput_per_s())];
+    values.extend(block.cpu_ns_per_commit().map(|ns| (Quantity::PerCpuSecond, 1e9 / ns)));
+    Ok((values, block.run_delay.is_some_and(|share| share > RUN_DELAY_AT_MOST)))
 }
 
 fn crash_plan(rate_per_s: f64, for_s: f64) -> Measure {

@@ -12,9 +12,8 @@ use protocol_core::check_size;
 
 use super::super::{Pair, RunError};
 use super::closed::ClosedStage;
+use crate::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
 
-/// A round may take this long before the cluster counts as hung.
-const ROUND_LIMIT: Duration = Duration::from_secs(60);
 /// Commands of the round that shows how fast a combination is, per client and at least.
 const PROBE_PER_CLIENT: u64 = 10;
 const PROBE_AT_LEAST: u64 = 500;
@@ -31,10 +30,8 @@ pub(crate) fn run(
     for &replicas in &sweep.replicas {
         check_size(&pair.protocol.descriptor(), replicas)?;
         let scenario = Scenario { replicas, ..pair.scenario.clone() };
-        let closed = ClosedStage::launch(pair, &scenario, folder)?;
+        let closed = launch_serving(pair, &scenario, folder)?;
         result.fsync = closed.stage().fsync();
-        // The first commands wait for a leader.
-        closed.round(1, 1, pair.limits.start)?;
         for &clients in &sweep.clients {
             if interrupt::requested() {
                 result.outcome = Outcome::Interrupted;
@@ -60,9 +57,8 @@ pub(crate) fn run(
 /// Commits per second of each round, all of the same number of commands.
 fn rounds(closed: &ClosedStage, clients: usize, sweep: &Sweep) -> Result<Vec<f64>, RunError> {
     let probe = (clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST);
-    let took = closed.round(clients, probe, ROUND_LIMIT)?.as_secs_f64();
-    let commands = ((probe as f64 * sweep.round_s / took) as u64).max(2 * clients as u64).max(1);
-    (0..sweep.rounds)
-        .map(|_| Ok(commands as f64 / closed.round(clients, commands, ROUND_LIMIT)?.as_secs_f64()))
-        .collect()
+    let shape =
+        BlockShape::round(clients, probe).sized_to(closed, Duration::from_secs_f64(sweep.round_s), 2)?;
+    let block = measure_closed(closed, BlockShape { rounds: sweep.rounds, ..shape })?;
+    Ok(block.rounds.iter().map(MeasuredRound::per_s).collect())
 }

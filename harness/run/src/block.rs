@@ -1,0 +1,245 @@
+//! A measured block: a short stretch of load on a warm cluster, with its wall time, CPU time and run delay. The gate, trials,
+//! sweeps, calibration, validation and profiles all measure with it, so they count the same work.
+
+use std::path::Path;
+use std::time::Duration;
+
+use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
+use consensus_bench_data::results::{Safety, ScenarioResult};
+use consensus_bench_data::scenario::{Hooks, Measure, Phase, PhaseKind, Scenario};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_stats::median;
+use protocol_core::ProcessUse;
+
+use crate::run::{ClosedStage, Pair, RunError, complete};
+
+/// A round may take this long before the cluster counts as hung.
+pub const ROUND_LIMIT: Duration = Duration::from_secs(60);
+
+/// The rounds of a closed loop that make a block.
+#[derive(Clone, Copy, Debug)]
+pub struct BlockShape {
+    /// Clients, each with one request in flight.
+    pub clients: usize,
+    /// Commands of each round.
+    pub commands: u64,
+    /// Rounds, which are timed apart.
+    pub rounds: usize,
+    /// Whether each command is timed too, which costs two readings of the clock.
+    pub with_latencies: bool,
+    /// How long a round may take.
+    pub limit: Duration,
+}
+
+impl BlockShape {
+    /// One round without latencies.
+    pub fn round(clients: usize, commands: u64) -> BlockShape {
+        BlockShape { clients, commands, rounds: 1, with_latencies: false, limit: ROUND_LIMIT }
+    }
+
+    /// The same with as many commands as take about `length`, judged by running this shape once. Each client gets at least
+    /// `fewest_each`.
+    pub fn sized_to(
+        self,
+        closed: &ClosedStage,
+        length: Duration,
+        fewest_each: u64,
+    ) -> Result<Self, RunError> {
+        let took = closed.round(self.clients, self.commands, self.limit)?;
+        let commands = (per_s(self.commands, took) * length.as_secs_f64()) as u64;
+        Ok(BlockShape { commands: commands.max(fewest_each * self.clients as u64).max(1), ..self })
+    }
+}
+
+/// What a block of a closed loop took.
+#[derive(Clone, Debug)]
+pub struct MeasuredBlock {
+    /// In the order in which they ran.
+    pub rounds: Vec<MeasuredRound>,
+    /// How long each command took, in nanoseconds, ascending; empty unless the shape asked for it.
+    pub latencies_ns: Vec<u64>,
+    /// Share of the time in which a thread of this process was ready to run and had no core; none where the system does not
+    /// report it.
+    pub run_delay: Option<f64>,
+    /// Whether the CPU time is that of other processes, which is counted in hundredths of a second.
+    pub is_of_processes: bool,
+}
+
+/// What one round took.
+#[derive(Clone, Copy, Debug)]
+pub struct MeasuredRound {
+    /// Commands that were acknowledged.
+    pub commits: u64,
+    /// Wall time.
+    pub took: Duration,
+    /// CPU time of the replicas: of their processes if they have any, and otherwise of all threads but the waiting one.
+    /// None where the system does not report it, or the replicas are out of sight.
+    pub cpu_ns: Option<u64>,
+}
+
+impl MeasuredRound {
+    /// Commits per second.
+    pub fn per_s(&self) -> f64 {
+        per_s(self.commits, self.took)
+    }
+}
+
+impl MeasuredBlock {
+    /// Commits per second: the median over the rounds.
+    pub fn throughput_per_s(&self) -> f64 {
+        median(&mut self.rounds.iter().map(MeasuredRound::per_s).collect::<Vec<_>>()).unwrap_or_default()
+    }
+
+    /// CPU time per commit, in nanoseconds: the median over the rounds, or that of all together where the clock is too
+    /// coarse for one. None if it is unknown, or too little to be counted.
+    pub fn cpu_ns_per_commit(&self) -> Option<f64> {
+        let of = |rounds: &[MeasuredRound]| {
+            let spent: u64 = rounds.iter().map(|round| round.cpu_ns).sum::<Option<u64>>()?;
+            Some(spent as f64 / rounds.iter().map(|round| round.commits).sum::<u64>().max(1) as f64)
+        };
+        let cost = match self.is_of_processes {
+            true => of(&self.rounds),
+            false => median(&mut self.rounds.chunks(1).map(of).collect::<Option<Vec<f64>>>()?),
+        };
+        cost.filter(|&ns| ns > 0.0)
+    }
+}
+
+/// Launches a cluster with its closed loop, and waits for its first commit, and so for a leader.
+pub fn launch_serving(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
+    let closed = ClosedStage::launch(pair, scenario, folder)?;
+    closed.round(1, 1, pair.limits.start)?;
+    Ok(closed)
+}
+
+/// Measures a block of a closed loop. Its numbers count only after [`require_safe`].
+pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<MeasuredBlock, RunError> {
+    let BlockShape { clients, commands, limit, .. } = shape;
+    let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
+    let waited_before = run_delay_ns();
+    for _ in 0..shape.rounds {
+        let before = CpuReading::of(closed);
+        let (took, times) = match shape.with_latencies {
+            true => closed.timed_round(clients, commands, limit)?,
+            false => (closed.round(clients, commands, limit)?, Vec::new()),
+        };
+        let cpu_ns = CpuReading::of(closed).since(&before);
+        is_of_processes |= matches!(before, CpuReading::Processes(_));
+        rounds.push(MeasuredRound { commits: commands, took, cpu_ns });
+        latencies_ns.extend(times.iter().map(|took| took.as_nanos() as u64));
+    }
+    let waited = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before));
+    let lasted: Duration = rounds.iter().map(|round| round.took).sum();
+    let run_delay = waited.map(|waited| waited as f64 / lasted.as_nanos().max(1) as f64);
+    latencies_ns.sort_unstable();
+    Ok(MeasuredBlock { rounds, latencies_ns, run_delay, is_of_processes })
+}
+
+/// Measures a block of an open loop on a fresh cluster, by the run that any scenario gets, which checks its safety too.
+pub fn measure_open(
+    pair: &Pair,
+    rate_per_s: f64,
+    warm_up: Duration,
+    length: Duration,
+    folder: &Path,
+) -> Result<ScenarioResult, RunError> {
+    let phase = |kind, time: Duration| Phase {
+        kind,
+        duration_s: time.as_secs_f64(),
+        requests: None,
+        rate_per_s,
+        ramp: None,
+    };
+    let scenario = Scenario {
+        measure: Measure::Load,
+        phases: vec![phase(PhaseKind::WarmUp, warm_up), phase(PhaseKind::Steady, length)],
+        // They are for runs whose results are kept.
+        hooks: Hooks::default(),
+        ..pair.scenario.clone()
+    };
+    complete(Pair { scenario, ..pair.clone() }.run(folder, &Progress::default()))
+}
+
+/// Turns the violations of a safety check into an error.
+pub fn require_safe(safety: &Safety) -> Result<(), RunError> {
+    if safety.violations.is_empty() { Ok(()) } else { Err(RunError::Unsafe(safety.violations.join("; "))) }
+}
+
+fn per_s(commits: u64, took: Duration) -> f64 {
+    commits as f64 / took.as_secs_f64().max(f64::MIN_POSITIVE)
+}
+
+/// The CPU time that replicas have taken so far, wherever they run.
+enum CpuReading {
+    Threads(Option<CpuTimes>),
+    Processes(Vec<ProcessUse>),
+}
+
+impl CpuReading {
+    fn of(closed: &ClosedStage) -> CpuReading {
+        let processes = closed.stage().cluster().processes();
+        if processes.is_empty() {
+            CpuReading::Threads(CpuTimes::now())
+        } else {
+            CpuReading::Processes(processes)
+        }
+    }
+
+    fn since(&self, earlier: &CpuReading) -> Option<u64> {
+        match (self, earlier) {
+            // The calling thread only waits.
+            (CpuReading::Threads(now), CpuReading::Threads(before)) => {
+                Some(((*now)? - (*before)?).others_ns())
+            }
+            // A host that did not answer leaves its processes out, and process 0 is one that nobody can look at.
+            (CpuReading::Processes(now), CpuReading::Processes(before))
+                if now.len() == before.len() && now.iter().all(|one| one.process != 0) =>
+            {
+                let total = |all: &[ProcessUse]| all.iter().map(|one| one.cpu_ns).sum::<u64>();
+                total(now).checked_sub(total(before))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_core::ReplicaId;
+
+    use super::*;
+
+    fn processes(all: &[(u32, u64)]) -> CpuReading {
+        let of = |&(process, cpu_ns): &(u32, u64)| ProcessUse {
+            replica: ReplicaId(0),
+            process,
+            cpu_ns,
+            resident_bytes: 0,
+            stored_bytes: 0,
+        };
+        CpuReading::Processes(all.iter().map(of).collect())
+    }
+
+    #[test]
+    fn the_time_of_processes_is_their_sum_or_unknown() {
+        let before = processes(&[(7, 10), (8, 20)]);
+        assert_eq!(processes(&[(7, 40), (8, 30)]).since(&before), Some(40));
+        assert_eq!(processes(&[(7, 90)]).since(&before), None, "a host did not answer");
+        assert_eq!(CpuReading::Threads(CpuTimes::now()).since(&before), None, "no host answered");
+        assert_eq!(processes(&[(0, 0)]).since(&processes(&[(0, 0)])), None, "others run them");
+    }
+
+    #[test]
+    fn a_coarse_clock_is_summed_over_rounds_and_a_fine_one_gives_their_median() {
+        let cost = |cpu_ns: [Option<u64>; 3], is_of_processes| {
+            let round = |cpu_ns| MeasuredRound { commits: 10, took: Duration::from_secs(1), cpu_ns };
+            let rounds = cpu_ns.map(round).to_vec();
+            MeasuredBlock { rounds, latencies_ns: Vec::new(), run_delay: None, is_of_processes }
+                .cpu_ns_per_commit()
+        };
+        assert_eq!(cost([100, 200, 900].map(Some), false), Some(20.0));
+        assert_eq!(cost([0, 0, 900].map(Some), true), Some(30.0));
+        assert_eq!(cost([0, 0, 0].map(Some), true), None);
+        assert_eq!(cost([Some(100), None, Some(100)], false), None);
+    }
+}
