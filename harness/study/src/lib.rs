@@ -2,6 +2,7 @@
 
 pub mod calibration;
 pub mod explore;
+pub mod interleave;
 pub mod model;
 pub mod quorum_choice;
 pub mod trial;

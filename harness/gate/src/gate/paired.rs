@@ -7,19 +7,19 @@ mod unmeasured;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
 use consensus_bench_run::run::{stoppable, time_limit};
+use consensus_bench_study::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
 
-use self::judging::{benches_of, judge_rounds, pairs_to_confirm, suspects_of};
+use self::judging::{Bench, benches_of, judge_rounds, pairs_to_confirm, suspects_of};
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
 use super::sides::Built;
 use super::tiers::{Gate, broken_promise, ran};
 use crate::pair::{
-    Arm, Arms, BlockSpec, Blocks, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits, run_round,
+    Arm, Arms, Block, BlockSpec, Blocks, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
@@ -32,9 +32,7 @@ const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
 const BUILD_ID_BYTES: usize = 20;
 /// Where the sides are built, as programs know it.
 const FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
-/// Fewer rounds can't tell a regression from chance.
-const FEWEST_ROUNDS: usize = 8;
-/// What is done about it.
+/// Why there are fewer rounds than the policy asks for.
 const NO_TIME: &str = "there was no time for more (`minutes` in [budget] of the policy)";
 /// Clients of the closed loop.
 pub const CLIENTS: usize = 64;
@@ -200,111 +198,91 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
     let arms = vec![base.clone(), arm(HEAD, contest.head), arm(COPY, contest.copy)];
     let arms = Arms { arms, seed: contest.seed };
     let benches = benches_of(contest);
-    let mut timed = Vec::new();
+    let mut specs = Vec::new();
     for protocol in
         contest.protocols.iter().filter(|name| benches.iter().any(|bench| bench.protocol == **name))
     {
         progress(&format!("paired/{protocol}: how long a commit takes"));
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.block_ms)?;
-        let spec = BlockSpec { protocol: protocol.clone(), clients: CLIENTS, commits, burn: 0 };
-        let started = Instant::now();
-        rounds(&arms, &[Planned { spec: &spec, took: Duration::ZERO, count: 1 }], 0, "warm up", &progress)?;
-        timed.push((started.elapsed(), spec));
+        specs.push(BlockSpec { protocol: protocol.clone(), clients: CLIENTS, commits, burn: 0 });
     }
-    let time = TimeForRounds { until: time_limit() };
-    let mut notes = time.leave_out(&mut timed);
-    let all: Vec<Planned<'_>> =
-        timed.iter().map(|(took, spec)| Planned { spec, took: *took, count: policy.screen_pairs }).collect();
-    // Without time for two steps everyone is measured as suspects are.
-    let of_one_suspect = policy.confirm_pairs.div_ceil(all.len().max(1));
-    let screens = time.rounds(all.iter().map(|one| one.took).sum()) >= policy.screen_pairs + of_one_suspect;
-    let screened = if screens { rounds(&arms, &all, 0, "screen", &progress)? } else { Blocks::new() };
-    let suspects = suspects_of(contest, &benches, &screened);
-    let is_chosen = |one: &Planned<'_>| !screens || suspects.contains(one.spec.protocol.as_str());
-    let mut chosen: Vec<Planned<'_>> = all.into_iter().filter(is_chosen).collect();
-    for one in &mut chosen {
-        one.count = pairs_to_confirm(contest, &benches, &screened, &one.spec.protocol);
+    let design = Design {
+        comparisons: specs.len(),
+        seed: contest.seed,
+        screen_rounds: policy.screen_pairs,
+        most_screen_rounds: policy.screen_pairs,
+        confirm_rounds: policy.confirm_pairs,
+        warms_up: true,
+        until: time_limit(),
+    };
+    let (screened, confirmed) = (Blocks::new(), Blocks::new());
+    let mut builds =
+        Builds { contest, benches: &benches, arms, specs, screened, confirmed, progress: &progress };
+    let course = screen_and_confirm(&mut builds, &design)?;
+    if !course.interrupted.is_empty() {
+        return Err(PairError::Interrupted);
     }
-    notes.extend(time.shorten(&mut chosen, policy.confirm_pairs));
-    let first = if screens { policy.screen_pairs as u64 } else { 0 };
-    let confirmed = rounds(&arms, &chosen, first, "confirm", &progress)?;
-    let mut outcome = judge_rounds(contest, &benches, &screened, &confirmed);
-    outcome.notes.extend(notes);
+    let mut outcome = judge_rounds(contest, &benches, &builds.screened, &builds.confirmed);
+    outcome.notes.extend(course.left_out.iter().map(|(index, took)| {
+        let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
+        format!("{row}: not measured: a round takes {seconds:.0} s: {NO_TIME}")
+    }));
+    let usual = policy.confirm_pairs;
+    outcome
+        .notes
+        .extend(course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {NO_TIME}")));
     Ok(outcome)
 }
 
-/// Until when there may be rounds; for ever when there is no end.
-struct TimeForRounds {
-    until: Option<Instant>,
+/// Base, head and copy as the sides of one comparison for each protocol.
+struct Builds<'a> {
+    contest: &'a Contest<'a>,
+    benches: &'a [Bench<'a>],
+    arms: Arms,
+    specs: Vec<BlockSpec>,
+    screened: Blocks,
+    confirmed: Blocks,
+    progress: &'a dyn Fn(&str),
 }
 
-impl TimeForRounds {
-    /// For how many rounds there is time, when one takes so long.
-    fn rounds(&self, round: Duration) -> usize {
-        let Some(until) = self.until else { return usize::MAX };
-        let left = until.saturating_duration_since(Instant::now()).as_secs_f64();
-        (left / round.as_secs_f64().max(1e-9)) as usize
+impl Sides for Builds<'_> {
+    type Block = Block;
+    type Error = PairError;
+
+    fn sides(&self, _: Stage) -> usize {
+        self.arms.arms.len()
     }
 
-    /// Takes rounds from everyone alike until there is time for all, and says so where that leaves less than `usual`.
-    fn shorten(&self, planned: &mut [Planned<'_>], usual: usize) -> Option<String> {
-        let wanted: Duration = planned.iter().map(|one| one.took * one.count as u32).sum();
-        let left = self.until.map(|until| until.saturating_duration_since(Instant::now()))?;
-        let share = left.as_secs_f64() / wanted.as_secs_f64().max(1e-9);
-        if share >= 1.0 {
-            return None;
-        }
-        for one in &mut *planned {
-            one.count = ((one.count as f64 * share) as usize).max(FEWEST_ROUNDS);
-        }
-        let fewest = planned.iter().map(|one| one.count).min()?;
-        (fewest < usual).then(|| format!("{fewest} pairs instead of {usual}: {NO_TIME}"))
+    fn announce(&self, Round { comparison, stage, index, count, .. }: Round) {
+        let stage = match stage {
+            Stage::WarmUp => "warm up",
+            Stage::Screen => "screen",
+            Stage::Confirm => "confirm",
+        };
+        let protocol = &self.specs[comparison].protocol;
+        (self.progress)(&format!("paired/{protocol}: {stage}, pair {} of {count}", index + 1));
     }
 
-    /// Leaves out the slowest of what was timed until there is time for the rest, and says so.
-    fn leave_out(&self, timed: &mut Vec<(Duration, BlockSpec)>) -> Vec<String> {
-        timed.sort_by_key(|(took, _)| *took);
-        let mut notes = Vec::new();
-        while self.rounds(timed.iter().map(|(took, _)| *took).sum()) < FEWEST_ROUNDS
-            && let Some((took, spec)) = timed.pop()
-        {
-            notes.push(format!(
-                "{}: not measured: a round takes {:.0} s: {NO_TIME}",
-                row(&spec.protocol),
-                took.as_secs_f64()
-            ));
-        }
-        notes
+    fn measure(&mut self, round: Round, side: usize) -> Result<Option<Block>, PairError> {
+        self.arms.block(side, &self.specs[round.comparison]).map(Some)
+    }
+
+    fn record(&mut self, round: Round, blocks: Vec<Block>) {
+        let all = if round.stage == Stage::Confirm { &mut self.confirmed } else { &mut self.screened };
+        all.entry(self.specs[round.comparison].protocol.clone()).or_default().push(self.arms.named(blocks));
     }
 }
 
-/// How often a benchmark is to be measured.
-#[derive(Clone, Copy, Debug)]
-struct Planned<'a> {
-    spec: &'a BlockSpec,
-    /// How long a round of it takes.
-    took: Duration,
-    count: usize,
-}
-
-/// Rounds of everything: all benchmarks once, then all again, so that what drifts meets them all.
-fn rounds(
-    arms: &Arms,
-    planned: &[Planned<'_>],
-    first: u64,
-    stage: &str,
-    progress: impl Fn(&str),
-) -> Result<Blocks, PairError> {
-    let mut blocks = Blocks::new();
-    let most = planned.iter().map(|one| one.count).max().unwrap_or(0);
-    for index in 0..most {
-        for Planned { spec, count, .. } in planned.iter().filter(|one| index < one.count) {
-            progress(&format!("paired/{}: {stage}, pair {} of {count}", spec.protocol, index + 1));
-            let round = run_round(arms, first + index as u64, spec)?;
-            blocks.entry(spec.protocol.clone()).or_default().push(round);
-        }
+impl Screening for Builds<'_> {
+    fn look(&self, comparisons: &[usize]) -> Vec<Look> {
+        let suspects = suspects_of(self.contest, self.benches, &self.screened);
+        let is_suspect = |index: usize| suspects.contains(self.specs[index].protocol.as_str());
+        comparisons.iter().map(|&index| if is_suspect(index) { Look::Suspect } else { Look::Clear }).collect()
     }
-    Ok(blocks)
+
+    fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
+        pairs_to_confirm(self.contest, self.benches, &self.screened, &self.specs[comparison].protocol)
+    }
 }
 
 #[cfg(test)]
@@ -321,31 +299,5 @@ mod tests {
         assert!(differ_in_names_alone(&base, &program("head", 2, 7)));
         assert!(!differ_in_names_alone(&base, &program("head", 2, 8)));
         assert!(!differ_in_names_alone(&base, &base[1..]));
-    }
-
-    #[test]
-    fn what_takes_too_long_is_left_out_so_that_the_rest_can_be_measured() {
-        let timed = |seconds: &[u64]| -> Vec<(Duration, BlockSpec)> {
-            let spec = |s: &u64| BlockSpec { protocol: format!("p{s}"), clients: 1, commits: 1, burn: 0 };
-            seconds.iter().map(|s| (Duration::from_secs(*s), spec(s))).collect()
-        };
-        let time = TimeForRounds { until: Some(Instant::now() + Duration::from_secs(200)) };
-        let mut all = timed(&[30, 1, 10]);
-        let notes = time.leave_out(&mut all);
-        assert_eq!(all, timed(&[1, 10]));
-        assert!(notes.len() == 1 && notes[0].starts_with("commit/p30: not measured: a round takes 30 s"));
-        assert_eq!(time.rounds(Duration::from_secs(11)), 18);
-        let mut planned: Vec<Planned<'_>> =
-            all.iter().map(|(took, spec)| Planned { spec, took: *took, count: 24 }).collect();
-        // 264 s of 200.
-        let note = time.shorten(&mut planned, 24).unwrap();
-        assert!(
-            planned.iter().all(|one| one.count == 18) && note.starts_with("18 pairs instead of 24"),
-            "{note}"
-        );
-        assert_eq!(time.shorten(&mut planned, 24), None);
-        let endless = TimeForRounds { until: None };
-        let mut all = timed(&[30, 1]);
-        assert!(endless.leave_out(&mut all).is_empty() && all.len() == 2);
     }
 }

@@ -2,20 +2,22 @@
 //! change, and one in which a change shows gets fresh ones beside a copy of the old program, which alone decide.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::path::PathBuf;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use consensus_bench_data::child::{PartError, ask};
 use consensus_bench_data::results::Better;
-use consensus_bench_data::scenario::Scenario;
 use consensus_bench_stats::median;
-use consensus_bench_stats::order;
+use consensus_bench_study::interleave::{
+    self, Design, Look, Screening, Sides, interleave, screen_and_confirm,
+};
 use consensus_bench_study::trial::LoadKind;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::judge::{Judged, Rules, Stage, judge, shift_of, shows, suspicious};
+use super::match_plan::{CLOSER_LOOK, COPY, FIRST_LOOK, Match, MatchPlan, NEW, OLD};
 use super::rounds::Round;
 use super::verdicts::{is_quiet, pairs_of};
 use super::{Block, PAIRED_METRICS, burn_ns};
@@ -23,12 +25,7 @@ use crate::part::{BlockLoad, Part, RowBlock};
 use crate::policy::PairedPolicy;
 use crate::report::FindingVerdict;
 
-const OLD: &str = "old";
-const NEW: &str = "new";
-const COPY: &str = "copy";
-/// Who takes part. What shows at first is only a reason to look closer, so noise needs no control there.
-const FIRST_LOOK: &[&str] = &[OLD, NEW];
-const CLOSER_LOOK: &[&str] = &[OLD, NEW, COPY];
+const INTERRUPTED: &str = "interrupted";
 /// The metric that does not depend on who else used the machine's cores.
 const CPU_TIME: &str = "cpu_ns_per_commit";
 /// Commits of the blocks that show how long one takes: as few as over slow links or disks are enough for a time that
@@ -38,57 +35,8 @@ const PILOTS: [u64; 3] = [20, 400, 4_000];
 const PILOT_BLOCKS: usize = 5;
 const LONG_ENOUGH: Duration = Duration::from_millis(20);
 const FEWEST_COMMITS: u64 = 20;
-/// What a process takes beside the time that it measures, as a share of that and for its start and end.
-const BESIDE: f64 = 0.3;
-pub(crate) const START: Duration = Duration::from_millis(60);
-/// A server takes seconds to start, so its blocks are longer, and fewer, and can't show small changes.
-const START_OF_SERVERS: Duration = Duration::from_secs(3);
-const BLOCK_OF_SERVERS_MS: f64 = 1_500.0;
-const CONFIRM_SERVERS: usize = 12;
-const TOLERANCE_OF_SERVERS: f64 = 0.1;
 /// A block takes a fraction of a second; this means that it hangs.
 const LIMIT: Duration = Duration::from_secs(90);
-
-/// One side of a match.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Player {
-    /// The program.
-    pub(crate) program: PathBuf,
-    /// The protocol, by the name that the program knows.
-    pub(crate) protocol: String,
-    /// Values for the protocol's tunables.
-    pub(crate) settings: BTreeMap<String, f64>,
-}
-
-/// A cluster under a load, and what is compared on it.
-#[derive(Clone, Debug)]
-pub(crate) struct Match {
-    /// What it is called while it runs.
-    pub(crate) name: String,
-    /// The cluster.
-    pub(crate) cluster: Scenario,
-    /// How it is loaded.
-    pub(crate) load: LoadKind,
-    /// What is compared with.
-    pub(crate) old: Player,
-    /// A byte copy of the old program; none when the new one is no other, and so the control itself.
-    pub(crate) copy: Option<PathBuf>,
-    /// What is compared.
-    pub(crate) new: Player,
-}
-
-/// By which rules matches are judged.
-#[derive(Clone, Debug)]
-pub(crate) struct MatchPlan {
-    /// What a block takes before it measures anything.
-    pub(crate) start: Duration,
-    /// Pairs, tolerance and significance.
-    pub(crate) policy: PairedPolicy,
-    /// Seed of the order.
-    pub(crate) seed: u64,
-    /// How much more CPU time a commit of the new side costs, on purpose: 0.1 is a tenth.
-    pub(crate) planted: f64,
-}
 
 /// What became of a match.
 #[derive(Clone, Debug, Default)]
@@ -100,42 +48,6 @@ pub(crate) struct Played {
     pub(crate) medians: BTreeMap<&'static str, (f64, f64)>,
     /// Why there are no verdicts, or not all.
     pub(crate) why_not: Option<String>,
-}
-
-impl MatchPlan {
-    /// The plan where servers that others wrote are among the protocols.
-    pub(crate) fn of_servers(mut self) -> MatchPlan {
-        self.start = START_OF_SERVERS;
-        let policy = &mut self.policy;
-        policy.block_ms = policy.block_ms.max(BLOCK_OF_SERVERS_MS);
-        policy.confirm_pairs = policy.confirm_pairs.min(CONFIRM_SERVERS);
-        policy.tolerance = policy.tolerance.max(TOLERANCE_OF_SERVERS);
-        // Servers and their clients always wait for each other's cores. Whether more than that went on, the control says.
-        policy.run_delay = f64::INFINITY;
-        self
-    }
-
-    /// The plan with blocks as long as fit into a time, within limits: shorter ones say nothing.
-    pub(crate) fn within(mut self, budget: Duration, matches: &[Match]) -> MatchPlan {
-        const SHORTEST_MS: f64 = 60.0;
-        let blocks = self.screened_blocks(matches) as f64;
-        let each = (budget.as_secs_f64() / blocks.max(1.0) - self.start.as_secs_f64()) / (1.0 + BESIDE);
-        self.policy.block_ms =
-            (each * 1e3).clamp(SHORTEST_MS.min(self.policy.block_ms), self.policy.block_ms);
-        self
-    }
-
-    /// How long the matches take when none looks different, and when all do.
-    pub(crate) fn takes(&self, matches: &[Match]) -> (Duration, Duration) {
-        let block = self.start + Duration::from_secs_f64(self.policy.block_ms / 1e3 * (1.0 + BESIDE));
-        let screened = block * self.screened_blocks(matches) as u32;
-        let suspects: usize = matches.iter().filter(|one| one.copy.is_some()).count();
-        (screened, screened + block * (CLOSER_LOOK.len() * suspects * self.policy.confirm_pairs) as u32)
-    }
-
-    fn screened_blocks(&self, matches: &[Match]) -> usize {
-        FIRST_LOOK.len() * matches.len() * self.policy.screen_pairs
-    }
 }
 
 /// A match with its load as long as a block takes, and what was measured.
@@ -165,13 +77,10 @@ pub(crate) fn play_itself(
     (rounds, matches): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    let mut playing = begin(of, plan, &progress);
-    let mut recorded = Vec::with_capacity(rounds);
-    for round in 0..rounds {
-        progress(&format!("{} with itself, round {} of {rounds}", of.old.protocol, round + 1));
-        recorded.extend(playing.round(CLOSER_LOOK, round as u64, plan.seed));
-    }
-    if let Some(reason) = playing.failed {
+    let mut itself = Itself { playing: begin(of, plan, &progress), progress: &progress };
+    let Ok(course) = interleave(&mut itself, plan.seed, 0..rounds as u64);
+    let Playing { load, screened: recorded, failed, .. } = itself.playing;
+    if let Some(reason) = failed.or_else(|| course.interrupted.first().map(|_| INTERRUPTED.into())) {
         return Err(reason);
     }
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
@@ -180,15 +89,7 @@ pub(crate) fn play_itself(
         let mut drawn: Vec<Round> =
             recorded.iter().map(|round| with_other_names(round, &mut random)).collect();
         drawn.shuffle(&mut random);
-        let playing = Playing {
-            of,
-            load: playing.load,
-            burn: 0,
-            recorded: Some(drawn.into()),
-            screened: Vec::new(),
-            confirmed: Vec::new(),
-            failed: None,
-        };
+        let playing = Playing { recorded: Some(drawn.into()), ..Playing::new(of, load) };
         let played = decide(vec![playing], plan, |_| ());
         let mut verdicts = played.iter().flat_map(|one| one.metrics.values());
         differs += usize::from(verdicts.any(says_changed));
@@ -210,48 +111,95 @@ fn says_changed(judged: &Judged) -> bool {
 /// Plays until every match is decided.
 fn decide(mut playing: Vec<Playing<'_>>, plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<Played> {
     let policy = &plan.policy;
-    let say = |stage: &str, round: usize, one: &Match| {
-        progress(&format!("side by side: {}, {stage}, pair {}", one.name, round + 1));
+    let design = Design {
+        comparisons: playing.len(),
+        seed: plan.seed,
+        screen_rounds: policy.screen_pairs,
+        most_screen_rounds: policy.screen_pairs + policy.confirm_pairs,
+        confirm_rounds: policy.confirm_pairs,
+        warms_up: false,
+        until: None,
     };
-    let mut open: Vec<usize> = (0..playing.len()).collect();
-    let mut rounds = 0..policy.screen_pairs + policy.confirm_pairs;
-    // A busy machine needs more pairs to exclude a change, and a quiet one should not wait for them.
-    while !open.is_empty() && rounds.len() >= policy.screen_pairs {
-        // All matches once, then all again, so that what drifts meets them all.
-        for round in rounds.by_ref().take(policy.screen_pairs) {
-            for &index in &open {
-                say("first look", round, playing[index].of);
-                let measured = playing[index].round(FIRST_LOOK, round as u64, plan.seed);
-                playing[index].screened.extend(measured);
-            }
-        }
-        open.retain(|&index| playing[index].look(plan) == Look::Open);
+    let Ok(course) =
+        screen_and_confirm(&mut Matches { playing: &mut playing, plan, progress: &progress }, &design);
+    for &index in &course.interrupted {
+        playing[index].failed = Some(INTERRUPTED.into());
     }
-    let suspects: BTreeSet<usize> =
-        (0..playing.len()).filter(|&index| playing[index].look(plan) == Look::Differs).collect();
-    for round in 0..policy.confirm_pairs {
-        for &index in &suspects {
-            say("a closer look", round, playing[index].of);
-            let measured = playing[index].round(CLOSER_LOOK, (rounds.end + round) as u64, plan.seed);
-            playing[index].confirmed.extend(measured);
-        }
+    judge_matches(&playing, &course.suspects, plan)
+}
+
+/// Old, new and copy as the sides of one comparison for each match.
+struct Matches<'a, 'b> {
+    playing: &'a mut [Playing<'b>],
+    plan: &'a MatchPlan,
+    progress: &'a dyn Fn(&str),
+}
+
+impl Sides for Matches<'_, '_> {
+    type Block = Block;
+    type Error = Infallible;
+
+    fn sides(&self, stage: interleave::Stage) -> usize {
+        if stage == interleave::Stage::Confirm { CLOSER_LOOK.len() } else { FIRST_LOOK.len() }
     }
-    judge_matches(&playing, &suspects, plan)
+
+    fn announce(&self, round: interleave::Round) {
+        let (stage, before) = match round.stage {
+            interleave::Stage::Confirm => ("a closer look", round.index as u64),
+            _ => ("first look", round.number),
+        };
+        let name = &self.playing[round.comparison].of.name;
+        (self.progress)(&format!("side by side: {name}, {stage}, pair {}", before + 1));
+    }
+
+    fn measure(&mut self, round: interleave::Round, side: usize) -> Result<Option<Block>, Infallible> {
+        Ok(self.playing[round.comparison].block(CLOSER_LOOK[side]))
+    }
+
+    fn record(&mut self, round: interleave::Round, blocks: Vec<Block>) {
+        self.playing[round.comparison].record(round.stage, blocks);
+    }
+}
+
+impl Screening for Matches<'_, '_> {
+    fn look(&self, comparisons: &[usize]) -> Vec<Look> {
+        comparisons.iter().map(|&index| self.playing[index].look(self.plan)).collect()
+    }
+}
+
+/// A match whose rounds have all three sides, and are only recorded.
+struct Itself<'a> {
+    playing: Playing<'a>,
+    progress: &'a dyn Fn(&str),
+}
+
+impl Sides for Itself<'_> {
+    type Block = Block;
+    type Error = Infallible;
+
+    fn sides(&self, _: interleave::Stage) -> usize {
+        CLOSER_LOOK.len()
+    }
+
+    fn announce(&self, round: interleave::Round) {
+        let protocol = &self.playing.of.old.protocol;
+        (self.progress)(&format!("{protocol} with itself, round {} of {}", round.index + 1, round.count));
+    }
+
+    fn measure(&mut self, _: interleave::Round, side: usize) -> Result<Option<Block>, Infallible> {
+        Ok(self.playing.block(CLOSER_LOOK[side]))
+    }
+
+    fn record(&mut self, round: interleave::Round, blocks: Vec<Block>) {
+        self.playing.record(round.stage, blocks);
+    }
 }
 
 /// Finds out how many commits a block takes: as many for every arm, so that all do the same work.
 fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
     progress(&format!("side by side: {}, how long a commit takes", of.name));
     let seconds = plan.policy.block_ms / 1e3;
-    let mut playing = Playing {
-        of,
-        load: BlockLoad::Open { rate_per_s: 0.0, seconds },
-        burn: 0,
-        recorded: None,
-        screened: Vec::new(),
-        confirmed: Vec::new(),
-        failed: None,
-    };
+    let mut playing = Playing::new(of, BlockLoad::Open { rate_per_s: 0.0, seconds });
     match of.load {
         LoadKind::Open { rate_per_s } => playing.load = BlockLoad::Open { rate_per_s, seconds },
         LoadKind::Closed { clients } => {
@@ -284,34 +232,36 @@ fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playi
     playing
 }
 
-/// What the first look says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Look {
-    /// A change can't be excluded yet.
-    Open,
-    /// A change shows.
-    Differs,
-    /// There is none to be found.
-    Over,
-}
+impl<'a> Playing<'a> {
+    fn new(of: &'a Match, load: BlockLoad) -> Self {
+        Playing {
+            of,
+            load,
+            burn: 0,
+            recorded: None,
+            screened: Vec::new(),
+            confirmed: Vec::new(),
+            failed: None,
+        }
+    }
 
-impl Playing<'_> {
-    /// Every arm once; none when one of them failed now or before, which is remembered.
-    fn round(&mut self, arms: &[&str], round: u64, seed: u64) -> Option<Round> {
+    fn record(&mut self, stage: interleave::Stage, blocks: Vec<Block>) {
+        if let Some(recorded) = &mut self.recorded {
+            recorded.pop_front();
+        }
+        let rounds =
+            if stage == interleave::Stage::Confirm { &mut self.confirmed } else { &mut self.screened };
+        rounds.push(CLOSER_LOOK.iter().map(|arm| arm.to_string()).zip(blocks).collect());
+    }
+
+    /// A block of an arm; none when one failed now or before, which is remembered.
+    fn block(&mut self, arm: &str) -> Option<Block> {
         if self.failed.is_some() {
             return None;
         }
-        if let Some(recorded) = &mut self.recorded {
-            return recorded.pop_front();
+        if let Some(recorded) = &self.recorded {
+            return recorded.front()?.get(arm).cloned();
         }
-        let mut blocks = Round::new();
-        for index in order(arms.len(), round, seed) {
-            blocks.insert(arms[index].into(), self.block(arms[index])?);
-        }
-        Some(blocks)
-    }
-
-    fn block(&mut self, arm: &str) -> Option<Block> {
         let player = if arm == NEW { &self.of.new } else { &self.of.old };
         let program = if arm == COPY { self.of.copy.as_ref() } else { None }.unwrap_or(&player.program);
         let block = RowBlock {
@@ -324,7 +274,7 @@ impl Playing<'_> {
         match ask(program, &Part::Block(Box::new(block)), LIMIT) {
             Ok(block) => Some(block),
             Err(PartError::Interrupted) => {
-                self.failed = Some("interrupted".into());
+                self.failed = Some(INTERRUPTED.into());
                 None
             }
             Err(error) => {
@@ -337,15 +287,15 @@ impl Playing<'_> {
 
     /// Where both sides are one program there is nothing to be found.
     fn look(&self, plan: &MatchPlan) -> Look {
-        if self.of.copy.is_none() || self.failed.is_some() {
-            return Look::Over;
+        if self.of.copy.is_none() {
+            return Look::Clear;
         }
         let quiet = is_quiet(&self.screened, plan.policy.run_delay);
-        let mut look = Look::Over;
+        let mut look = Look::Clear;
         for &(metric, _, better) in judged_metrics(quiet) {
             let rules = rules(&plan.policy, better);
             match shift_of(&pairs_of(&self.screened, metric, OLD, NEW), plan.seed) {
-                Some(shift) if shows(&shift, &rules) => return Look::Differs,
+                Some(shift) if shows(&shift, &rules) => return Look::Suspect,
                 Some(shift) if suspicious(&shift, &rules) => look = Look::Open,
                 _ => {}
             }

@@ -6,6 +6,7 @@
 
 mod block;
 mod judge;
+mod match_plan;
 mod matches;
 mod noise;
 mod rounds;
@@ -19,7 +20,8 @@ pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
 pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
-pub(crate) use matches::{Match, MatchPlan, Played, Player, START, play, play_itself};
+pub(crate) use match_plan::{Match, MatchPlan, Player, START};
+pub(crate) use matches::{Played, play, play_itself};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
 pub use rounds::{Arm, Arms, PairError, Round, calibrate_commits, cpu_per_commit_ns, run_round};
 pub(crate) use row_block::measure_row_block;

@@ -1,5 +1,4 @@
-//! Rounds of processes: every arm once, in an order that is drawn and then turned round, so that whatever
-//! drifts meets all arms alike.
+//! Programs as the arms of a comparison: each block is a process that runs the subcommand `block`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +7,8 @@ use std::time::Duration;
 
 use consensus_bench_data::child::{PartError, run_to_end};
 use consensus_bench_data::exit::{EXIT_UNSAFE, EXIT_USAGE};
-use consensus_bench_stats::{median, order};
+use consensus_bench_stats::median;
+use consensus_bench_study::interleave::{self, Sides, Stage, interleave};
 use thiserror::Error;
 
 use super::block::{BLOCK_VERSION, Block, BlockSpec};
@@ -76,16 +76,45 @@ pub enum PairError {
 }
 
 impl Arms {
-    /// In which order the arms of a round run. Rounds come in twos: the second runs the other way round.
-    fn order(&self, round: u64) -> Vec<&Arm> {
-        order(self.arms.len(), round, self.seed).into_iter().map(|index| &self.arms[index]).collect()
+    /// Measures a block of the arm with this index.
+    pub(crate) fn block(&self, side: usize, spec: &BlockSpec) -> Result<Block, PairError> {
+        run_block(&self.arms[side], spec)
+    }
+
+    /// Names the blocks of a round, which are in the order of the arms.
+    pub(crate) fn named(&self, blocks: Vec<Block>) -> Round {
+        self.arms.iter().map(|arm| arm.name.clone()).zip(blocks).collect()
     }
 }
 
-/// Runs every arm once.
+/// Runs every arm once. Rounds come in twos: the second runs the other way round.
 pub fn run_round(arms: &Arms, round: u64, spec: &BlockSpec) -> Result<Round, PairError> {
-    let run = |arm: &Arm| Ok((arm.name.clone(), run_block(arm, spec)?));
-    arms.order(round).into_iter().map(run).collect()
+    let mut one = OneRound { arms, spec, measured: None };
+    interleave(&mut one, arms.seed, round..round.saturating_add(1))?;
+    one.measured.ok_or(PairError::Interrupted)
+}
+
+struct OneRound<'a> {
+    arms: &'a Arms,
+    spec: &'a BlockSpec,
+    measured: Option<Round>,
+}
+
+impl Sides for OneRound<'_> {
+    type Block = Block;
+    type Error = PairError;
+
+    fn sides(&self, _: Stage) -> usize {
+        self.arms.arms.len()
+    }
+
+    fn measure(&mut self, _: interleave::Round, side: usize) -> Result<Option<Block>, PairError> {
+        self.arms.block(side, self.spec).map(Some)
+    }
+
+    fn record(&mut self, _: interleave::Round, blocks: Vec<Block>) {
+        self.measured = Some(self.arms.named(blocks));
+    }
 }
 
 /// The CPU time of a commit in such blocks, in nanoseconds; by the wall clock where the system reports none.
@@ -176,24 +205,6 @@ mod tests {
     fn arms() -> Arms {
         let arm = |name: &str| Arm { name: name.into(), program: name.into(), burn: 0 };
         Arms { arms: ["base", "head", "copy"].map(arm).to_vec(), seed: 7 }
-    }
-
-    #[test]
-    fn every_arm_runs_once_per_round_and_every_other_round_runs_backwards() {
-        let arms = arms();
-        let names = |round| arms.order(round).iter().map(|arm| arm.name.clone()).collect::<Vec<_>>();
-        let mut first = BTreeMap::<String, u32>::new();
-        for round in 0..120 {
-            let mut turned = names(2 * round + 1);
-            turned.reverse();
-            assert_eq!(names(2 * round), turned);
-            let mut sorted = turned.clone();
-            sorted.sort();
-            assert_eq!(sorted, ["base", "copy", "head"]);
-            *first.entry(turned[0].clone()).or_default() += 1;
-        }
-        assert!(first.values().all(|&count| count > 25), "{first:?}");
-        assert_eq!(names(6), names(6));
     }
 
     #[test]

@@ -6,13 +6,12 @@ use std::time::Duration;
 use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::{Pair, RunError};
-use consensus_bench_stats::{
-    hodges_lehmann, hodges_lehmann_interval, log_ratios, median, order, signed_rank_p,
-};
+use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, median, signed_rank_p};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
+use crate::interleave::{Round, Sides, Stage, interleave};
 
 /// With fewer rounds no interval is sure enough.
 pub const FEWEST_ROUNDS: usize = 6;
@@ -119,35 +118,61 @@ pub fn side_by_side(
 ) -> Result<SideBySide, TrialError> {
     trial.check()?;
     trial.check_settings(base).map_err(TrialError::Base)?;
-    let mut blocks = Blocks::default();
-    if let Err(error) = trial.check_settings(changed) {
-        return Ok(blocks.judged(trial, Some(error.to_string())));
+    let refused = trial.check_settings(changed).err().map(|error| error.to_string());
+    let mut sides = Settings { trial, values: [base, changed], plan, blocks: Blocks::default(), refused };
+    if !interleave(&mut sides, plan.seed, 0..plan.rounds as u64)?.interrupted.is_empty() {
+        return Err(TrialError::Interrupted);
     }
-    let arms = [base, changed];
-    for round in 0..plan.rounds as u64 {
-        let mut found = [None, None];
-        for arm in order(arms.len(), round, plan.seed) {
-            match trial.block(arms[arm], plan.block, plan.seed.wrapping_add(round)) {
-                Ok(sample) => found[arm] = Some(sample),
-                Err(TrialError::Run(RunError::Unsafe(how))) if arm == CHANGED => {
-                    return Ok(blocks.judged(trial, Some(format!("SAFETY VIOLATION: {how}"))));
-                }
-                Err(TrialError::Run(RunError::Unsafe(how))) => return Err(TrialError::UnsafeBase(how)),
-                Err(error) if error.is_the_settings_doing() => {
-                    blocks.failed[arm] += 1;
-                    blocks.last_failure[arm] = Some(error.to_string());
-                }
-                Err(error) => return Err(error),
+    Ok(sides.blocks.judged(trial, sides.refused))
+}
+
+/// Two settings as the sides of a comparison.
+struct Settings<'a> {
+    trial: &'a Trial,
+    values: [&'a SettingValues; 2],
+    plan: &'a Plan,
+    blocks: Blocks,
+    /// Why the change gets no more blocks.
+    refused: Option<String>,
+}
+
+impl Sides for Settings<'_> {
+    /// None when the cluster did not serve.
+    type Block = Option<Sample>;
+    type Error = TrialError;
+
+    fn sides(&self, _: Stage) -> usize {
+        self.values.len()
+    }
+
+    fn measure(&mut self, round: Round, side: usize) -> Result<Option<Self::Block>, TrialError> {
+        if self.refused.is_some() {
+            return Ok(None);
+        }
+        match self.trial.block(self.values[side], self.plan.block, self.plan.seed.wrapping_add(round.number))
+        {
+            Ok(sample) => Ok(Some(Some(sample))),
+            Err(TrialError::Run(RunError::Unsafe(how))) if side == CHANGED => {
+                self.refused = Some(format!("SAFETY VIOLATION: {how}"));
+                Ok(None)
             }
-        }
-        blocks.rounds += 1;
-        blocks.enter(found);
-        if let (Some(how), 0) = (&blocks.last_failure[CHANGED], blocks.failed[BASE]) {
-            let reason = format!("it does not commit: {how}");
-            return Ok(blocks.judged(trial, Some(reason)));
+            Err(TrialError::Run(RunError::Unsafe(how))) => Err(TrialError::UnsafeBase(how)),
+            Err(error) if error.is_the_settings_doing() => {
+                self.blocks.failed[side] += 1;
+                self.blocks.last_failure[side] = Some(error.to_string());
+                Ok(Some(None))
+            }
+            Err(error) => Err(error),
         }
     }
-    Ok(blocks.judged(trial, None))
+
+    fn record(&mut self, _: Round, mut found: Vec<Self::Block>) {
+        self.blocks.rounds += 1;
+        self.blocks.enter([found[BASE].take(), found[CHANGED].take()]);
+        if let (Some(how), 0) = (&self.blocks.last_failure[CHANGED], self.blocks.failed[BASE]) {
+            self.refused = Some(format!("it does not commit: {how}"));
+        }
+    }
 }
 
 /// What was measured so far.
