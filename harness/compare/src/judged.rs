@@ -1,9 +1,13 @@
 //! A comparison with what running both programs in turn showed: that alone is judged, and stored numbers stand beside it.
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::results::Class;
 use serde::{Deserialize, Serialize};
 
-use super::{Change, Comparison, Verdict};
+use super::{Change, ComparedRow, Comparison, ONLY_IN_A, Verdict};
+
+/// Rows that one line names, at most.
+const ROWS_NAMED: usize = 3;
 
 /// A comparison whose verdicts on what the clock says come from running both sides in turn.
 #[derive(Clone, Debug, Serialize)]
@@ -70,8 +74,36 @@ impl JudgedComparison {
         stored.chain(ran)
     }
 
+    /// Whether both sides of a row were run again, or all its numbers are counts that both have.
+    fn is_compared(&self, row: &ComparedRow) -> bool {
+        if let Some(ran) = self.side_by_side.iter().find(|ran| ran.name == row.name) {
+            return !ran.metrics.is_empty();
+        }
+        let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
+        is_counted && !row.metrics.is_empty() && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_A))
+    }
+
+    /// One line on the rows of the second side in which a regression would not have shown; none if there are none. Rows
+    /// that only the first side has were not asked for.
+    pub fn not_compared(&self) -> Option<String> {
+        let Comparison { rows, refused, only_in_b, .. } = &self.comparison;
+        let open = rows.iter().filter(|row| !self.is_compared(row)).map(|row| &row.name);
+        let names: Vec<&str> =
+            open.chain(refused.iter().map(|row| &row.name)).chain(only_in_b).map(String::as_str).collect();
+        let more = match names.len() {
+            0 => return None,
+            1..=ROWS_NAMED => String::new(),
+            all => format!(" and {} more", all - ROWS_NAMED),
+        };
+        let named = names[..names.len().min(ROWS_NAMED)].join("; ");
+        Some(format!(
+            "a regression can't be excluded in {named}{more}: leave out what can't be compared, or save the baseline again"
+        ))
+    }
+
     /// The exit code: 5 when nothing could be compared, or nothing could be judged because a program that was kept
-    /// can't be used. `fail_on_regression` gives 3 for what is worse, and 5 where nothing at all was judged.
+    /// can't be used. `fail_on_regression` gives 3 for what is worse, and otherwise 5 where nothing at all was judged or a
+    /// row was [not compared](Self::not_compared).
     pub fn exit_code(&self, fail_on_regression: bool) -> u8 {
         let judged = self.verdicts().any(|verdict| verdict != Verdict::Unknown);
         let lost = self.side_by_side.iter().any(|row| row.lost_program);
@@ -79,6 +111,7 @@ impl JudgedComparison {
             () if self.comparison.rows.is_empty() => EXIT_BASELINE,
             () if fail_on_regression && self.has_regressed() => EXIT_REGRESSION,
             () if !judged && (lost || fail_on_regression) => EXIT_BASELINE,
+            () if fail_on_regression && self.not_compared().is_some() => EXIT_BASELINE,
             () => EXIT_OK,
         }
     }

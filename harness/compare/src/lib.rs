@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Commits per second: a side that has none served nothing.
 const THROUGHPUT: &str = "throughput_per_s";
+/// How the note on a metric ends that the second side lacks.
+const ONLY_IN_A: &str = "only A has it";
 
 mod exact;
 mod judged;
@@ -230,7 +232,7 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
         match &of(b, &metric.name) {
             Some(other) if same_kind(metric, other) => metrics.push(compare_metrics(metric, other, served)),
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.name)),
-            None => notes.push(format!("{}: only A has it", metric.name)),
+            None => notes.push(format!("{}: {ONLY_IN_A}", metric.name)),
         }
     }
     for metric in b.result.sound_metrics().filter(comparable) {

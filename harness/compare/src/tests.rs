@@ -296,3 +296,41 @@ fn an_empty_comparison_says_so_without_a_verdict_to_explain() {
     let comparison = compare(&side("a", vec![run()]), &side("b", Vec::new()));
     insta::assert_snapshot!(comparison.to_string());
 }
+
+#[test]
+fn a_row_that_was_not_compared_fails_where_regressions_do() {
+    let counted = || {
+        let mut run = run();
+        run.results
+            .iter_mut()
+            .flat_map(|result| &mut result.metrics)
+            .for_each(|metric| metric.class = Class::Exact);
+        run
+    };
+    let codes = |a: RunResults, b: RunResults| {
+        let comparison = compare(&side("a", vec![a]), &side("b", vec![b]));
+        let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
+        [false, true].map(|fails| judged.exit_code(fails))
+    };
+    let with = |change: fn(&mut RunResults)| {
+        let mut run = counted();
+        change(&mut run);
+        run
+    };
+    let (fewer, timed) =
+        (|| with(|run| run.results.truncate(1)), || with(|one| one.results[1] = run().results.remove(1)));
+    assert_eq!(codes(counted(), counted()), [0, 0]);
+    assert_eq!(codes(counted(), fewer()), [0, 0], "a part of a baseline may be asked for");
+    assert_eq!(codes(fewer(), counted()), [0, 5], "the baseline lacks a row");
+    assert_eq!(codes(timed(), timed()), [0, 5], "a row of the clock was not run again");
+    assert_eq!(
+        codes(counted(), with(|run| run.results[1].scenario.payload_bytes += 1)),
+        [0, 5],
+        "a row is refused"
+    );
+    assert_eq!(
+        codes(counted(), with(|run| drop(run.results[1].metrics.remove(1)))),
+        [0, 5],
+        "a count is gone"
+    );
+}

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use consensus_bench_data::results::{Class, shown_as};
+use consensus_bench_data::results::{Better, Class, shown_as};
 
 use super::judged::{RanMetric, RanRow};
 use super::{
-    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, Reading, SettingDifference, Verdict,
+    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_A, Reading, SettingDifference,
+    Verdict,
 };
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{empty_table, lines_of};
@@ -15,6 +16,8 @@ use consensus_bench_table::{empty_table, lines_of};
 /// What a row is about; the others are shown when they changed, or when all are asked for.
 const HEADLINES: [&str; 5] =
     ["throughput_per_s", "response_ns_p50", "response_ns_p99", "cpu_ns_per_commit", "messages_per_commit"];
+/// Of a row without these, as many stored numbers are shown: those that moved most.
+const MOVED_LISTED: usize = 6;
 /// Changes that the beginning lists, at most.
 const CHANGES_LISTED: usize = 20;
 /// Inconclusive metrics that the beginning names, at most.
@@ -138,11 +141,18 @@ impl Shown<'_> {
         }
         lines.extend(row.settings.iter().map(of_setting));
         // An earlier version lacks many metrics, which is not a finding.
-        let is_shown = |note: &&String| self.all || !note.ends_with(" has it");
+        // A count that is gone is one, though.
+        let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
+        let is_shown = |note: &&String| {
+            self.all || !note.ends_with(" has it") || (is_counted && note.ends_with(ONLY_IN_A))
+        };
         lines.extend(row.notes.iter().filter(is_shown).map(|note| format!("  {note}")));
         let changed = |metric: &ComparedMetric| !matches!(metric.verdict, Verdict::Same | Verdict::Unknown);
-        let is_shown =
-            |metric: &&ComparedMetric| self.all || changed(metric) || self.is_headline(row, metric);
+        let has_headlines = row.metrics.iter().any(|metric| self.is_headline(row, metric));
+        let moved = if has_headlines { Vec::new() } else { moved_most(row) };
+        let is_shown = |metric: &&ComparedMetric| {
+            self.all || changed(metric) || self.is_headline(row, metric) || moved.contains(metric)
+        };
         let metrics: Vec<&ComparedMetric> = row.metrics.iter().filter(is_shown).collect();
         if !metrics.is_empty() {
             // A change of both sides run in turn is not that of the stored numbers beside it.
@@ -217,6 +227,17 @@ impl Shown<'_> {
         }
         reasons
     }
+}
+
+/// The numbers without a verdict whose stored values are furthest apart.
+fn moved_most(row: &ComparedRow) -> Vec<&ComparedMetric> {
+    let is_open =
+        |metric: &&ComparedMetric| metric.verdict == Verdict::Unknown && metric.better != Better::Neither;
+    let distance = |metric: &ComparedMetric| metric.ratio.map_or(0.0, |ratio| ratio.ln().abs());
+    let mut open: Vec<&ComparedMetric> = row.metrics.iter().filter(is_open).collect();
+    open.sort_by(|a, b| distance(b).total_cmp(&distance(a)));
+    open.truncate(MOVED_LISTED);
+    open
 }
 
 fn of_setting(setting: &SettingDifference) -> String {

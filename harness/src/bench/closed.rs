@@ -154,6 +154,10 @@ pub(super) fn closed_loop(
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
     // Launched before Criterion looks, because it would take the launch for the first sample.
     let stage = if wanted { Some(launched(pair, logs.path())?) } else { None };
+    if args.profile && stage.as_ref().is_some_and(|closed| !closed.stage().cluster().processes().is_empty()) {
+        let why = "`--profile-time` samples this process only, and the replicas run in others";
+        return Err(format!("{why}: attach `perf record -p` to those"));
+    }
     timed(group, (&pair.name, clients), talks, |commands| {
         let Some(stage) = &stage else { unreachable!("Criterion runs what the filter wants") };
         checked_round(stage, clients, commands, SAMPLE_LIMIT)

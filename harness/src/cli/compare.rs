@@ -27,7 +27,7 @@ pub(super) struct Compare {
     /// Shows every metric, not only those that changed and the five main ones of a row
     #[arg(long)]
     all: bool,
-    /// Exits with 3 if anything is worse, and with 5 if nothing could be judged
+    /// Exits with 3 if anything is worse, and otherwise with 5 if a row of B could not be compared
     #[arg(long)]
     fail_on_regression: bool,
     /// Time for the first side-by-side comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks
@@ -74,6 +74,9 @@ impl Compare {
         if interrupt::requested() {
             return Ok(interrupt::EXIT_INTERRUPTED);
         }
+        if let Some(line) = judged.not_compared().filter(|_| self.fail_on_regression) {
+            eprintln!("{line}");
+        }
         Ok(judged.exit_code(self.fail_on_regression))
     }
 
@@ -112,9 +115,12 @@ impl Compare {
                 Better::Neither => false,
             })
         };
+        let is_whole =
+            comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
         Ok(match comparison.compared {
             0 => EXIT_BASELINE,
             _ if self.fail_on_regression && comparison.changed.iter().any(is_worse) => EXIT_REGRESSION,
+            _ if self.fail_on_regression && !is_whole => EXIT_BASELINE,
             _ => EXIT_OK,
         })
     }

@@ -8,7 +8,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{say, with_own_command};
-use consensus_bench_data::scenario;
+use consensus_bench_data::scenario::{self, Place};
 use consensus_bench_data::store::git_commit;
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::{
@@ -17,12 +17,15 @@ use consensus_bench_profile::{
     Sensitivity, Size, WatchedLoad, allocations_text, attribute, difference, difference_text, over_floor,
     profile_text, run_load, watch_load,
 };
+use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::{Limits, Pair};
-use consensus_bench_run::suite::Suite;
-use protocol_core::{Counters, MessageKind, Order};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
+use consensus_bench_study::subject::{at_its_own_size, beyond_one_load};
+use protocol_core::{Counters, MessageKind, Order, check_size};
 use serde::Serialize;
 
 use super::failure::Failure;
+use super::overrides::Overrides;
 use super::{Format, Source, settings, step_line, store};
 
 /// How long it is counted what functions cause.
@@ -65,6 +68,9 @@ struct MakeProfile {
     /// How long to profile: 500ms, 3s, 1m; extended up to five times while there are too few samples
     #[arg(long, default_value = "3s", value_name = "TIME")]
     time: String,
+    /// Size of the cluster, instead of the scenario's
+    #[arg(long)]
+    replicas: Option<usize>,
     /// Clients of a closed loop, instead of the scenario's
     #[arg(long)]
     clients: Option<usize>,
@@ -145,16 +151,31 @@ impl MakeProfile {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
             return Err(Failure::usage(NOTHING));
         };
-        let scenario = scenario::find(&self.source.scenarios()?, scenario)?.clone();
+        let (scenarios, at) = self.source.scenarios_with_place()?;
+        let mut scenario = scenario::find(&scenarios, scenario)?.clone();
+        Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut scenario);
+        scenario.check("command line")?;
         if scenario.measure.is_virtual() {
             return Err(Failure::usage(format!(
                 "scenario `{}` runs in virtual time, where nothing takes real CPU time: profile another one",
                 scenario.name
             )));
         }
+        if let Some(why) = beyond_one_load(&scenario, "a profile") {
+            return Err(Failure::usage(format!("{}: {why}", scenario.name)));
+        }
         let suite = suite.select(std::slice::from_ref(protocol))?;
+        for one in suite.all() {
+            if let Some(remedy) = out_of_sight(one, at.place) {
+                let why = "a profile samples this process only, and the replicas run in others";
+                return Err(Failure::usage(format!("{}: {why}: {remedy}", one.name)));
+            }
+            if let Some(replicas) = self.replicas {
+                check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
+            }
+        }
         let suite = suite.with_settings(&settings::parse(&self.settings)?)?;
-        let mut pairs = suite.pairs(&[scenario], Limits::default())?;
+        let mut pairs = suite.pairs(&[at_its_own_size(scenario)], Limits::default())?;
         // One name selects one protocol.
         pairs.pop().ok_or_else(|| Failure::usage(NOTHING))
     }
@@ -347,6 +368,18 @@ impl MakeProfile {
         say!("allocations: {}, and {} for dhat's viewer", path.display(), heap.path.display());
         Ok(())
     }
+}
+
+/// What to do instead if a protocol's replicas run in other processes; none if they run in this one.
+fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
+    if is_server(&*protocol.protocol) {
+        return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
+    }
+    if let Some(place) = Place::in_name(&protocol.name) {
+        let here = protocol.name.replace(&place.name_of(""), "");
+        return Some(format!("profile `{here}`, which runs the same code in this process"));
+    }
+    place_of_file.map(|_| "remove `place` from the file to run the same code in this process".into())
 }
 
 fn messages_per_commit(counters: &Counters, commits: u64) -> f64 {

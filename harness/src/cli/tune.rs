@@ -10,6 +10,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::scenario::{self, Measure, Scenario};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_run::place::use_hosts;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::calibration::{self, CalibrationError, check_costs};
@@ -133,8 +134,18 @@ impl Tune {
 
     fn trial(&self, suite: &Suite) -> Result<Trial, Failure> {
         let suite = suite.select(std::slice::from_ref(&self.protocol))?;
+        let (scenarios, at) = self.source.scenarios_with_place()?;
+        if at.generators.is_some() {
+            return Err(Failure::usage(
+                "a trial has one generator of load: remove `generators` from the file",
+            ));
+        }
+        if let Some(hosts) = &at.hosts {
+            use_hosts(hosts);
+        }
+        let suite = at.place.map_or(Ok(suite.clone()), |place| suite.at(place))?;
         let suite = suite.with_settings(&settings::parse(&self.settings)?)?;
-        let mut chosen = scenario::find(&self.source.scenarios()?, &self.scenario)?.clone();
+        let mut chosen = scenario::find(&scenarios, &self.scenario)?.clone();
         self.overrides.apply(&mut chosen);
         self.choose_topology(&mut chosen)?;
         chosen.check("command line")?;

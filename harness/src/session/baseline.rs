@@ -2,11 +2,12 @@
 //! one. The targets of one `cargo bench` are judged together, at the end of the last.
 
 use consensus_bench_compare::compare;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::{RESULTS_FILE, Recorded};
-use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
+use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
+use consensus_bench_run::run::Pair;
 use consensus_bench_run::suite::Suite;
 
 use super::{Report, Session, print_saved};
@@ -27,6 +28,27 @@ impl Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
         self
+    }
+
+    /// Says before the start which scenarios a baseline can't judge, and returns whether they may run. A run that is to fail
+    /// on a regression is refused. A `cargo bench` goes on, because cargo would skip its other targets, and fails at the end.
+    pub(super) fn admits_to_baseline(&mut self, pairs: &[(String, Pair)]) -> bool {
+        if self.baseline.is_none() {
+            return true;
+        }
+        let scenarios = pairs.iter().map(|(_, pair)| &pair.scenario);
+        let mut unjudged: Vec<_> =
+            scenarios.filter_map(|one| Some((&one.name, why_not_judged(one)?))).collect();
+        unjudged.dedup();
+        for (name, why) in unjudged {
+            if self.fails_on_regression && self.options.call.is_none() {
+                eprintln!("error: {name}: `--fail-on-regression` can't judge it: {why}");
+                self.worst = self.worst.max(EXIT_USAGE);
+                return false;
+            }
+            eprintln!("{name}: its numbers will stand beside the baseline's without a verdict: {why}");
+        }
+        true
     }
 
     pub(super) fn use_baselines(&mut self) {
@@ -68,6 +90,9 @@ impl Session {
                 match self.options.report {
                     Report::Tables => say!("\n{}", judged.shown(self.details)),
                     Report::Json => eprintln!("{}", judged.shown(self.details)),
+                }
+                if let Some(line) = judged.not_compared().filter(|_| self.fails_on_regression) {
+                    eprintln!("{line}");
                 }
                 let code = judged.exit_code(self.fails_on_regression);
                 if !(code == EXIT_BASELINE && self.options.baselines.lenient) {

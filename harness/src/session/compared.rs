@@ -17,6 +17,9 @@ impl Session {
     /// Runs pairs with their ids, those of a scenario together. This program must answer as a part of itself (see
     /// [`part`](crate::part)).
     pub(crate) fn run_compared(&mut self, pairs: &[(String, Pair)]) {
+        if !self.admits_to_baseline(pairs) {
+            return;
+        }
         for of_scenario in pairs.chunk_by(|(_, a), (_, b)| a.scenario.name == b.scenario.name) {
             if self.is_over() {
                 break;

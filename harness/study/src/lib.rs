@@ -5,6 +5,7 @@ pub mod explore;
 pub mod interleave;
 pub mod model;
 pub mod quorum_choice;
+pub mod subject;
 pub mod trial;
 pub mod tune;
 pub mod validate;

@@ -24,6 +24,8 @@ const START_OF_SERVERS: Duration = Duration::from_secs(3);
 const BLOCK_OF_SERVERS_MS: f64 = 1_500.0;
 const CONFIRM_SERVERS: usize = 12;
 const TOLERANCE_OF_SERVERS: f64 = 0.1;
+/// A block of an open loop lasts for at least this many requests.
+const FEWEST_REQUESTS: f64 = 12.0;
 
 /// One side of a match.
 #[derive(Clone, Debug, PartialEq)]
@@ -91,10 +93,22 @@ impl MatchPlan {
 
     /// How long the matches take when none looks different, and when all do.
     pub(crate) fn takes(&self, matches: &[Match]) -> (Duration, Duration) {
-        let block = self.start + Duration::from_secs_f64(self.policy.block_ms / 1e3 * (1.0 + BESIDE));
-        let screened = block * self.screened_blocks(matches) as u32;
-        let suspects: usize = matches.iter().filter(|one| one.copy.is_some()).count();
-        (screened, screened + block * (CLOSER_LOOK.len() * suspects * self.policy.confirm_pairs) as u32)
+        let block = |one: &Match| self.start + Duration::from_secs_f64(self.block_s(one) * (1.0 + BESIDE));
+        let (all, suspects) = (matches.iter(), matches.iter().filter(|one| one.copy.is_some()));
+        let screened =
+            all.map(block).sum::<Duration>() * (FIRST_LOOK.len() * self.policy.screen_pairs) as u32;
+        let confirmed =
+            suspects.map(block).sum::<Duration>() * (CLOSER_LOOK.len() * self.policy.confirm_pairs) as u32;
+        (screened, screened + confirmed)
+    }
+
+    /// The seconds that a block of a match measures.
+    pub(super) fn block_s(&self, of: &Match) -> f64 {
+        let usual = self.policy.block_ms / 1e3;
+        match of.load {
+            LoadKind::Open { rate_per_s } => usual.max(FEWEST_REQUESTS / rate_per_s),
+            LoadKind::Closed { .. } => usual,
+        }
     }
 
     fn screened_blocks(&self, matches: &[Match]) -> usize {

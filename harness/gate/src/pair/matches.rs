@@ -198,7 +198,7 @@ impl Sides for Itself<'_> {
 /// Finds out how many commits a block takes: as many for every arm, so that all do the same work.
 fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
     progress(&format!("side by side: {}, how long a commit takes", of.name));
-    let seconds = plan.policy.block_ms / 1e3;
+    let seconds = plan.block_s(of);
     let mut playing = Playing::new(of, BlockLoad::Open { rate_per_s: 0.0, seconds });
     match of.load {
         LoadKind::Open { rate_per_s } => playing.load = BlockLoad::Open { rate_per_s, seconds },
@@ -343,7 +343,10 @@ fn judge_matches(playing: &[Playing<'_>], suspects: &BTreeSet<usize>, plan: &Mat
     };
     let (new, control) = (judged(NEW), judged(COPY));
     for ((&(index, metric, _), judged), control) in benches.iter().zip(new).zip(control) {
+        let broke_off = playing[index].failed.as_ref().is_some_and(|why| why != INTERRUPTED);
         match judged {
+            // The rounds before a side failed, or violated safety, do not make it pass.
+            Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
             Some(_) if control.as_ref().is_some_and(says_changed) => {
                 played[index].why_not =
                     Some(format!("{metric}: A differs from its own copy, by chance or noise"));
@@ -360,4 +363,58 @@ fn judge_matches(playing: &[Playing<'_>], suspects: &BTreeSet<usize>, plan: &Mat
         }
     }
     played
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::scenario::Scenario;
+
+    use super::super::{BLOCK_VERSION, Player, START};
+    use super::*;
+    use crate::policy::Policy;
+
+    /// The verdict on the CPU time of recorded rounds in which the new side costs this many times as much.
+    fn verdict(times: f64, failed: Option<&str>) -> Option<FindingVerdict> {
+        let player = Player { program: "none".into(), protocol: "p".into(), settings: BTreeMap::new() };
+        let of = Match {
+            name: "p".into(),
+            cluster: Scenario::named("s"),
+            load: LoadKind::Closed { clients: 1 },
+            old: player.clone(),
+            copy: Some("none".into()),
+            new: player,
+        };
+        let plan =
+            MatchPlan { start: START, policy: Policy::shipped().unwrap().paired, seed: 1, planted: 0.0 };
+        let block = |cpu_ns: f64| Block {
+            version: BLOCK_VERSION,
+            cpu_ns_per_commit: Some(cpu_ns),
+            throughput_per_s: 1.0,
+            response_ns_p50: 1.0,
+            run_delay: None,
+        };
+        let round = |number: u32| -> Round {
+            let noise = f64::from(number * 7 % 11) - 5.0;
+            let arms = [(OLD, 1e3), (NEW, 1e3 * times + noise), (COPY, 1e3 - noise)];
+            arms.map(|(arm, cpu_ns)| (arm.to_string(), block(cpu_ns))).into()
+        };
+        let mut playing = Playing::new(&of, BlockLoad::Closed { clients: 1, commits: 1 });
+        match failed {
+            Some(why) => (playing.screened, playing.failed) = ((0..5).map(round).collect(), Some(why.into())),
+            None => playing.recorded = Some((0..60).map(round).collect()),
+        }
+        decide(vec![playing], &plan, |_| ())[0].metrics.get(CPU_TIME).map(|judged| judged.verdict)
+    }
+
+    #[test]
+    fn a_change_is_confirmed_by_fresh_rounds_and_noise_passes() {
+        assert_eq!(verdict(1.2, None), Some(FindingVerdict::Regressed));
+        assert_eq!(verdict(1.0, None), Some(FindingVerdict::Passed));
+    }
+
+    #[test]
+    fn a_side_that_fails_after_some_rounds_does_not_pass() {
+        assert_eq!(verdict(1.0, Some("B can't be run: SAFETY VIOLATION")), None);
+        assert_eq!(verdict(1.0, Some(INTERRUPTED)), Some(FindingVerdict::Passed));
+    }
 }

@@ -25,6 +25,6 @@ pub(crate) use matches::{Played, play, play_itself};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
 pub use rounds::{Arm, Arms, PairError, Round, calibrate_commits, cpu_per_commit_ns, run_round};
 pub(crate) use row_block::measure_row_block;
-pub use side_by_side::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
+pub use side_by_side::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
 pub use study::{Study, StudyPlan, study_of};
 pub use verdicts::{Blocks, Evidence, is_quiet, judge_all, pairs_of};

@@ -8,9 +8,10 @@ use std::time::Duration;
 use consensus_bench_compare::{
     Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
 };
-use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
+use consensus_bench_study::subject::Subject;
 use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};
 
@@ -21,10 +22,12 @@ use crate::report::FindingVerdict;
 
 /// How long the first look at everything may take, by default.
 pub const USUAL_BUDGET: Duration = Duration::from_secs(120);
-/// An open loop asks for a rate in this range, in which old and new both keep up and a block has enough commits.
+/// Rates at which old and new keep up whatever the protocol, and a short block has enough commits.
 const RATES_PER_S: (f64, f64) = (1_000.0, 10_000.0);
-/// At a lower rate a block has too few requests.
-const LOWEST_OWN_PER_S: f64 = 200.0;
+/// At a lower rate a block with enough requests takes seconds.
+const LOWEST_OWN_PER_S: f64 = 10.0;
+/// A row in which this share of the requests succeeded kept up with its rate.
+const KEPT_UP: f64 = 0.99;
 
 /// One side: results, and where the programs that made them are.
 #[derive(Clone, Copy)]
@@ -72,6 +75,15 @@ pub fn compare_side_by_side(
         if !is_compared || old.result.scenario.measure.is_virtual() {
             continue;
         }
+        if let Some(why) = why_not_judged(&old.result.scenario) {
+            judged.enter(RanRow {
+                name,
+                metrics: Vec::new(),
+                why_not: Some(why.into()),
+                lost_program: false,
+            });
+            continue;
+        }
         match match_of((a, old), (b, new), how, &mut stage) {
             Ok(found) => {
                 let index = *known.entry(format!("{found:?}")).or_insert_with(|| {
@@ -114,6 +126,34 @@ pub fn compare_side_by_side(
     Ok(judged)
 }
 
+/// Why a comparison can give no verdict on a scenario's own numbers, with the remedy; none if it can. Virtual time is compared
+/// exactly. In real time both programs run again, in short blocks of a load on one cluster, and those show nothing else.
+pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
+    if scenario.measure.is_virtual() {
+        return None;
+    }
+    Some(match Subject::of(scenario) {
+        Subject::Load if constant_rate(scenario).is_some_and(|rate| rate < LOWEST_OWN_PER_S) => {
+            "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
+        }
+        Subject::Load | Subject::Counts => return None,
+        Subject::HighestRate => {
+            "the search for the highest rate is too long for short blocks; compare `high_load`"
+        }
+        Subject::Sizes(_) => {
+            "a sweep over sizes is too long for short blocks; compare `virtual_scalability`, or `high_load` with \
+             `--replicas`"
+        }
+        Subject::Events => {
+            "faults and changes of members in real time are too long for short blocks; compare them in virtual time, \
+             as in `virtual_fault_tolerance`"
+        }
+        Subject::Groups => {
+            "many groups are too slow to start for short blocks; compare `cost`, which counts the idle messages of one"
+        }
+    })
+}
+
 /// What both sides of a row are run on again; an error names the side whose program is missing.
 fn match_of(
     (a, old): (Side<'_>, Row<'_>),
@@ -137,10 +177,16 @@ fn match_of(
         stage.control(&programs[0], &programs[1], how.planted.is_some()).map_err(|error| ("A", error))?;
     let [of_old, of_new] = programs.map(|ready| ready.path);
     let scenario = &old.result.scenario;
-    let load = load_of(scenario, (how.known)(&old.result.protocol).map(|known| known.order));
+    let kept_up = old.result.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
+    let load = load_of(scenario, (how.known)(&old.result.protocol).map(|known| known.order), kept_up);
+    let mut cluster = scenario.cluster("side-by-side");
+    if matches!(load, LoadKind::Open { .. }) {
+        let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = scenario;
+        cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..cluster };
+    }
     Ok(Match {
         name: old.result.protocol.clone(),
-        cluster: scenario.cluster("side-by-side"),
+        cluster,
         load,
         old: player(of_old, old),
         copy,
@@ -148,18 +194,22 @@ fn match_of(
     })
 }
 
-/// The row's own load, if it has one that a block can hold: requests at one rate. Where that rises until something breaks, or
-/// is too low for a block, a closed loop of its clients does the same work.
-fn load_of(scenario: &Scenario, order: Option<Order>) -> LoadKind {
-    let phase = scenario.measured_phase().map(|index| &scenario.phases[index]);
+/// The rate of the phase that a row's numbers are of, unless it rises.
+fn constant_rate(scenario: &Scenario) -> Option<f64> {
+    let phase = &scenario.phases[scenario.measured_phase()?];
+    phase.ramp.is_none().then_some(phase.rate_per_s)
+}
+
+/// The row's own rate. Where that rises until something breaks, or was more than the cluster could take, the row is about a
+/// saturated cluster, and a closed loop of its clients does the same work.
+fn load_of(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind {
     let (lowest, highest) = RATES_PER_S;
-    if order == Some(Order::Set) {
-        let rate_per_s = phase.map_or(lowest, |phase| phase.rate_per_s);
-        return LoadKind::Open { rate_per_s: rate_per_s.clamp(lowest, highest) };
-    }
-    let constant = phase.filter(|phase| phase.ramp.is_none() && scenario.measure == Measure::Load);
-    match constant.map(|phase| phase.rate_per_s).filter(|rate| (LOWEST_OWN_PER_S..=highest).contains(rate)) {
+    match constant_rate(scenario).filter(|&rate| kept_up || rate <= highest) {
         Some(rate_per_s) => LoadKind::Open { rate_per_s },
+        None if order == Some(Order::Set) => {
+            let first = scenario.measured_phase().map_or(lowest, |index| scenario.phases[index].rate_per_s);
+            LoadKind::Open { rate_per_s: first.clamp(lowest, highest) }
+        }
         None => LoadKind::Closed { clients: scenario.clients.max(1) },
     }
 }
@@ -221,15 +271,27 @@ mod tests {
     #[test]
     fn a_row_at_one_rate_is_judged_at_that_rate_and_others_by_a_closed_loop() {
         let scenarios = profile("quick").unwrap();
-        let load = |name: &str, order| load_of(find(&scenarios, name).unwrap(), Some(order));
+        let load = |name: &str, order| load_of(find(&scenarios, name).unwrap(), Some(order), true);
         assert_eq!(load("low_load", Order::Total), LoadKind::Open { rate_per_s: 1_000.0 });
         // It rises until requests fail.
         assert_eq!(load("high_load", Order::Total), LoadKind::Closed { clients: 64 });
         assert_eq!(load("high_load", Order::Set), LoadKind::Open { rate_per_s: 10_000.0 });
-        assert_eq!(load("throughput", Order::Total), LoadKind::Closed { clients: 64 });
-        let mut rare = find(&scenarios, "low_load").unwrap().clone();
-        rare.phases.iter_mut().for_each(|phase| phase.rate_per_s = 10.0);
-        assert_eq!(load_of(&rare, Some(Order::Total)), LoadKind::Closed { clients: 1 });
-        assert_eq!(in_words(load_of(&rare, None)), "a closed loop of 1 client, not the row's own load");
+        assert_eq!(load("latency", Order::Total), LoadKind::Open { rate_per_s: 5_000.0 });
+        assert_eq!(load("resources", Order::Total), LoadKind::Open { rate_per_s: 20_000.0 });
+        let overloaded = load_of(find(&scenarios, "stress").unwrap(), None, false);
+        assert_eq!(in_words(overloaded), "a closed loop of 256 clients, not the row's own load");
+    }
+
+    #[test]
+    fn only_loads_and_virtual_time_are_judged() {
+        let scenarios = profile("quick").unwrap();
+        let refused = scenarios.iter().filter(|scenario| why_not_judged(scenario).is_some());
+        assert_eq!(
+            refused.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>(),
+            ["throughput", "scalability", "fault_tolerance", "disks", "members", "joining", "groups"]
+        );
+        let mut sparse = find(&scenarios, "low_load").unwrap().clone();
+        sparse.phases.iter_mut().for_each(|phase| phase.rate_per_s = 2.0);
+        assert!(why_not_judged(&sparse).is_some());
     }
 }

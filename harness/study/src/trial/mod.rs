@@ -34,6 +34,8 @@ use consensus_bench_run::run::{Pair, RunError};
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
 
+use crate::subject::{at_its_own_size, beyond_one_load};
+
 pub use advised::{goal_of, pair_of, verify};
 pub use block::open_loop;
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
@@ -115,9 +117,10 @@ pub fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, RunErro
 
 impl Trial {
     /// A trial under the scenario's own load. The goal of throughput takes a closed loop with the scenario's
-    /// clients, of which a plan of virtual time has the most that it lists; other goals take the rate of the
+    /// clients, of which a sweep or a plan of virtual time has the most that it lists; other goals take the rate of the
     /// scenario's measured phase, or the first that such a plan offers, and a closed loop where there is none.
     pub fn of(pair: Pair, goal: Goal) -> Trial {
+        let pair = Pair { scenario: at_its_own_size(pair.scenario), ..pair };
         let scenario = &pair.scenario;
         let clients = match &scenario.measure {
             Measure::Exact(plan) => plan.clients.iter().copied().max(),
@@ -181,23 +184,13 @@ impl Trial {
             }
             _ => {}
         }
-        match &self.pair.scenario.measure {
-            Measure::VirtualFaultTolerance(_) | Measure::FaultTolerance(_) => {
-                unsuitable("a trial measures a load without faults; choose another scenario")
-            }
-            Measure::Exact(plan) if plan.topologies.len() > 1 => {
-                let known = plan.topologies.join(", ");
-                unsuitable(&format!("a trial measures one topology; name one with `--topology`, of: {known}"))
-            }
-            Measure::Exact(plan) if plan.replicas.len() > 1 => {
-                let known = plan.replicas.iter().map(usize::to_string).collect::<Vec<_>>().join(", ");
-                unsuitable(&format!("a trial measures one size; name one with `--replicas`, of: {known}"))
-            }
-            _ if closed && self.pair.protocol.descriptor().order == Order::Set => {
-                unsuitable("updates may miss a replica, so no closed loop ends; choose the goal min-p99")
-            }
-            _ => Ok(()),
+        if let Some(why) = beyond_one_load(&self.pair.scenario, "a trial") {
+            return unsuitable(&why);
         }
+        if closed && self.pair.protocol.descriptor().order == Order::Set {
+            return unsuitable("updates may miss a replica, so no closed loop ends; choose the goal min-p99");
+        }
+        Ok(())
     }
 
     /// Refuses settings that the protocol does not have, that are out of range, or that break a constraint.

@@ -91,6 +91,31 @@ fn a_plan_of_several_places_or_sizes_is_refused_and_one_is_told() {
 }
 
 #[test]
+fn every_built_in_scenario_is_tried_as_it_is_or_refused() {
+    for scenario in consensus_bench_data::scenario::profile("quick").unwrap() {
+        let name = scenario.name.clone();
+        let is_one_load =
+            ["load", "stress", "throughput", "latency", "resources"].iter().any(|of| name.contains(of));
+        let is_counted = matches!(scenario.measure, Measure::Exact(_));
+        let checked = trial(Order::Total, scenario, Goal::MinCost).check();
+        assert!(is_counted || checked.is_ok() == is_one_load, "{name}: {checked:?}");
+    }
+}
+
+#[test]
+fn a_sweep_is_tried_at_its_own_size_and_clients() {
+    let sweep = consensus_bench_data::scenario::Sweep {
+        replicas: vec![7],
+        clients: vec![2, 16],
+        ..Default::default()
+    };
+    let scenario = Scenario { measure: Measure::Scalability(sweep), ..Scenario::named("s") };
+    let trial = trial(Order::Total, scenario, Goal::MaxThroughput);
+    assert!(trial.check().is_ok());
+    assert_eq!((trial.replicas(), trial.load), (7, LoadKind::Closed { clients: 16 }));
+}
+
+#[test]
 fn a_load_that_asks_for_nothing_is_refused() {
     let refused = |load| {
         let mut trial = trial(Order::Total, offered(), Goal::MinP99);
