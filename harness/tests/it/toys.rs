@@ -8,8 +8,11 @@ use async_trait::async_trait;
 use consensus_bench::run::Limits;
 use protocol_core::{
     AppliedLog, Cluster, Committed, Descriptor, Family, Fault, FaultError, Floors, LaunchError, LaunchSpec,
-    Observation, Phases, Protocol, ReplicaId, ReplicaStatus, Request, Simulation, SimulationSpec, Slot,
+    Observation, Phases, ProcessUse, Protocol, ReplicaId, ReplicaStatus, Request, Simulation, SimulationSpec,
+    Slot,
 };
+
+pub const CPU_NS_OF_PROCESS: u64 = 7_000_000;
 
 /// How a toy behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub enum Conduct {
     Invents,
     /// Panics when it is looked at from the hundredth command on.
     PanicsWhenObserved,
+    /// Answers after 20 ms, and reports a process that takes `CPU_NS_OF_PROCESS` for each command.
+    InProcess,
 }
 
 impl Conduct {
@@ -161,7 +166,7 @@ impl Cluster for ToyCluster {
             self.apply_on(replica, slot, &request);
         }
         let done = Ok(Committed { slot, output: 0, phases: Phases::default() });
-        if self.conduct == Conduct::Late {
+        if matches!(self.conduct, Conduct::Late | Conduct::InProcess) {
             std::thread::spawn(move || {
                 std::thread::sleep(Duration::from_millis(20));
                 request.reply.answer(done);
@@ -196,6 +201,13 @@ impl Cluster for ToyCluster {
             .zip(&self.logs)
             .map(|(id, log)| (id, log.lock().unwrap().clone()))
             .collect()
+    }
+
+    fn processes(&self) -> Vec<ProcessUse> {
+        let cpu_ns = self.slots.load(SeqCst) * CPU_NS_OF_PROCESS;
+        let process =
+            ProcessUse { replica: ReplicaId(0), process: 1, cpu_ns, resident_bytes: 0, stored_bytes: 0 };
+        Vec::from_iter((self.conduct == Conduct::InProcess).then_some(process))
     }
 
     async fn stop(&self) {

@@ -1,0 +1,47 @@
+//! `explore` at its limits: of events, and of the user's patience.
+
+use crate::place::{Place, text};
+
+/// Heartbeats that make many events in little virtual time.
+const BUSY: &str = "explore --protocol raft-rs --seeds 1 --set heartbeat_ms=1";
+
+#[test]
+fn a_long_horizon_gets_as_many_events_as_it_needs() {
+    let explored = &Place::new().json(&format!("{BUSY} --horizon-ms 80000 --format json"))[0];
+    assert!(explored["events"].as_u64().unwrap() > 2_000_000, "{explored}");
+}
+
+#[test]
+fn a_schedule_that_is_cut_off_has_no_verdict() {
+    let explored = Place::new().run(&format!("{BUSY} --replicas 61"));
+    let said = text(&explored.stdout);
+    assert_eq!(explored.status.code(), Some(7), "{said}");
+    assert!(said.contains("1 without a verdict") && !said.contains("VIOLATED"), "{said}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_interrupt_keeps_what_was_found() {
+    use std::process::{Command, Stdio};
+
+    let place = Place::new();
+    // Its first seed has a stale read.
+    let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --first-seed 146 --seeds 100000000";
+    let child = place.command(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let ticks = || -> u64 {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
+        assert!(!stat.contains(") Z "), "it ended by itself");
+        stat.rsplit_once(") ").unwrap().1.split(' ').nth(11).unwrap().parse().unwrap()
+    };
+    // Two seconds of CPU time are many schedules, however busy the machine is.
+    while ticks() < 200 {
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    assert!(
+        Command::new("sh").args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap().success()
+    );
+    let ended = child.wait_with_output().unwrap();
+    let said = text(&ended.stdout);
+    assert_eq!(ended.status.code(), Some(130), "{said}");
+    assert!(said.contains(" of 100000000 seeds") && said.contains("seed 146\n  linearizability: "), "{said}");
+}
