@@ -16,9 +16,9 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
+use super::arms::Round;
 use super::judge::{Judged, Rules, Stage, judge, shift_of, shows, suspicious};
 use super::match_plan::{CLOSER_LOOK, COPY, FIRST_LOOK, Match, MatchPlan, NEW, OLD};
-use super::rounds::Round;
 use super::verdicts::{is_quiet, pairs_of};
 use super::{Block, PAIRED_METRICS, burn_ns};
 use crate::part::{BlockLoad, Part, RowBlock};

@@ -4,27 +4,27 @@
 //! A third arm, a byte copy of the base, is measured with them: what differs there is noise, whatever it
 //! looks like.
 
+mod arms;
+mod baseline;
 mod block;
+mod error_rates;
 mod judge;
 mod match_plan;
 mod matches;
 mod noise;
-mod rounds;
+mod programs;
 mod row_block;
-mod side_by_side;
-mod stage;
-mod study;
 mod verdicts;
 
+pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cpu_per_commit_ns, run_round};
+pub use baseline::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
+pub use error_rates::{Study, StudyPlan, study_of};
 pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 pub(crate) use match_plan::{Match, MatchPlan, Player, START};
 pub(crate) use matches::{Played, play, play_itself};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
-pub use rounds::{Arm, Arms, PairError, Round, calibrate_commits, cpu_per_commit_ns, run_round};
 pub(crate) use row_block::measure_row_block;
-pub use side_by_side::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
-pub use study::{Study, StudyPlan, study_of};
 pub use verdicts::{Blocks, Evidence, is_quiet, judge_all, pairs_of};

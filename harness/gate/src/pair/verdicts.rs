@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use consensus_bench_stats as stats;
 
+use super::arms::Round;
 use super::judge::{Judged, Rules, Stage, judge, shift_of};
-use super::rounds::Round;
 use crate::report::Shift;
 
 /// Rounds by what was measured in them.

@@ -16,19 +16,19 @@ pub(super) struct Ready {
 }
 
 /// The folder is removed with the value.
-pub(super) struct Stage {
+pub(super) struct Programs {
     folder: TempDir,
     ready: BTreeMap<PathBuf, Ready>,
     copies: BTreeMap<PathBuf, PathBuf>,
 }
 
-impl Stage {
+impl Programs {
     /// In the store's home, where copies can share their blocks with what they are of.
-    pub(super) fn new(store: &Store) -> Result<Stage, ProgramError> {
+    pub(super) fn new(store: &Store) -> Result<Programs, ProgramError> {
         let io = |source| ProgramError::Io { path: store.home.clone(), source };
         std::fs::create_dir_all(&store.home).map_err(io)?;
         let folder = tempfile::Builder::new().prefix(".side-by-side-").tempdir_in(&store.home).map_err(io)?;
-        Ok(Stage { folder, ready: BTreeMap::new(), copies: BTreeMap::new() })
+        Ok(Programs { folder, ready: BTreeMap::new(), copies: BTreeMap::new() })
     }
 
     /// A program, ready to run.

@@ -15,7 +15,7 @@ use consensus_bench_study::subject::Subject;
 use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};
 
-use super::stage::Stage;
+use super::programs::Programs;
 use super::{Judged, Match, MatchPlan, Played, Player, START, play};
 use crate::policy::{Policy, PolicyError};
 use crate::report::FindingVerdict;
@@ -66,7 +66,7 @@ pub fn compare_side_by_side(
     if how.budget.is_zero() {
         return Ok(judged);
     }
-    let mut stage = Stage::new(how.store);
+    let mut programs = Programs::new(how.store);
     // Rows that differ only in what a block leaves out share one match.
     let (mut matches, mut of_rows) = (Vec::new(), Vec::new());
     let mut known: BTreeMap<String, usize> = BTreeMap::new();
@@ -84,7 +84,7 @@ pub fn compare_side_by_side(
             });
             continue;
         }
-        match match_of((a, old), (b, new), how, &mut stage) {
+        match match_of((a, old), (b, new), how, &mut programs) {
             Ok(found) => {
                 let index = *known.entry(format!("{found:?}")).or_insert_with(|| {
                     matches.push(found);
@@ -159,23 +159,21 @@ fn match_of(
     (a, old): (Side<'_>, Row<'_>),
     (b, new): (Side<'_>, Row<'_>),
     how: &Rematch<'_>,
-    stage: &mut Result<Stage, ProgramError>,
+    programs: &mut Result<Programs, ProgramError>,
 ) -> Result<Match, (&'static str, ProgramError)> {
-    let stage =
-        stage.as_mut().map_err(|error| ("both", ProgramError::NoStage { reason: error.to_string() }))?;
+    let programs =
+        programs.as_mut().map_err(|error| ("both", ProgramError::NoStage { reason: error.to_string() }))?;
     let mut ready = |side: Side<'_>, row: Row<'_>| {
         let program = match side.reference {
             Some(reference) => how.store.program_of(reference, row.run, row.result)?,
             // Other targets of this `cargo bench` are programs of their own.
             None => how.store.program_of_run(row.run).or_else(|_| own_program())?,
         };
-        stage.prepare(&program)
+        programs.prepare(&program)
     };
-    let programs =
-        [ready(a, old).map_err(|error| ("A", error))?, ready(b, new).map_err(|error| ("B", error))?];
-    let copy =
-        stage.control(&programs[0], &programs[1], how.planted.is_some()).map_err(|error| ("A", error))?;
-    let [of_old, of_new] = programs.map(|ready| ready.path);
+    let sides = [ready(a, old).map_err(|error| ("A", error))?, ready(b, new).map_err(|error| ("B", error))?];
+    let copy = programs.control(&sides[0], &sides[1], how.planted.is_some()).map_err(|error| ("A", error))?;
+    let [of_old, of_new] = sides.map(|ready| ready.path);
     let scenario = &old.result.scenario;
     let kept_up = old.result.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
     let load = load_of(scenario, (how.known)(&old.result.protocol).map(|known| known.order), kept_up);

@@ -5,9 +5,9 @@ use consensus_bench_stats as stats;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::arms::Round;
 use super::judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 use super::noise::{BenchNoise, DetectedEffect};
-use super::rounds::Round;
 use crate::report::FindingVerdict;
 
 /// What is drawn, and how it is judged.
