@@ -21,6 +21,7 @@ pub mod advice {
     pub use consensus_bench_profile::code_advice;
     pub use consensus_bench_report::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
     pub use consensus_bench_study::trial::{goal_of, pair_of, verify};
+    pub use consensus_bench_table::advice::{markdown, text};
 }
 /// Where replicas run, and what other hosts are asked.
 pub mod place {

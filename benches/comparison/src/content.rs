@@ -1,10 +1,10 @@
 //! What the comparison says, section by section.
 
 use consensus_bench::receipt::Receipt;
+use consensus_bench::table::Table;
 
 use crate::chart::{Line, chart};
-use crate::document::Block::{self, Folded, Heading, List, Picture, Sources, Table, Text};
-use crate::document::Grid;
+use crate::document::Block::{self, Folded, Heading, List, Picture, Sources, Text};
 use crate::measured::Measured;
 use crate::parts::{PARTS, Part};
 use crate::tables::{accuracy, by_size, disks, outages, reads, same_load, sheet, verdicts};
@@ -86,7 +86,7 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
 }
 
 /// What ran when and where. A run is called by the time when it started, as in `20261222T195622.123Z-run`.
-fn sittings(receipts: &[(&str, Receipt)]) -> Grid {
+fn sittings(receipts: &[(&str, Receipt)]) -> Table {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for (part, Receipt { run_id, manifest, .. }) in receipts {
         let day = [0..4, 4..6, 6..8].map(|part| run_id.get(part).unwrap_or_default()).join("-");
@@ -98,7 +98,7 @@ fn sittings(receipts: &[(&str, Receipt)]) -> Grid {
             None => rows.push(row),
         }
     }
-    Grid { heads: vec!["receipts", "measured on", "commit", "machine"], rows }
+    Table::new(&["receipts", "measured on", "commit", "machine"]).with_rows(rows)
 }
 
 fn on_this_machine(measured: &Measured) -> Option<Vec<Block>> {
@@ -118,7 +118,7 @@ fn on_this_machine(measured: &Measured) -> Option<Vec<Block>> {
                 "between replicas for a command alone, and how many times the least that is possible",
             ),
         ]),
-        Table(same_load(measured, SAME_LOAD)),
+        Block::Table(same_load(measured, SAME_LOAD)),
     ])
 }
 
@@ -130,7 +130,7 @@ fn extra(measured: &Measured) -> Option<Vec<Block>> {
              five replicas, threads of its own, and time-outs of whole seconds. Messages are counted in virtual \
              time, which HotStuff and gossipsub do not have.",
         ),
-        Table(same_load(measured, EXTRA)),
+        Block::Table(same_load(measured, EXTRA)),
     ])
 }
 
@@ -141,7 +141,7 @@ fn safety(measured: &Measured) -> Option<Vec<Block>> {
             "Every system in the scenario fault_tolerance, in real time: crashes, pauses, cuts and slow links under load, each \
              once. One run can show that a system loses writes, not that it never does.",
         ),
-        Table(verdicts(measured)),
+        Block::Table(verdicts(measured)),
     ])
 }
 
@@ -152,7 +152,7 @@ fn reading(measured: &Measured) -> Option<Vec<Block>> {
             "Median response times in memory when half of the commands read, and what a read alone costs. A lease is only as \
              safe as the leader's clock.",
         ),
-        Table(reads(measured)),
+        Block::Table(reads(measured)),
     ])
 }
 
@@ -165,7 +165,7 @@ fn broken_disks(measured: &Measured) -> Option<Vec<Block>> {
              replaced, and what became of the replica. Every acknowledged write was read back from every node, after failed \
              flushes also after a restart of all.",
         ),
-        Table(disks(measured)),
+        Block::Table(disks(measured)),
         Text(legend),
         Folded("All faults, and the control", all),
     ])
@@ -188,8 +188,8 @@ fn groups(measured: &Measured) -> Option<Vec<Block>> {
 }
 
 fn series(measured: &Measured, part: &str, set_up: &str) -> Option<Vec<Block>> {
-    let (grid, legend) = sheet(measured, part)?;
-    Some(vec![Text(format!("{set_up} {legend}")), Table(grid)])
+    let (table, legend) = sheet(measured, part)?;
+    Some(vec![Text(format!("{set_up} {legend}")), Block::Table(table)])
 }
 
 fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
@@ -209,7 +209,7 @@ fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
     blocks.extend([
         text("Outages after a fault, in virtual time on a local network: the median of five seeds. Replicas look for another \
              leader after 300 to 600 ms of silence."),
-        Table(outages(measured)),
+        Block::Table(outages(measured)),
     ]);
     Some(blocks)
 }

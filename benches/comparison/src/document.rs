@@ -1,5 +1,6 @@
 //! What the comparison says, as blocks of plain text, and these as a page and as Markdown.
 
+use consensus_bench::table::{Table, markdown_text};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::parts::Part;
@@ -13,19 +14,13 @@ pub enum Block {
     Text(String),
     /// Terms, and what is to be said of each.
     List(Vec<(String, String)>),
-    Table(Grid),
+    Table(Table),
     /// A long table, which is opened by its name.
-    Folded(&'static str, Grid),
+    Folded(&'static str, Table),
     /// With its caption; only on the page.
     Picture(&'static str, Markup),
     /// Where the numbers above come from.
     Sources(Vec<&'static Part>),
-}
-
-/// A table. Lines of a cell after the first are remarks, and a row of one cell is a heading.
-pub struct Grid {
-    pub heads: Vec<&'static str>,
-    pub rows: Vec<Vec<String>>,
 }
 
 /// Some blocks in both forms, each block after a line break.
@@ -91,8 +86,8 @@ impl Block {
             Block::List(items) => {
                 html! { ul { @for (term, text) in items { li { b { (term) } ": " (text) } } } }
             }
-            Block::Table(grid) => grid.html(),
-            Block::Folded(name, grid) => html! { details { summary { (name) } (grid.html()) } },
+            Block::Table(table) => scrolling(table),
+            Block::Folded(name, table) => html! { details { summary { (name) } (scrolling(table)) } },
             Block::Picture(caption, picture) => html! { p { (caption) } (picture) },
             Block::Sources(parts) => html! {
                 details {
@@ -109,15 +104,16 @@ impl Block {
     fn markdown(&self) -> Option<String> {
         Some(match self {
             Block::Heading(text) => format!("## {text}"),
-            Block::Text(text) => escaped(text),
+            Block::Text(text) => markdown_text(text),
             Block::List(items) => {
-                let lines =
-                    items.iter().map(|(term, text)| format!("- **{}**: {}", escaped(term), escaped(text)));
+                let lines = items
+                    .iter()
+                    .map(|(term, text)| format!("- **{}**: {}", markdown_text(term), markdown_text(text)));
                 lines.collect::<Vec<_>>().join("\n")
             }
-            Block::Table(grid) => grid.markdown(),
-            Block::Folded(name, grid) => {
-                format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", grid.markdown())
+            Block::Table(table) => table.markdown(),
+            Block::Folded(name, table) => {
+                format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", table.markdown())
             }
             Block::Picture(..) => return None,
             Block::Sources(_) => self.html().into_string(),
@@ -125,46 +121,7 @@ impl Block {
     }
 }
 
-impl Grid {
-    fn html(&self) -> Markup {
-        let cell = |text: &str| html! { @for (at, line) in text.lines().enumerate() { @if at == 0 { (line) } @else { br; small { (line) } } } };
-        html! {
-            div.scroll { table {
-                thead { tr { @for head in &self.heads { th scope="col" { (head) } } } }
-                tbody { @for row in &self.rows { tr {
-                    @if let [heading] = &row[..] {
-                        th.promise colspan=(self.heads.len()) { (heading) }
-                    } @else {
-                        th scope="row" { (cell(&row[0])) }
-                        @for text in &row[1..] { td { (cell(text)) } }
-                    }
-                } } }
-            } }
-        }
-    }
-
-    /// Markdown has no cells that span columns, so each heading begins a table.
-    fn markdown(&self) -> String {
-        let line = |cells: Vec<String>| format!("| {} |", cells.join(" | "));
-        let heads = line(self.heads.iter().map(|head| head.replace('\n', " ")).collect());
-        let rule = format!("|---|{}", "--:|".repeat(self.heads.len() - 1));
-        let piece = |rows: &[Vec<String>]| match &rows[0][..] {
-            [heading] => format!("**{}**", escaped(heading)),
-            _ => {
-                let rows = rows.iter().map(|row| line(row.iter().map(|cell| escaped(cell)).collect()));
-                [heads.clone(), rule.clone()].into_iter().chain(rows).collect::<Vec<_>>().join("\n")
-            }
-        };
-        self.rows.chunk_by(|a, b| a.len() > 1 && b.len() > 1).map(piece).collect::<Vec<_>>().join("\n\n")
-    }
-}
-
-/// Text that stays text in Markdown.
-fn escaped(text: &str) -> String {
-    let letter = |letter: char| match letter {
-        '\n' => "<br>".to_string(),
-        '\\' | '`' | '*' | '_' | '[' | '<' | '|' | '&' | '~' | '$' => format!("\\{letter}"),
-        _ => letter.to_string(),
-    };
-    text.chars().map(letter).collect()
+/// Tables may be wider than the page.
+fn scrolling(table: &Table) -> Markup {
+    html! { div.scroll { (table.html()) } }
 }

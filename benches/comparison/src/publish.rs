@@ -81,7 +81,7 @@ mod tests {
         assert!(Measured::read(folder.path()).err().unwrap().contains("nothing was measured yet"));
         let [page, markdown] = published(folder.path(), &["latency"], "<i>raft|");
         assert!(
-            markdown.contains(r"| \<i>raft\|<br>") && markdown.contains("receipts/latency.json"),
+            markdown.contains(r"| \<i\>raft&#124;<br>") && markdown.contains("receipts/latency.json"),
             "{markdown}"
         );
         assert!(page.contains("&lt;i&gt;raft") && !page.contains("<i>"), "{page}");

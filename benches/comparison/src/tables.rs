@@ -2,10 +2,9 @@
 
 use consensus_bench::quantity::{count, in_unit};
 use consensus_bench::results::{ExactCell, FaultResult, Metric, Outcome, ScenarioResult, guarantee_in_words};
-use consensus_bench::table::{DiskSights, sheet_of};
+use consensus_bench::table::{DiskSights, Table, sheet_of};
 use consensus_bench::validate::{Quantity, Validation};
 
-use crate::document::Grid;
 use crate::measured::{Measured, withheld};
 use crate::versions::with_version;
 
@@ -30,18 +29,18 @@ const DISKS: [(&str, &str); 4] = [
 ];
 
 /// The parts of latency, outage and cost, by what an acknowledgement promises.
-pub fn same_load(measured: &Measured, [latency, others @ ..]: [&str; 3]) -> Grid {
+pub fn same_load(measured: &Measured, [latency, others @ ..]: [&str; 3]) -> Table {
     let mut all = measured.rows(latency);
     let promises: Vec<&str> = all.iter().map(|row| row.promise.as_str()).collect();
     all.sort_by_key(|row| promises.iter().position(|first| *first == row.promise));
-    let mut rows = Vec::new();
+    let mut table = Table::new(&["system", "median", "CPU time", "outage (longest)", "messages (÷ floor)"]);
     for group in all.chunk_by(|a, b| a.promise == b.promise) {
-        rows.push(vec![guarantee_in_words(&group[0].promise)]);
-        rows.extend(
+        table.add_heading(guarantee_in_words(&group[0].promise));
+        table.add_rows(
             group.iter().map(|row| system(row, others.map(|part| measured.row(part, &row.protocol)))),
         );
     }
-    Grid { heads: vec!["system", "median", "CPU time", "outage (longest)", "messages (÷ floor)"], rows }
+    table
 }
 
 fn shown(row: &ScenarioResult, name: &str) -> String {
@@ -66,7 +65,7 @@ fn system(row: &ScenarioResult, [killed, cost]: [Option<&ScenarioResult>; 2]) ->
 }
 
 /// What the safety check said of each system.
-pub fn verdicts(measured: &Measured) -> Grid {
+pub fn verdicts(measured: &Measured) -> Table {
     let line = |row: &ScenarioResult| {
         let faults = row.faults.iter().filter(|fault| fault.not_measured.is_none());
         vec![
@@ -77,8 +76,8 @@ pub fn verdicts(measured: &Measured) -> Grid {
             verdict(row),
         ]
     };
-    let heads = vec!["system", "faults", "acknowledged", "lost", "verdict"];
-    Grid { heads, rows: measured.rows("safety").into_iter().map(line).collect() }
+    let heads = ["system", "faults", "acknowledged", "lost", "verdict"];
+    Table::new(&heads).with_rows(measured.rows("safety").into_iter().map(line))
 }
 
 /// With the faults under which it was unsafe, or the stale reads that it does not promise to avoid.
@@ -95,7 +94,7 @@ fn verdict(row: &ScenarioResult) -> String {
 }
 
 /// Each way of reading, timed and counted.
-pub fn reads(measured: &Measured) -> Grid {
+pub fn reads(measured: &Measured) -> Table {
     let line = |row: &ScenarioResult| {
         let (protocol, way) = row.protocol.split_once(':').unwrap_or((&row.protocol, NOTHING));
         let counted = |name: &str| {
@@ -112,19 +111,19 @@ pub fn reads(measured: &Measured) -> Grid {
             counted("rounds_per_read"),
         ]
     };
-    let heads = vec!["protocol", "reads by", "read", "write", "messages", "one-way delays"];
-    Grid { heads, rows: measured.rows("reads").into_iter().map(line).collect() }
+    let heads = ["protocol", "reads by", "read", "write", "messages", "one-way delays"];
+    Table::new(&heads).with_rows(measured.rows("reads").into_iter().map(line))
 }
 
 /// All that a part with a built-in series found, as reports show it, and the legend.
-pub fn sheet(measured: &Measured, part: &str) -> Option<(Grid, String)> {
+pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
     let rows = measured.rows(part);
     let sheet = sheet_of(&rows.first()?.scenario)?;
     let (heads, lines) = sheet.fill(&rows);
     let rows = lines
         .into_iter()
         .map(|line| [vec![line.name.replace('_', " "), line.result.protocol.clone()], line.cells].concat());
-    Some((Grid { heads, rows: rows.collect() }, sheet.legend.replace('\n', " ")))
+    Some((Table::new(&heads).with_rows(rows), sheet.legend.replace('\n', " ")))
 }
 
 fn outage(row: Option<&ScenarioResult>) -> String {
@@ -162,7 +161,7 @@ fn messages(row: Option<&ScenarioResult>) -> String {
 }
 
 /// What a fault of its disk does to a replica and to the cluster.
-pub fn disks(measured: &Measured) -> Grid {
+pub fn disks(measured: &Measured) -> Table {
     let name = |row: &ScenarioResult| {
         let settings = row.settings.iter().map(|(name, value)| format!("\n{name}={value}"));
         with_version(&row.protocol, &row.implementation) + &settings.collect::<String>()
@@ -178,7 +177,7 @@ pub fn disks(measured: &Measured) -> Grid {
 }
 
 /// Outages in virtual time.
-pub fn outages(measured: &Measured) -> Grid {
+pub fn outages(measured: &Measured) -> Table {
     by_fault(
         measured.rows("faults"),
         &FAULTS,
@@ -193,21 +192,24 @@ fn by_fault(
     faults: &[(&str, &'static str)],
     name: fn(&ScenarioResult) -> String,
     cell: fn(&FaultResult) -> Option<String>,
-) -> Grid {
+) -> Table {
     let line = |row: &ScenarioResult| {
         let measured = || row.faults.iter().filter(|fault| fault.not_measured.is_none());
         let cells =
             faults.iter().map(|(wanted, _)| measured().find(|fault| fault.fault == *wanted).and_then(cell));
         measured().next().map(|_| {
-            [name(row)].into_iter().chain(cells.map(|cell| cell.unwrap_or(NOTHING.into()))).collect()
+            [name(row)]
+                .into_iter()
+                .chain(cells.map(|cell| cell.unwrap_or(NOTHING.into())))
+                .collect::<Vec<_>>()
         })
     };
-    let heads = ["system"].into_iter().chain(faults.iter().map(|(_, head)| *head)).collect();
-    Grid { heads, rows: rows.into_iter().filter_map(line).collect() }
+    let heads: Vec<&str> = ["system"].into_iter().chain(faults.iter().map(|(_, head)| *head)).collect();
+    Table::new(&heads).with_rows(rows.into_iter().filter_map(line))
 }
 
 /// Real against virtual time, load by load.
-pub fn accuracy(validation: &Validation) -> Grid {
+pub fn accuracy(validation: &Validation) -> Table {
     let shown = |value: f64, quantity: Quantity| match quantity {
         Quantity::Throughput | Quantity::PerCpuSecond => format!("{}/s", count(value)),
         _ => in_unit(value, "ns"),
@@ -229,7 +231,7 @@ pub fn accuracy(validation: &Validation) -> Grid {
             format!("{:+.0} %", one.error * 100.0),
         ]
     });
-    Grid { heads: vec!["protocol", "load", "quantity", "real", "virtual", "error"], rows: rows.collect() }
+    Table::new(&["protocol", "load", "quantity", "real", "virtual", "error"]).with_rows(rows)
 }
 
 /// A metric of every size of the cluster, with one client.

@@ -273,7 +273,7 @@ fn a_run_that_is_detuned_is_advised_on_and_the_advice_is_tried_and_kept() {
     let again = text(&place.run("recommend latest --protocol pbft").stdout);
     assert!(again.starts_with("1. pbft, detuned: set largest_batch_commands from 1 to 1024"), "{again}");
     assert!(again.contains("; verified: throughput_per_s"), "{again}");
-    assert!(text(&place.run("recommend --format markdown").stdout).starts_with("| | protocol |"));
+    assert!(text(&place.run("recommend --format markdown").stdout).starts_with("|  | protocol |"));
     // A trial that can't be run takes nothing with it, neither what was printed nor what was found before.
     let mut results = results_in(&place);
     let mut nowhere = results["results"][0].clone();

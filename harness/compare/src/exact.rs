@@ -11,8 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{RefusedRow, refusal};
+use consensus_bench_table::Table;
 use consensus_bench_table::quantity::NOTHING;
-use consensus_bench_table::{empty_table, lines_of};
 
 /// More rows of one side than these are counted and not named.
 const ROWS_NAMED: usize = 8;
@@ -123,9 +123,9 @@ impl fmt::Display for ExactComparison {
         let mut rows: Vec<&str> = self.changed.iter().map(|change| change.row.as_str()).collect();
         rows.dedup();
         for row in rows {
-            let mut table = empty_table(&["metric", "old", "new", "new / old"], false);
+            let mut table = Table::new(&["metric", "old", "new", "new / old"]);
             table.add_rows(self.changed.iter().filter(|change| change.row == row).map(cells));
-            write!(f, "{row}\n{}\n\n", lines_of(&table))?;
+            write!(f, "{row}\n{}\n\n", table.terminal())?;
         }
         for (what, names) in [("gone", &self.gone), ("new", &self.new)] {
             names.iter().try_for_each(|name| writeln!(f, "{what}: {name}"))?;

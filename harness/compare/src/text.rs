@@ -10,8 +10,8 @@ use super::{
     Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_A, Reading, SettingDifference,
     Verdict,
 };
+use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{empty_table, lines_of};
 
 /// What a row is about; the others are shown when they changed, or when all are asked for.
 const HEADLINES: [&str; 5] =
@@ -167,11 +167,11 @@ impl Shown<'_> {
                 ],
                 false => ["metric", "A", "B", "change (95 % interval)", "verdict"],
             };
-            let mut table = empty_table(&heads, false);
+            let mut table = Table::new(&heads);
             for metric in metrics {
                 table.add_row(self.of_metric(row, metric));
             }
-            lines.push(lines_of(&table));
+            lines.push(table.terminal());
         }
         let equal =
             row.metrics.iter().filter(|one| one.class == Class::Exact && one.verdict == Verdict::Same);

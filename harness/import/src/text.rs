@@ -3,8 +3,8 @@
 use consensus_bench_data::output::printable;
 
 use super::{Imported, PERCENTILES};
+use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{count, counted, in_unit, share};
-use consensus_bench_table::{empty_table, lines_of};
 
 /// What was measured in a row, without its name.
 pub const HEADS: [&str; 9] = [
@@ -77,9 +77,6 @@ pub fn imported_table(imported: &Imported) -> String {
     if imported.is_unsafe() {
         return heading + &safety;
     }
-    let mut table = empty_table(&HEADS, false);
-    cells(imported).into_iter().for_each(|row| {
-        table.add_row(row);
-    });
-    format!("{heading}{}\n{safety}", lines_of(&table))
+    let table = Table::new(&HEADS).with_rows(cells(imported));
+    format!("{heading}{}\n{safety}", table.terminal())
 }

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use comfy_table::Cell;
-
 use super::{
     AllocationSites, Attribution, Bounded, Change, CodePlace, Difference, Measured, Places, Share, Waits,
 };
-use consensus_bench_table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{Table, quantity};
 
 /// Rows of a table of crates, functions or sites.
 const ROWS: usize = 12;
@@ -69,7 +67,7 @@ fn places_text(places: &Places) -> String {
     let per_commit = shown.iter().any(|place| place.inclusive.ns_per_commit.is_some());
     let mut heads = vec!["your code", "with all it calls", "by itself"];
     heads.extend(per_commit.then_some("CPU/commit"));
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     for place in shown.iter().take(ROWS) {
         let mut row = vec![
             format!("{}\n  {}", shortened(&place.name), place.place()),
@@ -80,9 +78,9 @@ fn places_text(places: &Places) -> String {
             let ns = place.inclusive.ns_per_commit;
             row.push(ns.map_or(quantity::NOTHING.into(), |ns| quantity::in_unit(ns.value, "ns")));
         }
-        table.add_row(row.iter().map(Cell::new));
+        table.add_row(row);
     }
-    let mut lines = vec![lines_of(&table)];
+    let mut lines = vec![table.terminal()];
     if let Some(all) = &places.all {
         lines.push(format!(
             " all of it together {}; the rest is the benchmark and its runtime",
@@ -139,7 +137,7 @@ fn shares(head: &str, shares: &[Share<String>], most: usize) -> String {
     let per_commit = shares.iter().any(|share| share.ns_per_commit.is_some());
     let mut heads = vec![head, "share", "95 % interval", "samples"];
     heads.extend(per_commit.then_some("CPU/commit"));
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     for share in shares.iter().take(most) {
         let mut row = vec![
             shortened(&share.of),
@@ -152,9 +150,9 @@ fn shares(head: &str, shares: &[Share<String>], most: usize) -> String {
                 share.ns_per_commit.map_or(quantity::NOTHING.into(), |ns| quantity::in_unit(ns.value, "ns")),
             );
         }
-        table.add_row(row.iter().map(Cell::new));
+        table.add_row(row);
     }
-    let mut text = lines_of(&table);
+    let mut text = table.terminal();
     if shares.len() > most {
         let rest: f64 = shares[most..].iter().map(|share| share.share).sum();
         text += &format!("\n {} more, {} together", shares.len() - most, percent(rest));
@@ -163,19 +161,17 @@ fn shares(head: &str, shares: &[Share<String>], most: usize) -> String {
 }
 
 fn waits_text(waits: &Waits) -> String {
-    let mut table = empty_table(&["part of a request's time", "mean", "share", "waits for"], false);
+    let mut table =
+        Table::new(&["part of a request's time", "mean", "share", "waits for"]).right_aligned(&[1, 2]);
     for phase in &waits.phases {
         table.add_row([
-            Cell::new(&phase.phase),
-            Cell::new(quantity::in_unit(phase.mean_ns, "ns")),
-            Cell::new(percent(phase.share)),
-            Cell::new(&phase.waits_for),
+            phase.phase.clone(),
+            quantity::in_unit(phase.mean_ns, "ns"),
+            percent(phase.share),
+            phase.waits_for.clone(),
         ]);
     }
-    if let Some(column) = table.column_mut(3) {
-        column.set_cell_alignment(comfy_table::CellAlignment::Left);
-    }
-    let mut text = lines_of(&table);
+    let mut text = table.terminal();
     text += &format!("\n {} from sent to answered", quantity::in_unit(waits.service_ns, "ns"));
     if let Some(off_cpu_ns) = waits.off_cpu_ns_at_least {
         text +=
@@ -212,19 +208,19 @@ pub fn difference_text(difference: &Difference) -> String {
 }
 
 fn changes_table(head: &str, changes: &[&Change], measured: Measured) -> String {
-    let mut table = empty_table(&[head, "before", "after", "change", "95 % interval", ""], false);
+    let mut table = Table::new(&[head, "before", "after", "change", "95 % interval", ""]);
     for change in changes.iter().take(ROWS) {
         let Bounded { value, lower, upper } = change.change;
         table.add_row([
-            Cell::new(shortened(&change.of)),
-            Cell::new(measured.number(change.before.value)),
-            Cell::new(measured.number(change.after.value)),
-            Cell::new(measured.signed(value)),
-            Cell::new(format!("{} to {}", measured.signed(lower), measured.signed(upper))),
-            Cell::new(verdict(change)),
+            shortened(&change.of),
+            measured.number(change.before.value),
+            measured.number(change.after.value),
+            measured.signed(value),
+            format!("{} to {}", measured.signed(lower), measured.signed(upper)),
+            verdict(change).to_string(),
         ]);
     }
-    let mut text = lines_of(&table);
+    let mut text = table.terminal();
     if changes.len() > ROWS {
         text += &format!("\n {} more with smaller changes", changes.len() - ROWS);
     }
@@ -241,13 +237,13 @@ fn verdict(change: &Change) -> &'static str {
 
 /// Where memory is taken, per commit.
 pub fn allocations_text(sites: &AllocationSites) -> String {
-    let mut table = empty_table(&["allocated by", "per commit", "bytes/commit", "share"], false);
+    let mut table = Table::new(&["allocated by", "per commit", "bytes/commit", "share"]);
     for site in sites.sites.iter().take(ROWS) {
         table.add_row([
-            Cell::new(shortened(&site.function)),
-            Cell::new(quantity::count(site.allocations_per_commit)),
-            Cell::new(quantity::count(site.bytes_per_commit)),
-            Cell::new(percent(site.share)),
+            shortened(&site.function),
+            quantity::count(site.allocations_per_commit),
+            quantity::count(site.bytes_per_commit),
+            percent(site.share),
         ]);
     }
     format!(
@@ -256,7 +252,7 @@ pub fn allocations_text(sites: &AllocationSites) -> String {
         quantity::count(sites.allocations_per_commit),
         quantity::in_unit(sites.bytes_per_commit, "bytes"),
         sites.commits,
-        lines_of(&table)
+        table.terminal()
     )
 }
 

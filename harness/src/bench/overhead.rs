@@ -13,8 +13,8 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};
+use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{empty_table, lines_of};
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 
@@ -176,7 +176,7 @@ fn of_blocks(timed: &mut Option<Timed>, blocks: impl Iterator<Item = f64>) {
 }
 
 fn table(rows: &[Row], clients: usize) -> String {
-    let mut table = empty_table(&["library", "bare", "through its adapter", "adapter ÷ bare"], false);
+    let mut table = Table::new(&["library", "bare", "through its adapter", "adapter ÷ bare"]);
     for row in rows {
         let time = |timed: &Option<Timed>| timed.as_ref().map_or_else(|| NOTHING.into(), shown);
         let ratio = ratio(&row.pairs).unwrap_or_else(|| NOTHING.into());
@@ -184,7 +184,7 @@ fn table(rows: &[Row], clients: usize) -> String {
     }
     let shown = format!(
         "overhead: time per commit in a closed loop with {clients} clients, interleaved\n{}",
-        lines_of(&table)
+        table.terminal()
     );
     match rows.iter().map(|row| row.pairs.len()).max() {
         None | Some(0) => shown,

@@ -1,7 +1,7 @@
 //! Times per commit of the closed loops, as a target prints them.
 
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{NO_BREAK, empty_table, lines_of, wrapped};
+use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
 use super::samples::Time;
 
@@ -48,11 +48,11 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
     }
     let heads: Vec<String> = clients.iter().map(|&clients| in_words(clients)).collect();
     let heads: Vec<&str> = std::iter::once("protocol").chain(heads.iter().map(String::as_str)).collect();
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     for name in protocols {
         table.add_row(std::iter::once(name.to_string()).chain(clients.iter().map(|&all| of(name, all))));
     }
-    format!("{scenario}: time per commit in a closed loop{note}\n{}", lines_of(&table))
+    format!("{scenario}: time per commit in a closed loop{note}\n{}", table.terminal())
 }
 
 fn in_words(clients: usize) -> String {

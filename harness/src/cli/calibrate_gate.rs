@@ -23,7 +23,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::median;
 use consensus_bench_study::calibration::{make_room, reason_to_replace};
-use consensus_bench_table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{Table, quantity};
 
 use super::failure::Failure;
 use super::gate::workspace_policy;
@@ -257,10 +257,15 @@ fn slower(by: f64) -> String {
 }
 
 fn table(noise: &Noise, protocols: &[String]) -> String {
-    let mut table = empty_table(
-        &["benchmark", "metric", "windows", "false alarms", "detectable", "detected of", "may block"],
-        false,
-    );
+    let mut table = Table::new(&[
+        "benchmark",
+        "metric",
+        "windows",
+        "false alarms",
+        "detectable",
+        "detected of",
+        "may block",
+    ]);
     for protocol in protocols {
         for (metric, found) in noise.benches.get(&row(protocol)).into_iter().flatten() {
             let effects: Vec<String> = found
@@ -281,5 +286,5 @@ fn table(noise: &Noise, protocols: &[String]) -> String {
             ]);
         }
     }
-    lines_of(&table)
+    table.terminal()
 }

@@ -14,7 +14,7 @@ use consensus_bench_run::expectation::{
     Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
 };
 use consensus_bench_run::suite::Suite;
-use consensus_bench_table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{Table, quantity};
 use serde_json::json;
 
 use super::Format;
@@ -92,8 +92,7 @@ impl Check {
 
     fn tell(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
         let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
-        let mut hosts =
-            empty_table(&["host", "cores", "flush", "p99", "longest", "stood still", "stolen"], false);
+        let mut hosts = Table::new(&["host", "cores", "flush", "p99", "longest", "stood still", "stolen"]);
         for (name, host) in &survey.hosts {
             hosts.add_row([
                 name.clone(),
@@ -105,7 +104,7 @@ impl Check {
                 host.stolen.map_or("-".into(), quantity::share),
             ]);
         }
-        say!("{}", lines_of(&hosts));
+        say!("{}", hosts.terminal());
         for ((name, _), &(round_trip_ns, bytes_per_s)) in survey.hosts.iter().zip(&survey.links) {
             let rate = quantity::in_unit(bytes_per_s as f64, "bytes/s");
             say!("{name} to the next host: round trip {}, {rate}", time(round_trip_ns));
@@ -122,7 +121,7 @@ impl Check {
         }
         let heads =
             ["three nodes of", "hold 100 ms up to", "without a leader for", "limited by", "times to set"];
-        let mut table = empty_table(&heads, false);
+        let mut table = Table::new(&heads);
         for (name, one) in expected {
             let times = |(heartbeat, election): (f64, f64)| {
                 format!("heartbeat {heartbeat:.0} ms, election {election:.0} ms")
@@ -135,7 +134,7 @@ impl Check {
                 one.longer_times_ms.map_or("its defaults".into(), times),
             ]);
         }
-        say!("\n{}", lines_of(&table));
+        say!("\n{}", table.terminal());
         say!(
             "Rates to within a factor of {RATE_WITHIN}, outages to within {:.0} %; the next run says how far off they were.",
             100.0 * OUTAGE_WITHIN
@@ -149,12 +148,12 @@ fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
         return;
     }
     let length = quantity::in_unit(longest_flush(survey).as_nanos() as f64, "ns");
-    let mut table = empty_table(&["protocol", "outage"], false);
+    let mut table = Table::new(&["protocol", "outage"]);
     for (name, &outage) in stalls {
         let outage = if outage == 0 { "no time".into() } else { quantity::in_unit(outage as f64, "ns") };
         table.add_row([name.to_string(), outage]);
     }
-    say!("\nWhen the leader's disk stands still for {length}, the longest flush here:\n{}", lines_of(&table));
+    say!("\nWhen the leader's disk stands still for {length}, the longest flush here:\n{}", table.terminal());
 }
 
 /// What is wrong with a host, with its remedy.

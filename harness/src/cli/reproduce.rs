@@ -14,8 +14,8 @@ use consensus_bench_load::interrupt;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::calibration::check_costs;
+use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{NOTHING, count};
-use consensus_bench_table::{empty_table, lines_of};
 
 use super::failure::Failure;
 use super::names::Trimmed;
@@ -166,7 +166,7 @@ impl Reproduce {
             Expectation::Ratio => true,
             Expectation::Own => self.verbose,
         };
-        let mut numbers = empty_table(&["row", "number", "receipt", "here", "verdict"], false);
+        let mut numbers = Table::new(&["row", "number", "receipt", "here", "verdict"]);
         for one in checked.iter().filter(is_shown) {
             let verdict =
                 VERDICTS.iter().find(|(holds, _)| *holds == one.holds()).map_or("", |(_, word)| word);
@@ -176,9 +176,9 @@ impl Reproduce {
             );
         }
         if !numbers.is_empty() {
-            say!("\n{}", lines_of(&numbers));
+            say!("\n{}", numbers.terminal());
         }
-        let mut sums = empty_table(&[&["numbers"][..], &VERDICTS.map(|(_, word)| word)].concat(), false);
+        let mut sums = Table::new(&[&["numbers"][..], &VERDICTS.map(|(_, word)| word)].concat());
         for (kind, name) in KINDS {
             let sum = |(holds, _)| {
                 checked
@@ -189,7 +189,7 @@ impl Reproduce {
             };
             sums.add_row([name.to_string()].into_iter().chain(VERDICTS.map(sum)));
         }
-        say!("\n{}", lines_of(&sums));
+        say!("\n{}", sums.terminal());
     }
 }
 

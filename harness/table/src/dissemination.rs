@@ -4,7 +4,7 @@
 use consensus_bench_data::results::{ExactCell, ScenarioResult};
 
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of, shown_rows};
+use super::{Table, shown_rows};
 
 const HEADS: [&str; 13] = [
     "protocol",
@@ -24,7 +24,7 @@ const HEADS: [&str; 13] = [
 
 /// All combinations in which updates spread; nothing when there is none.
 pub fn dissemination_table(rows: &[&ScenarioResult]) -> String {
-    let mut table = empty_table(&HEADS, false);
+    let mut table = Table::new(&HEADS);
     for result in shown_rows(rows) {
         let cells = result.exact.iter().flat_map(|exact| &exact.cells);
         let spreads = |cell: &&ExactCell| cell.metric("completeness_ratio").is_some();
@@ -38,7 +38,7 @@ pub fn dissemination_table(rows: &[&ScenarioResult]) -> String {
                   down. A delivery is one on another replica than\nthe client's. Then a fifth of the \
                   replicas crash and restart. Detected: when all others considered them\nfailed, and the \
                   rate of false suspicions; back: from the restart until an update had reached all.";
-    format!("{}\n{legend}", lines_of(&table))
+    format!("{}\n{legend}", table.terminal())
 }
 
 fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {

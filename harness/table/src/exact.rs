@@ -3,8 +3,8 @@
 
 use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit, ScenarioResult};
 
+use super::Table;
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
 
 /// A column: its head, and what it shows of a row that has it.
 type Column = (&'static str, fn(&ExactCell) -> Option<String>);
@@ -81,7 +81,7 @@ fn shown<'a>(cells: impl Iterator<Item = (&'a ScenarioResult, &'a ExactCell)>, c
     let load = if has_rates { "clients\nor rate" } else { "clients" };
     let heads = PLACE.into_iter().chain([load]).chain(columns.iter().map(|(head, _)| *head));
     let heads: Vec<&str> = heads.collect();
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     for (result, cell) in cells {
         let place = [
             result.protocol.clone(),
@@ -93,17 +93,17 @@ fn shown<'a>(cells: impl Iterator<Item = (&'a ScenarioResult, &'a ExactCell)>, c
         let values = columns.iter().map(|(_, show)| show(cell).unwrap_or_else(|| NOTHING.into()));
         table.add_row(place.into_iter().chain(values));
     }
-    lines_of(&table)
+    table.terminal()
 }
 
 fn growth_table(rows: Vec<Vec<String>>) -> String {
     let heads = ["protocol", "topology", "clients", "cost", "grows as", "r²", "floor grows as"];
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     table.add_rows(rows);
     let legend = "A power law of n through all sizes, by least squares on logarithms. 2(n - 1) messages are \
                   not a power of n,\nso over few replicas their exponent is above 1: compare with the \
                   floor's.";
-    format!("{}\n{legend}", lines_of(&table))
+    format!("{}\n{legend}", table.terminal())
 }
 
 fn growth_row(protocol: &str, fit: &GrowthFit) -> Vec<String> {

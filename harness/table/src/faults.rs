@@ -2,8 +2,8 @@
 
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
 
+use super::Table;
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
 
 const HEADS: [&str; 10] = [
     "fault",
@@ -21,7 +21,7 @@ const HEADS: [&str; 10] = [
 /// All faults of rows that have some; nothing when none has.
 pub fn faults_table(rows: &[&ScenarioResult]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
-    let mut table = empty_table(&HEADS, false);
+    let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
     for name in names_of(rows) {
         for result in rows {
@@ -44,7 +44,7 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
          that affects\nno needed replica, unavailable is the time between two commits. (1/3): cycles in \
          which it was reached. New leader:\nuntil replicas named another one. Without a leader, replica 0 counts as one."
     );
-    let mut parts = vec![lines_of(&table), legend];
+    let mut parts = vec![table.terminal(), legend];
     parts.extend(notes);
     parts.extend(lost);
     parts.join("\n")

@@ -4,7 +4,7 @@ use consensus_bench_data::results::{ScenarioResult, head_of};
 use consensus_bench_load::load::Part;
 
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of, shown_rows, with_spread};
+use super::{Table, shown_rows, with_spread};
 
 const PERCENTILES: [&str; 9] = [
     "response_ns_mean",
@@ -36,8 +36,8 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
         return String::new();
     }
     let heads: Vec<&str> = std::iter::once("protocol").chain(PERCENTILES.map(head_of)).collect();
-    let mut percentiles = empty_table(&heads, true);
-    let mut parts = empty_table(&PART_HEADS, false);
+    let mut percentiles = Table::new(&heads).ruled(true);
+    let mut parts = Table::new(&PART_HEADS);
     for result in &rows {
         let shown = |name: &str| match result.metric(name) {
             Some(metric) => with_spread(quantity::in_unit(metric.value, "ns"), metric),
@@ -54,8 +54,8 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
     };
     format!(
         "Response time, {samples} samples{with_stalls}\n{}\n\nWhere the time of a request goes, mean\n{}",
-        lines_of(&percentiles),
-        lines_of(&parts)
+        percentiles.terminal(),
+        parts.terminal()
     )
 }
 

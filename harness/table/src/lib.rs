@@ -1,16 +1,19 @@
-//! Results as terminal tables: one per scenario, a row per protocol. What disturbed, spoiled or
+//! Tables: the one [`Table`] of terminal, page and Markdown, and results in it.
+//!
+//! Results have one table per scenario, a row per protocol. What disturbed, spoiled or
 //! changed a row stands below its table, so that no number is seen without it.
 
-use comfy_table::{Cell, CellAlignment, Table, TableComponent, presets};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Metric, Outcome, ScenarioResult, head_of};
 use consensus_bench_data::scenario::{Arrivals, Measure, Scenario};
 
+pub mod advice;
 mod disks;
 mod dissemination;
 mod exact;
 mod faults;
 mod latency;
+mod model;
 mod notes;
 mod parts;
 mod phases;
@@ -25,6 +28,7 @@ mod width;
 
 pub use disks::DiskSights;
 pub use faults::faults_not_measured;
+pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;
 pub use series::{sheet_of, sheet_table};
@@ -98,32 +102,6 @@ fn body(rows: &[&ScenarioResult]) -> String {
 /// The rows whose numbers may be seen.
 pub(crate) fn shown_rows<'a>(rows: &'a [&ScenarioResult]) -> impl Iterator<Item = &'a ScenarioResult> {
     rows.iter().copied().filter(|result| no_numbers(result).is_none())
-}
-
-/// An empty table with the given heads, its first column to the left and the others to the right.
-/// A row of several lines wants a rule below it.
-pub fn empty_table(heads: &[&str], rules: bool) -> Table {
-    let mut table = Table::new();
-    // Without a terminal's width and colours, so that a table is the same in a file.
-    table.force_no_tty().load_preset(presets::UTF8_HORIZONTAL_ONLY);
-    if !rules {
-        table.remove_style(TableComponent::HorizontalLines);
-        table.remove_style(TableComponent::MiddleIntersections);
-    }
-    table.set_header(heads.iter().map(Cell::new));
-    for column in table.column_iter_mut() {
-        let is_first = column.index == 0;
-        column.set_padding((1, 0));
-        column.set_cell_alignment(if is_first { CellAlignment::Left } else { CellAlignment::Right });
-    }
-    table
-}
-
-/// The table's lines without the blanks that fill them up, [as wide as the terminal](fit_terminal) at most.
-/// A cell may be named after a file, whose name may be anything.
-pub fn lines_of(table: &Table) -> String {
-    let parts = width::fitting(table);
-    parts.iter().flat_map(Table::lines).map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")
 }
 
 /// Why a result's numbers are not shown.
@@ -241,9 +219,9 @@ fn table(rows: &[&ScenarioResult]) -> String {
     } + if name == MESSAGES { "\n(÷ floor)" } else { "" };
     let heads = COLUMNS.map(head);
     let heads: Vec<&str> = std::iter::once("protocol").chain(heads.iter().map(String::as_str)).collect();
-    let mut table = empty_table(&heads, true);
+    let mut table = Table::new(&heads).ruled(true);
     table.add_rows(rows.iter().map(|result| row(result)));
-    lines_of(&table)
+    table.terminal()
 }
 
 fn row(result: &ScenarioResult) -> Vec<String> {

@@ -6,7 +6,7 @@ use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_run::measure::generator_kept_up;
 
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of, shown_rows};
+use super::{Table, shown_rows};
 
 const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/s", "p50", "p99", "success"];
 
@@ -20,12 +20,12 @@ pub fn phases_table(rows: &[&ScenarioResult]) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    let mut table = empty_table(&HEADS, false);
+    let mut table = Table::new(&HEADS);
     for result in &rows {
         table.add_rows(result.phases.iter().map(|phase| row(result, phase)));
     }
     let findings: Vec<String> = rows.iter().map(|result| findings(result)).collect();
-    format!("Phases\n{}\n{}", lines_of(&table), findings.join("\n"))
+    format!("Phases\n{}\n{}", table.terminal(), findings.join("\n"))
 }
 
 fn row(result: &ScenarioResult, phase: &PhaseResult) -> Vec<String> {

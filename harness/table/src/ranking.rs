@@ -5,8 +5,8 @@ use consensus_bench_data::results::{
     Analysis, Basis, CurveComparison, CurveOutcome, Place, Ranking, Ratio, guarantee_in_words,
 };
 
+use super::Table;
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
 
 /// With more places than this, a line of a table is too long unless cells have two.
 const PLACES_ON_ONE_LINE: usize = 3;
@@ -75,7 +75,7 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
     let heads: Vec<String> = (1..=columns).map(ordinal).collect();
     let mut all_heads = vec!["metric", "judged by"];
     all_heads.extend(heads.iter().map(String::as_str));
-    let mut table = empty_table(&all_heads, !one_line);
+    let mut table = Table::new(&all_heads).ruled(!one_line);
     for ranking in rankings {
         let cells = ranking.places.iter().enumerate().map(|(index, place)| {
             // The first has no ratio, and neither has what can't be compared with it.
@@ -89,7 +89,7 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
         row.resize(columns + 2, NOTHING.into());
         table.add_row(row);
     }
-    lines_of(&table)
+    table.terminal()
 }
 
 /// How a row stands to the one before.

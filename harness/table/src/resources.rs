@@ -2,7 +2,7 @@
 
 use consensus_bench_data::results::{Bottleneck, MemoryLevel, Metric, ScenarioResult};
 
-use super::{NoNumbers, empty_table, lines_of, no_numbers, quantity, with_spread};
+use super::{NoNumbers, Table, no_numbers, quantity, with_spread};
 
 /// Heads of the first table: what is taken while time passes.
 const PER_SECOND: [&str; 10] = [
@@ -48,7 +48,7 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
 }
 
 fn table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) -> Vec<String>) -> String {
-    let mut table = empty_table(heads, true);
+    let mut table = Table::new(heads).ruled(true);
     for result in rows {
         let mut row = vec![result.row_name()];
         match no_numbers(result) {
@@ -60,7 +60,7 @@ fn table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) ->
         row.resize(heads.len(), quantity::NOTHING.into());
         table.add_row(row);
     }
-    lines_of(&table)
+    table.terminal()
 }
 
 fn per_second(result: &ScenarioResult) -> Vec<String> {

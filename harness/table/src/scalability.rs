@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::results::{Estimate, Scalability, ScalabilityCell, ScenarioResult, UslFit};
 
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of, no_numbers};
+use super::{Table, no_numbers};
 
 const FIT_HEADS: [&str; 7] = ["replicas", "λ", "σ", "κ", "peak clients", "peak commits/s", "r²"];
 
@@ -42,7 +42,7 @@ fn grid(found: &Scalability) -> String {
     let heads: Vec<String> = clients.iter().map(|clients| format!("c = {clients}")).collect();
     let mut all_heads = vec!["replicas"];
     all_heads.extend(heads.iter().map(String::as_str));
-    let mut table = empty_table(&all_heads, true);
+    let mut table = Table::new(&all_heads).ruled(true);
     for size in sizes {
         let of = |clients: &usize| {
             let found = found.cells.iter().find(|cell| cell.replicas == size && cell.clients == *clients);
@@ -52,7 +52,7 @@ fn grid(found: &Scalability) -> String {
         row.extend(clients.iter().map(of));
         table.add_row(row);
     }
-    lines_of(&table)
+    table.terminal()
 }
 
 fn of_cell(cell: &ScalabilityCell) -> String {
@@ -66,11 +66,11 @@ fn of_cell(cell: &ScalabilityCell) -> String {
 }
 
 fn fits(found: &Scalability) -> String {
-    let mut table = empty_table(&FIT_HEADS, true);
+    let mut table = Table::new(&FIT_HEADS).ruled(true);
     for fit in &found.fits {
         table.add_row(of_fit(fit));
     }
-    lines_of(&table)
+    table.terminal()
 }
 
 fn of_fit(fit: &UslFit) -> Vec<String> {

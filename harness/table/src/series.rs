@@ -3,11 +3,11 @@
 use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
 use consensus_bench_data::scenario::{Scenario, Series};
 
+use super::Table;
 use super::disks::DISKS;
 use super::faults::{faults_not_measured, verdict};
 use super::quantity::in_unit;
 use super::sheet::{Line, Sheet, by_fault, violation, with_interval};
-use super::{empty_table, lines_of};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",
@@ -61,11 +61,11 @@ pub fn sheet_of(scenario: &Scenario) -> Option<&'static Sheet> {
 /// A sheet's lines as a table; none without any.
 pub fn sheet_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
     let (heads, lines) = sheet.fill(rows);
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     for line in lines {
         table.add_row([line.name, line.result.protocol.clone()].into_iter().chain(line.cells));
     }
-    (!table.is_empty()).then(|| lines_of(&table))
+    (!table.is_empty()).then(|| table.terminal())
 }
 
 /// The same with its legend, what was not measured, and what the safety check found.

@@ -4,7 +4,7 @@ use consensus_bench_data::results::{CurvePoint, KneeLimit, ScenarioResult, Throu
 use consensus_bench_data::scenario::Measure;
 
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of, shown_rows};
+use super::{Table, shown_rows};
 
 const SUMMARY_HEADS: [&str; 6] =
     ["protocol", "average", "maximum", "optimal", "sustainable", "next rate tried,\nand its result"];
@@ -31,9 +31,9 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
     let rows: Vec<(&ScenarioResult, &ThroughputSummary)> =
         shown_rows(rows).filter_map(|result| Some((result, result.throughput.as_ref()?))).collect();
     let Some((_, first)) = rows.first() else { return String::new() };
-    let mut summary = empty_table(&SUMMARY_HEADS, false);
+    let mut summary = Table::new(&SUMMARY_HEADS);
     summary.add_rows(rows.iter().map(|(result, found)| summary_row(result, found)));
-    let mut curve = empty_table(&CURVE_HEADS, false);
+    let mut curve = Table::new(&CURVE_HEADS);
     for (result, found) in &rows {
         let name = &result.row_name();
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point)));
@@ -42,10 +42,10 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
         "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, by bisection, confirmed; the knee \
          lies\nbetween it and the next rate tried. Optimal: the best interval of the ramp with that success.\n\n\
          Latency against throughput\n{}",
-        lines_of(&summary),
+        summary.terminal(),
         first.knee.target_p99_ms,
         quantity::share(first.knee.target_success),
-        lines_of(&curve)
+        curve.terminal()
     )
 }
 

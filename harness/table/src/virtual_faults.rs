@@ -3,9 +3,9 @@
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
 use consensus_bench_data::scenario::{Measure, Scenario};
 
+use super::Table;
 use super::faults::{faults_not_measured, names_of, note, verdict};
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
 
 const HEADS: [&str; 11] = [
     "fault",
@@ -24,7 +24,7 @@ const HEADS: [&str; 11] = [
 /// All faults of rows that have some; nothing when none has.
 pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
-    let mut table = empty_table(&HEADS, false);
+    let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
     for name in names_of(rows) {
         for result in rows {
@@ -41,7 +41,7 @@ pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
         rows.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).max().unwrap_or(0);
     let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
     let verdicts = rows.iter().filter(measured).map(|result| verdict(result));
-    let mut parts = vec![lines_of(&table), legend(seeds, first.scenario.timeout_ms)];
+    let mut parts = vec![table.terminal(), legend(seeds, first.scenario.timeout_ms)];
     parts.extend(other_sizes(&first.scenario));
     parts.extend(notes);
     parts.extend(verdicts);

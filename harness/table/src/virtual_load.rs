@@ -2,8 +2,8 @@
 
 use consensus_bench_data::results::{ExactCell, ScenarioResult};
 
+use super::Table;
 use super::quantity::{self, NOTHING};
-use super::{empty_table, lines_of};
 
 const HEADS: [&str; 9] = [
     "protocol",
@@ -26,12 +26,12 @@ pub fn virtual_load_table(rows: &[&ScenarioResult]) -> String {
     if cells.is_empty() {
         return String::new();
     }
-    let mut table = empty_table(&HEADS, false);
+    let mut table = Table::new(&HEADS);
     table.add_rows(cells);
     let legend = "Virtual time, with the scenario's costs of work. Times are those of clients. In an open \
                   loop, throughput counts\nwhat was acknowledged before the last request was due, and \
                   percentiles exclude timeouts.";
-    format!("{}\n{legend}", lines_of(&table))
+    format!("{}\n{legend}", table.terminal())
 }
 
 fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {

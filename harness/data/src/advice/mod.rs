@@ -5,7 +5,6 @@ mod explain;
 mod facts;
 mod finding;
 mod rules;
-mod text;
 mod tunables;
 
 use std::cmp::Reverse;
@@ -16,7 +15,6 @@ pub use explain::{page, pages};
 pub use facts::{Background, Facts, NOT_SERVED, Places};
 pub use finding::Finding;
 pub use rules::{CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, find};
-pub use text::{markdown, text};
 pub use tunables::Knob;
 
 use rules::{explains_disturbance, idle_after_failure, quota, stalled_leader};

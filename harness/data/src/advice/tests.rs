@@ -276,14 +276,6 @@ fn some_advice() -> Advice {
 }
 
 #[test]
-fn advice_is_told_as_text_and_as_markdown() {
-    insta::assert_snapshot!("text", text(&some_advice()));
-    insta::assert_snapshot!("markdown", markdown(&some_advice()));
-    let nothing = text(&Advice::default());
-    assert_eq!(nothing, "nothing to recommend: no rule found anything that a change would fix");
-}
-
-#[test]
 fn what_was_tried_is_carried_over() {
     let before = some_advice();
     let mut again = some_advice();

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use consensus_bench_data::advice::text;
+use consensus_bench_table::advice::text;
 
 use super::*;
 use crate::{Cost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, Profiled, Samples, Size, Stack, attribute};

@@ -7,8 +7,8 @@ use consensus_bench_data::results::{ExactCell, ExactResult, Outcome, ScenarioRes
 use consensus_bench_data::scenario::{Measure, Series};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    DiskSights, empty_table, faults_not_measured, held_back, lines_of, missing_numbers, search_ended_by,
-    sheet_of, sheet_table,
+    DiskSights, Table, faults_not_measured, held_back, missing_numbers, search_ended_by, sheet_of,
+    sheet_table,
 };
 
 use super::material::{Rows, by_scenario};
@@ -48,7 +48,7 @@ fn table(rows: &Rows) -> String {
     let place = place(rows);
     let heads: Vec<&str> =
         std::iter::once("protocol").chain(columns.iter().map(|(head, _)| head.as_str())).collect();
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     for result in rows.shown() {
         let marks = match (result.disturbed.is_empty(), result.outcome == Outcome::Interrupted) {
             (true, false) => "",
@@ -66,7 +66,7 @@ fn table(rows: &Rows) -> String {
     let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
     let mut parts = vec![format!("{}{place}: {about}", rows.scenario)];
     if rows.shown().next().is_some() {
-        parts.push(lines_of(&table));
+        parts.push(table.terminal());
     }
     parts.extend(notes(rows));
     parts.join("\n")

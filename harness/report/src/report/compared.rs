@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Comparison, Verdict};
 use consensus_bench_data::results::{Class, Manifest};
-use consensus_bench_table::quantity;
+use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::material::Material;
@@ -33,29 +33,14 @@ pub(super) fn summary(comparison: &Comparison) -> Markup {
     let count = |verdict: Verdict, exact: bool| {
         metrics().filter(|one| one.verdict == verdict && (one.class == Class::Exact) == exact).count()
     };
+    let verdicts = [Verdict::Better, Verdict::Worse, Verdict::Differs, Verdict::Same];
+    let counts = |(name, exact): (&str, bool)| {
+        std::iter::once(name.to_string()).chain(verdicts.map(|verdict| count(verdict, exact).to_string()))
+    };
+    let table = Table::new(&["metrics", "better", "worse", "otherwise different", "no difference"])
+        .with_rows([("exact", true), ("measured", false)].map(counts));
     html! {
-        div.scroll tabindex="0" role="region" aria-label="Metrics by verdict" {
-            table.facts-table {
-                thead {
-                    tr {
-                        th scope="col" { "metrics" }
-                        @for word in ["better", "worse", "otherwise different", "no difference"] {
-                            th scope="col" { (word) }
-                        }
-                    }
-                }
-                tbody {
-                    @for (name, exact) in [("exact", true), ("measured", false)] {
-                        tr {
-                            th scope="row" { (name) }
-                            @for verdict in [Verdict::Better, Verdict::Worse, Verdict::Differs, Verdict::Same] {
-                                td { (count(verdict, exact)) }
-                            }
-                        }
-                    }
-                }
-            }
-        }
+        (table.of_class("facts-table").scrolling("Metrics by verdict").html())
         p.about { (CAVEAT) }
         @if comparison.rows.is_empty() { p.warning { "Nothing could be compared." } }
         @for refused in &comparison.refused {
@@ -105,18 +90,8 @@ fn rows(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> bool, none
                 p.note { "setting " (setting.name) ": " (value_of(setting.a)) " → " (value_of(setting.b)) }
             }
             @for note in &row.notes { p.note { (note) } }
-            div.scroll tabindex="0" role="region" aria-label={ "Changes of " (row.name) } {
-                table {
-                    thead {
-                        tr {
-                            @for head in ["metric", "A", "B", "change, 95 % interval", "verdict"] {
-                                th scope="col" { (head) }
-                            }
-                        }
-                    }
-                    tbody { @for metric in metrics { (line(metric)) } }
-                }
-            }
+            @let table = Table::new(&["metric", "A", "B", "change, 95 % interval", "verdict"]);
+            (table.with_rows(metrics.into_iter().map(line)).scrolling(format!("Changes of {}", row.name)).html())
         }
     }
 }
@@ -136,7 +111,7 @@ fn value_of(setting: Option<f64>) -> String {
     setting.map_or_else(|| "default".into(), |value| value.to_string())
 }
 
-fn line(metric: &ComparedMetric) -> Markup {
+fn line(metric: &ComparedMetric) -> [Cell; 5] {
     // Rounding would make numbers look equal that are compared for equality.
     let number = |value: f64| match metric.class {
         Class::Exact => value.to_string(),
@@ -150,22 +125,17 @@ fn line(metric: &ComparedMetric) -> Markup {
         (Verdict::Same, _) => ("=", "no difference seen", "muted"),
         (Verdict::Unknown, _) => ("?", "not judged", "muted"),
     };
-    html! {
-        tr {
-            th scope="row" { code { (metric.name) } }
-            td { (number(metric.a.value)) } td { (number(metric.b.value)) }
-            td {
-                @match metric.ratio {
-                    Some(ratio) => { (quantity::change(ratio - 1.0)) }
-                    None => { (quantity::NOTHING) }
-                }
-                @if let Some(change) = metric.change {
-                    " [" (quantity::change(change.lower)) " to " (quantity::change(change.upper)) "]"
-                }
-            }
-            td { span class=(class) { (mark) " " (word) } }
-        }
-    }
+    let change = metric.ratio.map_or(quantity::NOTHING.into(), |ratio| quantity::change(ratio - 1.0));
+    let interval = metric
+        .change
+        .map(|one| format!(" [{} to {}]", quantity::change(one.lower), quantity::change(one.upper)));
+    [
+        Cell::code(metric.name.as_str()),
+        number(metric.a.value).into(),
+        number(metric.b.value).into(),
+        (change + &interval.unwrap_or_default()).into(),
+        Cell::from(word).on_page(html! { span class=(class) { (mark) " " (word) } }),
+    ]
 }
 
 type Facts = [(&'static str, String); 7];
@@ -203,16 +173,9 @@ pub(super) fn manifests(a: &Material, b: &Material) -> Markup {
     let pairs: Vec<_> = first.into_iter().zip(second).filter(|(a, b)| a.1 != b.1).collect();
     html! {
         @if pairs.is_empty() { p { "Nothing: same commit, machine and command." } } @else {
-            div.scroll tabindex="0" role="region" aria-label="Differences of the manifests" {
-                table.facts-table {
-                    thead { tr { th scope="col" { "what" } th scope="col" { "A" } th scope="col" { "B" } } }
-                    tbody {
-                        @for ((name, a), (_, b)) in pairs {
-                            tr { th scope="row" { (name) } td { (a) } td { (b) } }
-                        }
-                    }
-                }
-            }
+            @let rows = pairs.into_iter().map(|((name, a), (_, b))| [name.to_string(), a, b]);
+            @let table = Table::new(&["what", "A", "B"]).with_rows(rows);
+            (table.of_class("facts-table").scrolling("Differences of the manifests").html())
         }
     }
 }

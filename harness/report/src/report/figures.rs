@@ -1,6 +1,7 @@
 //! Charts on the page: a card for each question, with its views, its legend and its values as a table.
 
 use consensus_bench_data::output::with_own_command;
+use consensus_bench_table::Table;
 use maud::{Markup, html};
 
 use super::charts::chart::{Form, Point, Series, Style};
@@ -220,39 +221,22 @@ fn values(chart: &ChartData) -> Markup {
     }
     let rows = matches!(chart.form, Form::Dots | Form::Stacks);
     let (at, value) = if rows { (&chart.y, &chart.x) } else { (&chart.x, &chart.y) };
-    html! {
-        details.values {
-            summary { "Values" }
-            div.scroll tabindex="0" role="region" aria-label={ "Values: " (chart.title) } {
-                table {
-                    thead {
-                        tr {
-                            th scope="col" { "series" }
-                            th scope="col" { (at.label) }
-                            th scope="col" { (value.label) }
-                            th scope="col" { "95 % interval" }
-                        }
-                    }
-                    tbody {
-                        @for (series, point) in points_of(chart) {
-                            @let (place, number) = if rows { (point.y, point.x) } else { (point.x, point.y) };
-                            tr data-protocol=[series.protocol.as_deref()] {
-                                td { (series.name) } td { (shown(place, at)) }
-                                td {
-                                    (shown(number, value)) @if !point.note.is_empty() {
-                                        " (" (point.note) ")"
-                                    }
-                                }
-                                td {
-                                    @if let (Some(lower), Some(upper)) = (point.lower, point.upper) {
-                                        (shown(lower, value)) " to " (shown(upper, value))
-                                    }
-                                }
-                            }
-                        }
-                    }
-                }
-            }
-        }
+    let mut table = Table::new(&["series", &at.label, &value.label, "95 % interval"])
+        .scrolling(format!("Values: {}", chart.title));
+    for (series, point) in points_of(chart) {
+        let (place, number) = if rows { (point.y, point.x) } else { (point.x, point.y) };
+        let note = if point.note.is_empty() { String::new() } else { format!(" ({})", point.note) };
+        let interval = point
+            .lower
+            .zip(point.upper)
+            .map(|(lower, upper)| format!("{} to {}", shown(lower, value), shown(upper, value)));
+        let cells = [
+            series.name.clone(),
+            shown(place, at),
+            shown(number, value) + &note,
+            interval.unwrap_or_default(),
+        ];
+        table.add_row_of(series.protocol.as_deref(), cells);
     }
+    html! { details.values { summary { "Values" } (table.html()) } }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{Metric, ScenarioResult};
 use consensus_bench_run::measure::OF;
-use consensus_bench_table::quantity;
+use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::identity::Looks;
@@ -45,29 +45,16 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
             .find(of)
             .map_or("-".into(), |metric| quantity::of_metric(name, metric.value, &metric.unit))
     };
-    Some(html! {
-        h3 { (rows.scenario) }
-        div.scroll tabindex="0" role="region" aria-label={ "Hosts in " (rows.scenario) } {
-            table {
-                thead { tr {
-                    th scope="col" { "protocol" }
-                    th scope="col" { "host" }
-                    @for (_, head) in COLUMNS { th scope="col" { (head) } }
-                } }
-                tbody {
-                    @for (result, hosts) in &of_hosts {
-                        @for (host, metrics) in hosts {
-                            tr data-protocol=(result.protocol) {
-                                th scope="row" { (looks.get(&result.protocol).key()) (rows.name_of(result)) }
-                                td { (host) }
-                                @for (name, _) in COLUMNS { td { (value(metrics, name)) } }
-                            }
-                        }
-                    }
-                }
-            }
+    let heads = [&["protocol", "host"][..], &COLUMNS.map(|(_, head)| head)].concat();
+    let mut table = Table::new(&heads).scrolling(format!("Hosts in {}", rows.scenario));
+    for (result, hosts) in &of_hosts {
+        for (host, metrics) in hosts {
+            let names = [looks.named(&result.protocol, &rows.name_of(result)), Cell::from(host)];
+            let values = COLUMNS.map(|(name, _)| Cell::from(value(metrics, name)));
+            table.add_row_of(Some(&result.protocol), names.into_iter().chain(values));
         }
-    })
+    }
+    Some(html! { h3 { (rows.scenario) } (table.html()) })
 }
 
 /// Metrics that belong to one host or generator.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_table::Cell;
 use maud::{Markup, html};
 
 /// Colours of the style sheet: `--c0` to `--c7`.
@@ -72,6 +73,11 @@ impl Looks {
             self.0.iter().map(|(name, index)| (index, name.as_str())).collect();
         all.sort();
         all.into_iter().map(|(_, name)| name).collect()
+    }
+
+    /// A cell with the sign of a protocol and the name of its row.
+    pub(super) fn named(&self, protocol: &str, name: &str) -> Cell {
+        Cell::from(name).on_page(html! { (self.get(protocol).key()) (name) })
     }
 }
 

@@ -1,6 +1,7 @@
 //! What other tools measured, in a section of its own.
 
 use consensus_bench_import::{HEADS, beside, cells, safety};
+use consensus_bench_table::Table;
 use maud::{Markup, html};
 
 use super::material::Material;
@@ -18,18 +19,7 @@ pub(super) fn section(material: &Material) -> Option<Markup> {
         @for one in &imported {
             h3 { (one.name) " (" (one.tool) ")" }
             @if !one.is_unsafe() {
-                div.scroll tabindex="0" role="region" aria-label={ "Imported: " (one.name) } {
-                    table {
-                        thead { tr { @for head in HEADS { th scope="col" { (head) } } } }
-                        tbody {
-                            @for row in cells(one) {
-                                tr { @for (index, cell) in row.iter().enumerate() {
-                                    @if index == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
-                                } }
-                            }
-                        }
-                    }
-                }
+                (Table::new(&HEADS).with_rows(cells(one)).scrolling(format!("Imported: {}", one.name)).html())
             }
             p.muted { (safety(one)) }
         }

@@ -1,16 +1,18 @@
 //! What one sees first: what ran, who won, what it costs, what a dead leader does, and every number in one
 //! table.
 
+use std::iter::once;
+
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::threshold::Kept;
 use consensus_bench_history::timestamp;
-use consensus_bench_table::quantity;
+use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::identity::Looks;
 use super::material::Material;
-use super::story::{Board, Cell, Held, Matrix, ProtocolStory, Row, Story, ordinal};
+use super::story::{self, Board, Held, Matrix, ProtocolStory, Row, Story, ordinal};
 
 /// Recommendations that are shown at a glance.
 const ADVICE_SHOWN: usize = 3;
@@ -132,39 +134,30 @@ fn answer(question: &str, boards: &[Board], looks: &Looks, scenario: &str, does:
 }
 
 /// A row's name with its protocol's sign, and with marks of what limits it.
-fn row_head(row: &Row, looks: &Looks) -> Markup {
-    html! {
-        th scope="row" {
-            (looks.get(&row.protocol).key()) (row.name)
-            @if row.disturbed { span title="disturbed" { " *" } }
-            @if row.interrupted { span title="interrupted" { " †" } }
-        }
-    }
+fn row_head(row: &Row, looks: &Looks) -> Cell {
+    Cell::from(&row.name).on_page(html! {
+        (looks.get(&row.protocol).key()) (row.name)
+        @if row.disturbed { span title="disturbed" { " *" } }
+        @if row.interrupted { span title="interrupted" { " †" } }
+    })
 }
 
 /// Rows of a board with a bar each, as long as their share of the longest.
 fn bars(board: &Board, rows: &[Row], looks: &Looks) -> Markup {
     let longest = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
     let longest = longest.fold(f64::MIN_POSITIVE, f64::max);
-    html! {
-        table.bars {
-            tbody {
-                @for row in rows {
-                    tr data-protocol=(row.protocol) {
-                        (row_head(row, looks))
-                        td.bar-cell {
-                            @let width = (row.metric.value / longest * 100.0).clamp(0.5, 100.0);
-                            svg class={ "bar-line s" (looks.get(&row.protocol).colour) } viewBox="0 0 100 8"
-                                preserveAspectRatio="none" aria-hidden="true" {
-                                rect class="paint" width=(format!("{width:.1}")) height="8" {}
-                            }
-                        }
-                        td { (row.shown) }
-                    }
-                }
+    let mut table = Table::new(&[]).of_class("bars");
+    for row in rows {
+        let width = (row.metric.value / longest * 100.0).clamp(0.5, 100.0);
+        let bar = Cell::default().of_class(Some("bar-cell")).on_page(html! {
+            svg class={ "bar-line s" (looks.get(&row.protocol).colour) } viewBox="0 0 100 8"
+                preserveAspectRatio="none" aria-hidden="true" {
+                rect class="paint" width=(format!("{width:.1}")) height="8" {}
             }
-        }
+        });
+        table.add_row_of(Some(&row.protocol), [row_head(row, looks), bar, Cell::from(&row.shown)]);
     }
+    table.html()
 }
 
 /// Costs as a table for each scenario: a column each.
@@ -185,32 +178,24 @@ fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
     let row_of = |board: &Board, name: &str| -> Option<Row> {
         board.groups.iter().flat_map(|group| &group.rows).find(|row| row.name == name).cloned()
     };
+    let heads = boards.iter().map(|board| board.label.replace(" per commit", "").into());
+    let mut table = Table::with_heads(once("protocol".into()).chain(heads)).of_class("costs");
+    for row in first.groups.iter().flat_map(|group| &group.rows) {
+        let costs = boards.iter().map(|board| cost_cell(row_of(board, &row.name)));
+        table.add_row_of(Some(&row.protocol), once(row_head(row, looks)).chain(costs));
+    }
     html! {
         p.what { "in " a href={ "#" (first.card) } { (first.scenario) } }
-        table.costs {
-            thead {
-                tr {
-                    th scope="col" { "protocol" }
-                    @for board in boards { th scope="col" { (board.label.replace(" per commit", "")) } }
-                }
-            }
-            tbody {
-                @for row in first.groups.iter().flat_map(|group| &group.rows) {
-                    tr data-protocol=(row.protocol) {
-                        (row_head(row, looks))
-                        @for board in boards { (cost_cell(row_of(board, &row.name))) }
-                    }
-                }
-            }
-        }
+        (table.html())
         @if !first.note.is_empty() { p.note { (first.note) } }
     }
 }
 
 /// A cost without its interval, for which there is no room beside the others: pointing at it shows it.
-fn cost_cell(row: Option<Row>) -> Markup {
-    let Some(row) = row else { return html! { td { (quantity::NOTHING) } } };
-    html! { td title=(row.shown) { (quantity::of_metric(&row.metric.name, row.metric.value, &row.metric.unit)) } }
+fn cost_cell(row: Option<Row>) -> Cell {
+    let Some(row) = row else { return quantity::NOTHING.into() };
+    Cell::from(quantity::of_metric(&row.metric.name, row.metric.value, &row.metric.unit))
+        .titled(Some(row.shown))
 }
 
 fn advice_answer(material: &Material) -> Markup {
@@ -247,42 +232,26 @@ fn advice_answer(material: &Material) -> Markup {
 
 /// A line for each protocol, with its targets.
 pub(super) fn protocols(story: &Story, looks: &Looks) -> Markup {
-    html! {
-        div.scroll tabindex="0" role="region" aria-label="Protocols" {
-            table.protocols {
-                thead {
-                    tr {
-                        th scope="col" { "protocol" }
-                        th scope="col" { "verdict" }
-                        th scope="col" { "targets" }
-                    }
-                }
-                tbody {
-                    @for one in &story.protocols {
-                        tr data-protocol=(one.protocol) {
-                            th scope="row" {
-                                (looks.get(&one.protocol).key()) (one.protocol) br; span.muted {
-                                    (one.implementation)
-                                }
-                            }
-                            td {
-                                (one.verdict) "."
-                                @if !one.promise.is_empty() {
-                                    br; span.muted { "Promises " (one.promise) "." }
-                                }
-                                @for line in &one.unsafe_in { br; span.bad { "✗ unsafe: " (line) } }
-                                (remarks("* disturbed", "warn", &one.disturbed_in))
-                                (remarks("† interrupted", "warn", &one.interrupted_in))
-                                (remarks("✗ failed", "bad", &one.failed_in))
-                                (remarks("not measured", "muted", &one.not_measured_in))
-                            }
-                            td { ul.targets { @for held in &one.targets.0 { (target(held)) } } }
-                        }
-                    }
-                }
-            }
-        }
+    let mut table =
+        Table::new(&["protocol", "verdict", "targets"]).of_class("protocols").scrolling("Protocols");
+    for one in &story.protocols {
+        let name = Cell::from(&one.protocol).on_page(html! {
+            (looks.get(&one.protocol).key()) (one.protocol) br; span.muted { (one.implementation) }
+        });
+        let verdict = Cell::from(&one.verdict).on_page(html! {
+            (one.verdict) "."
+            @if !one.promise.is_empty() { br; span.muted { "Promises " (one.promise) "." } }
+            @for line in &one.unsafe_in { br; span.bad { "✗ unsafe: " (line) } }
+            (remarks("* disturbed", "warn", &one.disturbed_in))
+            (remarks("† interrupted", "warn", &one.interrupted_in))
+            (remarks("✗ failed", "bad", &one.failed_in))
+            (remarks("not measured", "muted", &one.not_measured_in))
+        });
+        let targets =
+            Cell::default().on_page(html! { ul.targets { @for held in &one.targets.0 { (target(held)) } } });
+        table.add_row_of(Some(&one.protocol), [name, verdict, targets]);
     }
+    table.html()
 }
 
 /// In how many scenarios something limits the result, and what, for those who open it.
@@ -312,6 +281,17 @@ fn target(held: &Held) -> Markup {
 /// Protocols by scenarios.
 pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     let Matrix { columns, rows } = &story.matrix;
+    let heads = columns.iter().map(|column| {
+        Cell::from(&column.scenario).on_page(html! { (column.scenario) br; span.muted { (column.what) } })
+    });
+    let mut table =
+        Table::with_heads(once("protocol".into()).chain(heads)).of_class("matrix").scrolling("Results");
+    for (protocol, cells) in rows {
+        table.add_row_of(
+            Some(protocol),
+            once(looks.named(protocol, protocol)).chain(cells.iter().map(matrix_cell)),
+        );
+    }
     html! {
         p.about {
             "One number for each, with its 95 % interval; places are among protocols with the same \
@@ -319,40 +299,19 @@ pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
             "= no significant difference from the one before or beside it; * was disturbed; † was interrupted; \
              ✗ violated safety, or failed."
         }
-        div.scroll tabindex="0" role="region" aria-label="Results" {
-            table.matrix {
-                thead {
-                    tr {
-                        th scope="col" { "protocol" }
-                        @for column in columns {
-                            th scope="col" { (column.scenario) br; span.muted { (column.what) } }
-                        }
-                    }
-                }
-                tbody {
-                    @for (protocol, cells) in rows {
-                        tr data-protocol=(protocol) {
-                            th scope="row" { (looks.get(protocol).key()) (protocol) }
-                            @for cell in cells { (matrix_cell(cell)) }
-                        }
-                    }
-                }
-            }
-        }
+        (table.html())
     }
 }
 
-fn matrix_cell(cell: &Cell) -> Markup {
+fn matrix_cell(cell: &story::Cell) -> Cell {
     let why = cell.failed.clone().or_else(|| (!cell.disturbed.is_empty()).then(|| cell.disturbed.join("; ")));
-    html! {
-        td title=[why] class=[cell.is_unsafe.then_some("bad")] {
-            @if cell.is_unsafe { "✗ " }
-            (cell.text)
-            @if !cell.disturbed.is_empty() { " *" }
-            @if cell.interrupted { " †" }
-            @if let Some(place) = cell.place { br; span.muted { @if cell.tie { "= " } (ordinal(place)) } }
-        }
-    }
+    Cell::from(&cell.text).titled(why).of_class(cell.is_unsafe.then_some("bad")).on_page(html! {
+        @if cell.is_unsafe { "✗ " }
+        (cell.text)
+        @if !cell.disturbed.is_empty() { " *" }
+        @if cell.interrupted { " †" }
+        @if let Some(place) = cell.place { br; span.muted { @if cell.tie { "= " } (ordinal(place)) } }
+    })
 }
 
 /// Under what the numbers were measured.
@@ -395,12 +354,9 @@ fn manifest_of(run: &RunResults) -> Markup {
         ("fingerprint", machine.fingerprint.clone()),
         ("clients", manifest.client_placement.clone()),
     ];
+    let table = Table::new(&[]).with_rows(facts.map(|(name, value)| [name.to_string(), value]));
     html! {
-        div.scroll tabindex="0" role="region" aria-label={ "Manifest of " (run.run_id) } {
-            table.facts-table {
-                tbody { @for (name, value) in facts { tr { th scope="row" { (name) } td { (value) } } } }
-            }
-        }
+        (table.of_class("facts-table").scrolling(format!("Manifest of {}", run.run_id)).html())
         @if run.results.iter().any(|result| !result.settings.is_empty()) {
             p { "Settings that differ from the defaults:" }
             ul {

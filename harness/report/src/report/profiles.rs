@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_profile::{Change, Difference, Measured, difference};
+use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
 use super::material::{Material, RunProfile};
@@ -105,24 +106,7 @@ fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
                  changes that may be chance."
             }
             @for note in &difference.notes { p.note { (note) } }
-            div.scroll tabindex="0" role="region" aria-label={ "Changes of the CPU time of " (one.name) } {
-                table {
-                    thead {
-                        tr {
-                            @for head in ["CPU time", "A", "B", "change, 95 % interval", "verdict"] { th scope="col" { (head) } }
-                        }
-                    }
-                    tbody {
-                        @if let Some(total) = &difference.total { (row("all of it", total, difference.measured)) }
-                        @for change in shown(&difference.kinds) { (row(&change.of, change, difference.measured)) }
-                    }
-                    tbody {
-                        @for change in shown(&difference.crates) {
-                            (row(&format!("crate {}", change.of), change, difference.measured))
-                        }
-                    }
-                }
-            }
+            (changes(difference).scrolling(format!("Changes of the CPU time of {}", one.name)).html())
             @match (&one.graph, embedded) {
                 (Ok(svg), true) => {
                     p.about { "As wide as in B; red grew, blue shrank." }
@@ -135,29 +119,37 @@ fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
     }
 }
 
+/// The whole, each kind of work, and each crate.
+fn changes(difference: &Difference) -> Table {
+    let measured = difference.measured;
+    Table::new(&["CPU time", "A", "B", "change, 95 % interval", "verdict"])
+        .with_rows(difference.total.iter().map(|total| row("all of it", total, measured)))
+        .with_rows(shown(&difference.kinds).map(|change| row(&change.of, change, measured)))
+        .with_rows(
+            shown(&difference.crates).map(|change| row(&format!("crate {}", change.of), change, measured)),
+        )
+}
+
 /// The largest changes, of what was seen at all.
 fn shown(changes: &[Change]) -> impl Iterator<Item = &Change> {
     changes.iter().filter(|change| change.is_seen()).take(ROWS)
 }
 
-fn row(name: &str, change: &Change, measured: Measured) -> Markup {
+fn row(name: &str, change: &Change, measured: Measured) -> [Cell; 5] {
     let (number, signed) = (|value| measured.number(value), |value| measured.signed(value));
     let (word, class) = match change.is_certain() {
         false => ("?", "muted"),
         true if change.change.value > 0.0 => ("▲ grew", "bad"),
         true => ("▼ shrank", "good"),
     };
-    html! {
-        tr {
-            th scope="row" { (name) }
-            td { (number(change.before.value)) } td { (number(change.after.value)) }
-            td {
-                (signed(change.change.value))
-                " [" (signed(change.change.lower)) " to " (signed(change.change.upper)) "]"
-            }
-            td { span class=(class) { (word) } }
-        }
-    }
+    let [value, lower, upper] = [change.change.value, change.change.lower, change.change.upper].map(signed);
+    [
+        name.into(),
+        number(change.before.value).into(),
+        number(change.after.value).into(),
+        format!("{value} [{lower} to {upper}]").into(),
+        Cell::from(word).on_page(html! { span class=(class) { (word) } }),
+    ]
 }
 
 fn frame(title: &str, svg: &str) -> Markup {

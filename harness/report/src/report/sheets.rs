@@ -1,6 +1,6 @@
 //! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
 
-use consensus_bench_table::sheet_of;
+use consensus_bench_table::{Cell, Table, sheet_of};
 use maud::{Markup, html};
 
 use super::identity::Looks;
@@ -16,23 +16,16 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
     let sheet = sheet_of(&rows.all.first()?.scenario)?;
     let (heads, lines) = sheet.fill(&rows.shown().collect::<Vec<_>>());
     lines.first()?;
+    let mut table = Table::new(&heads).scrolling(format!("Table of {}", rows.scenario));
+    for line in lines {
+        let protocol = &line.result.protocol;
+        let names = [line.name.replace('_', " ").into(), looks.named(protocol, &rows.name_of(line.result))];
+        table.add_row_of(Some(protocol), names.into_iter().chain(line.cells.iter().map(Cell::from)));
+    }
     Some(html! {
         h3 { (sheet.title) " (" (rows.scenario) ")" }
         p { (sheet.legend) }
-        div.scroll tabindex="0" role="region" aria-label={ "Table of " (rows.scenario) } {
-            table {
-                thead { tr { @for head in heads { th scope="col" { (head) } } } }
-                tbody {
-                    @for line in lines {
-                        tr data-protocol=(line.result.protocol) {
-                            th scope="row" { (line.name.replace('_', " ")) }
-                            td { (looks.get(&line.result.protocol).key()) (rows.name_of(line.result)) }
-                            @for cell in line.cells { td { (cell) } }
-                        }
-                    }
-                }
-            }
-        }
+        (table.html())
     })
 }
 

@@ -1,9 +1,8 @@
 //! The history as terminal tables.
 
-use comfy_table::{CellAlignment, Table};
 use consensus_bench_history::{Entry, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{empty_table, lines_of, scenario_table};
+use consensus_bench_table::{Table, scenario_table};
 
 /// Milliseconds of a minute.
 const MINUTE: i64 = 60_000;
@@ -15,7 +14,7 @@ const DAY: i64 = 24 * HOUR;
 /// Entries as a table, as they come.
 pub(super) fn list(entries: &[Summary], now_ms: i64) -> String {
     let heads = ["id", "when", "namespace", "key", "outcome", "commits/s", "p99", "kept"];
-    let mut table = left_table(&heads, &[0, 5, 6]);
+    let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
     for entry in entries {
         table.add_row([
             entry.id.to_string(),
@@ -28,14 +27,14 @@ pub(super) fn list(entries: &[Summary], now_ms: i64) -> String {
             kept(entry, now_ms),
         ]);
     }
-    lines_of(&table) + &notes(entries)
+    table.terminal() + &notes(entries)
 }
 
 /// What was tried, as it comes.
 pub(super) fn trials(trials: &[TrialEntry]) -> String {
     let heads =
         ["when", "protocol", "scenario", "clock", "goal", "settings", "commits/s", "p99", "CPU/commit"];
-    let mut table = left_table(&heads, &[6, 7, 8]);
+    let mut table = Table::new(&heads).right_aligned(&[6, 7, 8]);
     for trial in trials {
         let settings: Vec<String> =
             trial.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -54,13 +53,14 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
             metric(|sample| sample.cpu_ns_per_commit.map(|ns| quantity::in_unit(ns, "ns"))),
         ]);
     }
-    lines_of(&table)
+    table.terminal()
 }
 
 /// A metric over time, as the points come.
 pub(super) fn points(points: &[Point]) -> String {
     let name = points.first().map_or("", |point| point.metric.as_str());
-    let mut table = left_table(&["id", "when", "key", name, "95 % interval", "run"], &[0, 3, 4]);
+    let mut table =
+        Table::new(&["id", "when", "key", name, "95 % interval", "run"]).right_aligned(&[0, 3, 4]);
     for point in points {
         let entry = &point.summary;
         table.add_row([
@@ -72,7 +72,7 @@ pub(super) fn points(points: &[Point]) -> String {
             entry.run_id.clone(),
         ]);
     }
-    lines_of(&table) + &notes(points.iter().map(|point| &point.summary))
+    table.terminal() + &notes(points.iter().map(|point| &point.summary))
 }
 
 /// An entry: where it is from, its table, and all its metrics.
@@ -91,7 +91,8 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
     );
     let metrics = consensus_bench_history::metrics_of(result);
     if !metrics.is_empty() {
-        let mut table = left_table(&["metric", "value", "95 % interval", "observations"], &[1, 2, 3]);
+        let mut table =
+            Table::new(&["metric", "value", "95 % interval", "observations"]).right_aligned(&[1, 2, 3]);
         for metric in metrics {
             table.add_row([
                 metric.name.clone(),
@@ -100,19 +101,9 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
                 metric.n.to_string(),
             ]);
         }
-        text += &format!("\n\n{}", lines_of(&table));
+        text += &format!("\n\n{}", table.terminal());
     }
     text
-}
-
-/// A table of words, with the given columns of numbers.
-pub(super) fn left_table(heads: &[&str], numbers: &[usize]) -> Table {
-    let mut table = empty_table(heads, false);
-    for column in table.column_iter_mut() {
-        let is_number = numbers.contains(&column.index);
-        column.set_cell_alignment(if is_number { CellAlignment::Right } else { CellAlignment::Left });
-    }
-    table
 }
 
 /// To the second: `2026-11-21T11:45:00Z`.

@@ -7,7 +7,7 @@ use consensus_bench_history::{
     Trends,
 };
 use consensus_bench_stats::median;
-use consensus_bench_table::lines_of;
+use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::{Failure, Filters, Format, no_match, recorded, text};
@@ -93,11 +93,11 @@ fn one(trend: &Trend, all: &[Trend], fewest: usize) -> String {
         return lines + ", no change";
     }
     let heads = ["", "change", "before", "after", "p", "since", "commits", "run", "id"];
-    let mut table = text::left_table(&heads, &[1, 2, 3, 4, 8]);
+    let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4, 8]);
     for change in &trend.changes {
         table.add_row(row(series, change));
     }
-    format!("{lines}\n{}", lines_of(&table))
+    format!("{lines}\n{}", table.terminal())
 }
 
 fn row(series: &Series, change: &Change) -> [String; 9] {

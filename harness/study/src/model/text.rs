@@ -1,7 +1,7 @@
 //! A model and its predictions as a terminal shows them.
 
 use consensus_bench_data::results::Estimate;
-use consensus_bench_table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{Table, quantity};
 
 use super::closed::SizeParameters;
 use super::folds::{Chosen, Compared};
@@ -46,10 +46,10 @@ fn lines_of_place(place: &PlaceModel) -> Vec<String> {
     }
     let [of_closed, of_open] = place.errors();
     if !(of_closed.is_empty() && of_open.is_empty()) {
-        let mut table = empty_table(&ERROR_HEADS, false);
+        let mut table = Table::new(&ERROR_HEADS);
         table.add_rows(of_closed.iter().map(|summary| error_row("closed", summary)));
         table.add_rows(of_open.iter().map(|summary| error_row("open", summary)));
-        lines.push(lines_of(&table));
+        lines.push(table.terminal());
     }
     lines.extend(place.missing.iter().map(|missing| format!("  not fitted: {missing}")));
     lines
@@ -96,9 +96,9 @@ fn error_row(loops: &str, summary: &ErrorSummary) -> Vec<String> {
 
 /// Predictions with their places, as a table with notes.
 pub fn predictions(found: &[(String, Prediction)]) -> String {
-    let mut table = empty_table(&PREDICTION_HEADS, false);
+    let mut table = Table::new(&PREDICTION_HEADS);
     table.add_rows(found.iter().map(|(place, prediction)| prediction_row(place, prediction)));
-    let mut lines = vec![lines_of(&table)];
+    let mut lines = vec![table.terminal()];
     for (place, prediction) in found {
         lines.extend(
             prediction.beyond.iter().map(|beyond| format!("{place}: beyond what was measured: {beyond}")),

@@ -1,6 +1,6 @@
 //! Ranked quorums as a terminal shows them.
 
-use consensus_bench_table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{Table, quantity};
 
 use super::{AtReplica, Choice, MeasuredLatency, Ranked};
 
@@ -37,7 +37,7 @@ fn table_of(ranked: &Ranked) -> String {
         }
     };
     let time = |ns| quantity::in_unit(ns, "ns");
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     let row = |(index, choice): (usize, &Choice)| {
         let mut notes = Vec::new();
         if choice.is_default {
@@ -75,7 +75,7 @@ fn table_of(ranked: &Ranked) -> String {
     let shown = |(index, choice): &(usize, &Choice)| *index < SHOWN || choice.is_default;
     table.add_rows(ranked.choices.iter().enumerate().filter(shown).map(row));
     let hidden = ranked.choices.iter().enumerate().filter(|entry| !shown(entry)).count();
-    let mut lines = vec![lines_of(&table)];
+    let mut lines = vec![table.terminal()];
     if hidden > 0 {
         lines.push(format!("{hidden} more are slower"));
     }
@@ -126,25 +126,25 @@ fn price(ranked: &Ranked) -> Vec<String> {
 fn sites_of(ranked: &Ranked, at: &[AtReplica]) -> String {
     let time = |ns| quantity::in_unit(ns, "ns");
     if ranked.is_log {
-        let mut table = empty_table(&["leader at", "region", "command p50, client beside it"], false);
+        let mut table = Table::new(&["leader at", "region", "command p50, client beside it"]);
         table.add_rows(
             at.iter().map(|at| vec![at.replica.to_string(), at.region.clone(), time(at.write_p50_ns)]),
         );
-        return lines_of(&table);
+        return table.terminal();
     }
     let heads = ["coordinator", "region", "read p50, client beside it", "write p50, client beside it"];
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     let row = |at: &AtReplica| {
         vec![at.replica.to_string(), at.region.clone(), time(at.read_p50_ns), time(at.write_p50_ns)]
     };
     table.add_rows(at.iter().map(row));
-    lines_of(&table)
+    table.terminal()
 }
 
 fn measured_of(measured: &[(Choice, MeasuredLatency)]) -> String {
     let heads =
         ["quorums", "command", "predicted mean/p99", "simulated mean/p99", "mean is off by", "leader"];
-    let mut table = empty_table(&heads, false);
+    let mut table = Table::new(&heads);
     let time = |ns| quantity::in_unit(ns, "ns");
     for (choice, found) in measured {
         let kinds = [("read", choice.reads, found.reads), ("write", choice.writes, Some(found.writes))];
@@ -160,5 +160,5 @@ fn measured_of(measured: &[(Choice, MeasuredLatency)]) -> String {
             ]);
         }
     }
-    lines_of(&table)
+    table.terminal()
 }

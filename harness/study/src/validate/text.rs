@@ -1,6 +1,6 @@
 //! A validation as a table for terminals, and as Markdown.
 
-use consensus_bench_table::{empty_table, lines_of, quantity};
+use consensus_bench_table::{Table, markdown_text, quantity};
 
 use super::{Comparison, Validation};
 
@@ -9,20 +9,17 @@ const HEADS: [&str; 9] =
 
 /// The table, with what it says in all.
 pub fn text(validation: &Validation) -> String {
-    let mut table = empty_table(&HEADS, false);
-    table.add_rows(validation.comparisons.iter().map(cells));
-    format!("{}\n{}", lines_of(&table), summary(validation).join("\n"))
+    format!("{}\n{}", table(validation).terminal(), summary(validation).join("\n"))
 }
 
 /// The same as Markdown.
 pub fn markdown(validation: &Validation) -> String {
-    let line = |cells: &[String]| format!("| {} |", cells.join(" | "));
-    let heads: Vec<String> = HEADS.map(String::from).into();
-    let mut lines = vec![line(&heads), format!("|{}", "---|".repeat(HEADS.len()))];
-    lines.extend(validation.comparisons.iter().map(|row| line(&cells(row))));
-    lines.push(String::new());
-    lines.push(summary(validation).join("\n"));
-    lines.join("\n")
+    let summary = Vec::from_iter(summary(validation).iter().map(|line| markdown_text(line)));
+    format!("{}\n\n{}", table(validation).right_aligned(&[]).markdown(), summary.join("\n"))
+}
+
+fn table(validation: &Validation) -> Table {
+    Table::new(&HEADS).with_rows(validation.comparisons.iter().map(cells))
 }
 
 fn cells(row: &Comparison) -> Vec<String> {

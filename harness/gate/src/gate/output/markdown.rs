@@ -1,6 +1,8 @@
 //! A report as a comment on a pull request: GitHub's Markdown, with a mark by which a later comment finds the
 //! one that it replaces, and never longer than a comment may be.
 
+use consensus_bench_table::{Cell, Table, markdown_text};
+
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
 
@@ -81,12 +83,16 @@ impl Page {
     }
 
     /// A table, or as much of it as fits: without its heads it would be none. Says whether it has rows.
-    fn table(&mut self, heading: &str, heads: &[&str], rows: impl Iterator<Item = Vec<String>>) -> bool {
-        let mut rows = rows.map(|cells| format!("| {} |", cells.join(" | ")));
-        let Some(first) = rows.next() else { return false };
-        let rule = vec!["---"; heads.len()].join(" | ");
-        let first = format!("| {} |\n| {rule} |\n{first}", heads.join(" | "));
-        self.block(heading, &first, rows);
+    fn table(&mut self, heading: &str, heads: &[&str], rows: impl Iterator<Item = Vec<Cell>>) -> bool {
+        let table = Table::new(heads).right_aligned(&[]).with_rows(rows);
+        if table.is_empty() {
+            return false;
+        }
+        let table = table.markdown();
+        let mut lines = table.lines();
+        // The heads, their rule and the first row.
+        let first = Vec::from_iter(lines.by_ref().take(3)).join("\n");
+        self.block(heading, &first, lines.map(String::from));
         true
     }
 
@@ -131,10 +137,10 @@ impl Page {
 fn tiers(page: &mut Page, report: &GateReport) {
     let row = |tier: &TierReport| {
         vec![
-            wording::tier_name(tier.tier),
-            text(&wording::why_not(tier).unwrap_or_else(|| wording::status(tier).into())),
-            tier.judged.to_string(),
-            wording::seconds(tier),
+            wording::tier_name(tier.tier).into(),
+            cell(&wording::why_not(tier).unwrap_or_else(|| wording::status(tier).into())),
+            tier.judged.to_string().into(),
+            wording::seconds(tier).into(),
         ]
     };
     page.table("", &["tier", "outcome", "judged", "seconds"], report.tiers.iter().map(row));
@@ -147,7 +153,7 @@ fn changes(page: &mut Page, tier: &TierReport) {
     let heading = format!("Tier {}", wording::tier_name(tier.tier));
     let rows = counted.iter().map(|finding| counted_row(tier, finding));
     let without_base =
-        |[row, metric, _, head, _, verdict, note]: [String; 7]| vec![row, metric, head, verdict, note];
+        |[row, metric, _, head, _, verdict, note]: [Cell; 7]| vec![row, metric, head, verdict, note];
     let mut is_headed = match wording::has_base(tier.tier) {
         true => page.table(&heading, &COUNTED, rows.map(Vec::from)),
         false => page.table(&heading, &TARGETED, rows.map(without_base)),
@@ -159,30 +165,30 @@ fn changes(page: &mut Page, tier: &TierReport) {
     page.list(if is_headed { "" } else { &heading }, control.into_iter().chain(notes));
 }
 
-fn counted_row(tier: &TierReport, finding: &Finding) -> [String; 7] {
+fn counted_row(tier: &TierReport, finding: &Finding) -> [Cell; 7] {
     let verdict = match wording::keeps_out(finding) {
-        true => format!("**{}**", wording::verdict(finding)),
-        false => wording::verdict(finding),
+        true => Cell::strong(wording::verdict(finding)),
+        false => wording::verdict(finding).into(),
     };
     [
         identifier(&finding.row),
         identifier(&finding.metric),
-        text(&wording::value(tier.tier, finding, finding.base)),
-        text(&wording::head(tier.tier, finding)),
-        text(&wording::change(finding)),
+        cell(&wording::value(tier.tier, finding, finding.base)),
+        cell(&wording::head(tier.tier, finding)),
+        cell(&wording::change(finding)),
         verdict,
-        text(&wording::remark(finding)),
+        cell(&wording::remark(finding)),
     ]
 }
 
-fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<String> {
+fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<Cell> {
     let mut row = counted_row(tier, finding).to_vec();
     let of_shift = finding.shift.iter().flat_map(|shift| {
         [
-            text(&wording::interval(shift)),
-            text(&wording::share(finding.tolerance)),
-            shift.pairs.to_string(),
-            text(&wording::share(shift.detectable)),
+            cell(&wording::interval(shift)),
+            cell(&wording::share(finding.tolerance)),
+            shift.pairs.to_string().into(),
+            cell(&wording::share(shift.detectable)),
         ]
     });
     row.splice(5..5, of_shift);
@@ -192,7 +198,8 @@ fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<String> {
 fn inconclusive(page: &mut Page, report: &GateReport) {
     let items = report.tiers.iter().flat_map(|tier| {
         wording::inconclusive(tier).map(move |finding| {
-            let (row, metric) = (identifier(&finding.row), identifier(&finding.metric));
+            let [row, metric] =
+                [&finding.row, &finding.metric].map(|name| identifier(name).inline_markdown());
             format!("{}: {row} {metric}: {}", tier.tier, text(&wording::sentence(tier.tier, finding)))
         })
     });
@@ -210,34 +217,25 @@ fn again(report: &GateReport) -> String {
     format!("To reproduce:\n\n{fence}sh\n{command}\n{fence}\n")
 }
 
-/// A name as code where nothing in it has a meaning in Markdown, and as text elsewhere.
-fn identifier(name: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=+:,".contains(c);
-    match !name.is_empty() && name.len() <= LONGEST_TEXT && name.chars().all(is_plain) {
-        true => format!("`{name}`"),
-        false => text(name),
-    }
+fn identifier(name: &str) -> Cell {
+    Cell::code(shortened(name))
 }
 
-/// Text that is shown as it is, on one line, in a table too. A `|` is written as an entity, because tables are
-/// cut into cells before anything else is understood.
+fn cell(text: &str) -> Cell {
+    shortened(text).into()
+}
+
+/// Text that is shown as it is, on one line.
 pub(super) fn text(text: &str) -> String {
+    markdown_text(&shortened(text))
+}
+
+fn shortened(text: &str) -> String {
     let text = wording::clean(text);
-    let mut shown = String::new();
-    for c in text.chars().take(LONGEST_TEXT) {
-        match c {
-            '|' => shown += "&#124;",
-            '\\' | '`' | '*' | '_' | '{' | '}' | '[' | ']' | '<' | '>' | '#' | '~' | '&' | '!' | '$' => {
-                shown.push('\\');
-                shown.push(c);
-            }
-            c => shown.push(c),
-        }
+    match text.char_indices().nth(LONGEST_TEXT) {
+        Some((at, _)) => format!("{}…", &text[..at]),
+        None => text,
     }
-    if text.chars().nth(LONGEST_TEXT).is_some() {
-        shown.push('…');
-    }
-    shown
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use clap::ValueEnum;
 use consensus_bench_data::files::{FileError, write_atomically};
+use consensus_bench_table::Table;
 
 use super::markdown::text;
 use super::proof_words::{
@@ -78,15 +79,10 @@ fn measured(proof: &Proof) -> String {
             super::wording::head(Tier::Paired, finding),
         ];
         let [before, after] = values;
-        Some(format!(
-            "| {} | {before} | {after} | {} | {} to {} |\n",
-            measured_name(finding),
-            change(shift.relative),
-            change(shift.lower),
-            change(shift.upper)
-        ))
+        let interval = format!("{} to {}", change(shift.lower), change(shift.upper));
+        Some([measured_name(finding), before, after, change(shift.relative), interval])
     });
-    table("| measured | before | after | change | 95 % interval |\n|---|---|---|---|---|\n", rows)
+    table(Table::new(&["measured", "before", "after", "change", "95 % interval"]).with_rows(rows))
 }
 
 fn counted(proof: &Proof) -> String {
@@ -94,14 +90,13 @@ fn counted(proof: &Proof) -> String {
     let rows = changed.iter().map(|count| {
         let others = if count.others > 0 { format!(", and {} more", count.others) } else { String::new() };
         let mark = if rests_on_less(count) { " (guarantees rest on it)" } else { "" };
-        format!("| {}{mark} | {} | {}{others} |\n", text(&count.name), values(count), text(&count.place))
+        [format!("{}{mark}", clean(&count.name)), values(count), format!("{}{others}", clean(&count.place))]
     });
-    table("| counted per commit | before → after | scenario, cluster and load |\n|---|---|---|\n", rows)
+    table(Table::new(&["counted per commit", "before → after", "scenario, cluster and load"]).with_rows(rows))
 }
 
-fn table(head: &str, rows: impl Iterator<Item = String>) -> String {
-    let rows: String = rows.collect();
-    if rows.is_empty() { rows } else { format!("\n{head}{rows}") }
+fn table(table: Table) -> String {
+    if table.is_empty() { String::new() } else { format!("\n{}\n", table.right_aligned(&[]).markdown()) }
 }
 
 /// For a reader who has never heard of this program.

@@ -1,8 +1,7 @@
 //! A report for a terminal: the verdict first, then what ran, what changed, what is inconclusive, and how to
 //! do the same again.
 
-use comfy_table::ContentArrangement;
-use consensus_bench_table::{NO_BREAK, empty_table, lines_of, wrapped};
+use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
@@ -30,7 +29,7 @@ pub(super) fn text(report: &GateReport) -> String {
 
 /// A line for each tier, and why those that did not run did not.
 fn tiers(report: &GateReport) -> String {
-    let mut table = empty_table(&["tier", "outcome", "judged", "seconds"], false);
+    let mut table = Table::new(&["tier", "outcome", "judged", "seconds"]);
     for tier in &report.tiers {
         table.add_row([
             wording::tier_name(tier.tier),
@@ -39,7 +38,7 @@ fn tiers(report: &GateReport) -> String {
             wording::seconds(tier),
         ]);
     }
-    let mut lines = vec![lines_of(&table)];
+    let mut lines = vec![table.terminal()];
     for tier in &report.tiers {
         let notes = tier.notes.iter().map(|note| wording::clean(note));
         for line in wording::why_not(tier).into_iter().chain(notes) {
@@ -122,13 +121,8 @@ fn remarks(found: &[&Finding], name: impl Fn(&Finding) -> String) -> Vec<String>
     of_findings.into_iter().map(said).collect()
 }
 
-fn table(heads: &[&str], rows: impl Iterator<Item = impl Into<Vec<String>>>) -> String {
-    let mut table = empty_table(heads, false);
-    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH);
-    rows.for_each(|row| {
-        table.add_row(row.into());
-    });
-    lines_of(&table)
+fn table(heads: &[&str], rows: impl Iterator<Item = impl IntoIterator<Item = String>>) -> String {
+    Table::new(heads).wrapped_at(WIDTH).with_rows(rows).terminal()
 }
 
 fn counted_row(tier: &TierReport, finding: &Finding) -> [String; 5] {

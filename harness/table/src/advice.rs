@@ -1,10 +1,12 @@
-//! Advice for people: as text, as Markdown, and in one line.
+//! Advice for people: as text, and as Markdown.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::output::with_own_command;
-use crate::results::{Advice, Change, Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Recommendation, Status};
+
+use crate::{Table, markdown_text};
 
 /// Advice as text for a terminal, the most promising first.
 pub fn text(advice: &Advice) -> String {
@@ -42,12 +44,8 @@ pub fn text(advice: &Advice) -> String {
 
 /// The same as Markdown.
 pub fn markdown(advice: &Advice) -> String {
-    let mut text = String::new();
-    if advice.recommendations.is_empty() {
-        let _ = writeln!(text, "{}", nothing(advice));
-    } else {
-        text += "| | protocol | scenario | change | why | expected | sure |\n|---|---|---|---|---|---|---|\n";
-    }
+    let mut table =
+        Table::new(&["", "protocol", "scenario", "change", "why", "expected", "sure"]).right_aligned(&[]);
     for (index, one) in advice.recommendations.iter().enumerate() {
         let cells = [
             (index + 1).to_string(),
@@ -61,12 +59,9 @@ pub fn markdown(advice: &Advice) -> String {
             expected(one),
             format!("{}; {}", confidence(one.confidence), status(&one.status)),
         ];
-        let _ = writeln!(
-            text,
-            "| {} |",
-            cells.map(|cell| cell.replace('|', "\\|").replace('\n', " ")).join(" | ")
-        );
+        table.add_row(cells);
     }
+    let mut text = if table.is_empty() { nothing(advice) } else { table.markdown() } + "\n";
     if !advice.symptoms.is_empty() || !advice.withheld.is_empty() {
         text.push('\n');
     }
@@ -74,11 +69,8 @@ pub fn markdown(advice: &Advice) -> String {
         let _ = writeln!(text, "- {observations}");
     }
     for withheld in &advice.withheld {
-        let _ = writeln!(
-            text,
-            "- no advice on {}, {}: {}",
-            withheld.protocol, withheld.scenario, withheld.reason
-        );
+        let why = format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
+        let _ = writeln!(text, "- {}", markdown_text(&why));
     }
     text.trim_end().into()
 }
@@ -164,4 +156,88 @@ fn status(status: &Status) -> String {
 fn rules_of(advice: &Advice) -> Vec<&str> {
     let recommended = advice.recommendations.iter().map(|one| one.rule.as_str());
     recommended.filter(|rule| !rule.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::results::{Bottleneck, Cell, CellLoad, Resource, Severity, Symptom, Withheld};
+
+    use super::*;
+
+    fn effect(metric: &str, (lower, upper): (f64, f64), basis: &str) -> Effect {
+        Effect { metric: metric.into(), ratio: (lower * upper).sqrt(), lower, upper, basis: basis.into() }
+    }
+
+    fn some_advice() -> Advice {
+        let other = Recommendation {
+            rule: "batch-too-small".into(),
+            protocol: "raft-rs".into(),
+            scenario: "high_load".into(),
+            cell: None,
+            severity: Severity::High,
+            impact: 0.3,
+            change: Change::Code { place: "some library 1.0".into(), action: "merge appends".into() },
+            with: Default::default(),
+            reason: "the window is full".into(),
+            evidence: vec![Evidence {
+                what: "proposals_under_way".into(),
+                value: 1.0,
+                threshold: Some(0.7),
+                unit: "1".into(),
+                source: "steady phase".into(),
+            }],
+            expected: None,
+            confidence: Confidence::Low,
+            status: Status::Untested,
+        };
+        let tried = Recommendation {
+            rule: "window-too-small".into(),
+            cell: Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) }),
+            change: Change::Setting { name: "window_messages".into(), from: 1.0, to: 256.0 },
+            with: [("batch_commands".to_string(), 64.0)].into(),
+            expected: Some(effect("response_ns_p50", (0.5, 0.75), "half to all of the wait")),
+            confidence: Confidence::High,
+            status: Status::Verified {
+                effect: effect("response_ns_p99", (0.6, 0.7), "10 pairs in real time"),
+                disturbed: [("threads waited … %".to_string(), 7)].into(),
+            },
+            ..other.clone()
+        };
+        let bottleneck = Bottleneck {
+            resource: Resource::System,
+            severity: Severity::Low,
+            value: 12.0,
+            threshold: 10.0,
+            unit: "1".into(),
+            evidence: "one in a hundred takes long".into(),
+            rule: "latency-tail".into(),
+            impact: None,
+        };
+        Advice {
+            recommendations: vec![tried, other],
+            symptoms: vec![Symptom { protocol: "raft-rs".into(), scenario: "high_load".into(), bottleneck }],
+            withheld: vec![Withheld {
+                protocol: "pbft".into(),
+                scenario: "stress".into(),
+                reason: "it was disturbed: threads waited".into(),
+            }],
+        }
+    }
+
+    #[test]
+    fn advice_is_told_as_text_and_as_markdown() {
+        insta::assert_snapshot!("text", text(&some_advice()));
+        insta::assert_snapshot!("markdown", markdown(&some_advice()));
+        let nothing = text(&Advice::default());
+        assert_eq!(nothing, "nothing to recommend: no rule found anything that a change would fix");
+    }
+
+    #[test]
+    fn names_in_advice_are_no_markup() {
+        let mut advice = some_advice();
+        advice.recommendations[1].change = Change::Code { place: "Vec<T>::push".into(), action: "x".into() };
+        advice.withheld[0].reason = "<img>".into();
+        let shown = markdown(&advice);
+        assert!(shown.contains(r"Vec\<T\>::push") && shown.contains(r"\<img\>"), "{shown}");
+    }
 }

@@ -1,0 +1,59 @@
+//! A table on a page.
+
+use maud::{Markup, html};
+
+use super::{Cell, Row, Style, Table};
+
+impl Table {
+    /// Its HTML, in which all text is escaped.
+    pub fn html(&self) -> Markup {
+        let table = html! {
+            table class=[self.class] {
+                @if !self.heads.is_empty() {
+                    // Heads are broken into lines only for a terminal.
+                    thead { tr { @for head in &self.heads { th scope="col" { (head.html(true)) } } } }
+                }
+                tbody { @for row in &self.rows { (self.row_html(row)) } }
+            }
+        };
+        match &self.label {
+            Some(label) => html! { div.scroll tabindex="0" role="region" aria-label=(label) { (table) } },
+            None => table,
+        }
+    }
+
+    fn row_html(&self, row: &Row) -> Markup {
+        match row {
+            Row::Heading(text) => html! { tr { th.heading colspan=(self.heads.len().max(1)) { (text) } } },
+            Row::Cells { cells, protocol } => html! {
+                tr data-protocol=[protocol] {
+                    @for (column, cell) in cells.iter().enumerate() {
+                        @if column == 0 {
+                            th scope="row" title=[&cell.title] class=[cell.class] { (cell.html(false)) }
+                        } @else {
+                            td title=[&cell.title] class=[cell.class] { (cell.html(false)) }
+                        }
+                    }
+                }
+            },
+        }
+    }
+}
+
+impl Cell {
+    fn html(&self, in_one_line: bool) -> Markup {
+        if let Some(markup) = &self.markup {
+            return markup.clone();
+        }
+        let lines = html! {
+            @for (at, line) in self.text.lines().enumerate() {
+                @if at == 0 { (line) } @else if in_one_line { " " (line) } @else { br; small { (line) } }
+            }
+        };
+        match self.style {
+            Style::Plain => lines,
+            Style::Code => html! { code { (lines) } },
+            Style::Strong => html! { strong { (lines) } },
+        }
+    }
+}

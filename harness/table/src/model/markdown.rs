@@ -1,0 +1,70 @@
+//! A table in GitHub's Markdown.
+
+use consensus_bench_data::output::printable;
+
+use super::{Cell, Style, Table};
+
+impl Table {
+    /// Its Markdown, in which all text stays text: a line of heads, one of dashes, and one for each row. Each heading begins a
+    /// table of its own.
+    pub fn markdown(&self) -> String {
+        let line = |cells: Vec<String>| format!("| {} |", cells.join(" | "));
+        let table = |rows: &[&[Cell]]| {
+            // Markdown has no table without heads, and drops cells that have none.
+            let columns = rows.iter().map(|cells| cells.len()).fold(self.heads.len(), usize::max);
+            let head =
+                |column| self.heads.get(column).map(|head: &Cell| head.markdown(" ")).unwrap_or_default();
+            let rule = (0..columns).map(|column| if self.is_right_aligned(column) { "--:|" } else { "---|" });
+            let mut lines =
+                vec![line((0..columns).map(head).collect()), format!("|{}", String::from_iter(rule))];
+            lines.extend(
+                rows.iter().map(|cells| line(cells.iter().map(|cell| cell.markdown("<br>")).collect())),
+            );
+            lines.join("\n")
+        };
+        self.in_groups(|heading| format!("**{}**", markdown_text(heading.trim())), table).join("\n\n")
+    }
+}
+
+impl Cell {
+    /// The cell as it stands in a table of Markdown, which is also right within a sentence.
+    pub fn inline_markdown(&self) -> String {
+        self.markdown(" ")
+    }
+
+    fn markdown(&self, line_break: &str) -> String {
+        let text = Vec::from_iter(self.text.lines().map(markdown_text)).join(line_break);
+        // Nothing can be escaped within backticks.
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=+:,".contains(c);
+        match self.style {
+            _ if text.trim().is_empty() => text,
+            Style::Code if self.text.chars().all(is_plain) => format!("`{}`", self.text),
+            Style::Strong => format!("**{}**", text.trim()),
+            Style::Plain | Style::Code => text,
+        }
+    }
+}
+
+/// Text that Markdown shows as it is, on one line, in a table too.
+pub fn markdown_text(text: &str) -> String {
+    let letters = Vec::from_iter(printable(text).chars());
+    let is_in_word = |at: usize| {
+        at > 0
+            && letters[at - 1].is_alphanumeric()
+            && letters.get(at + 1).is_some_and(|next| next.is_alphanumeric())
+    };
+    let mut shown = String::new();
+    for (at, &letter) in letters.iter().enumerate() {
+        match letter {
+            // Tables are cut into cells before backslashes are understood.
+            '|' => shown += "&#124;",
+            // Within a word it marks nothing.
+            '_' if is_in_word(at) => shown.push(letter),
+            '\\' | '`' | '*' | '_' | '{' | '}' | '[' | ']' | '<' | '>' | '#' | '~' | '&' | '!' | '$' => {
+                shown.extend(['\\', letter]);
+            }
+            _ => shown.push(letter),
+        }
+    }
+    shown
+}

@@ -1,0 +1,51 @@
+//! A table as lines of a terminal.
+
+use comfy_table::{CellAlignment, ContentArrangement, TableComponent, presets};
+use consensus_bench_data::output::printable;
+
+use super::{Cell, Table};
+use crate::width::fitting;
+
+impl Table {
+    /// Its lines, [as wide as the terminal](crate::fit_terminal) at most, and without characters that control one.
+    pub fn terminal(&self) -> String {
+        self.in_groups(printable, |rows| lines_of(&self.laid_out(rows))).join("\n")
+    }
+
+    fn laid_out(&self, rows: &[&[Cell]]) -> comfy_table::Table {
+        let text = |cell: &Cell| Vec::from_iter(cell.text.split('\n').map(printable)).join("\n");
+        let mut table = comfy_table::Table::new();
+        // Without a terminal's width and colours, so that a table is the same in a file.
+        table.force_no_tty().load_preset(presets::UTF8_HORIZONTAL_ONLY);
+        if !self.is_ruled {
+            table.remove_style(TableComponent::HorizontalLines);
+            table.remove_style(TableComponent::MiddleIntersections);
+        }
+        if let Some(columns) = self.most_columns {
+            table.set_content_arrangement(ContentArrangement::Dynamic).set_width(columns);
+        }
+        if !self.heads.is_empty() {
+            table.set_header(self.heads.iter().map(text));
+        }
+        table.add_rows(rows.iter().map(|cells| cells.iter().map(text)));
+        for column in table.column_iter_mut() {
+            let is_right = self.is_right_aligned(column.index);
+            column.set_padding((1, 0));
+            column.set_cell_alignment(if is_right { CellAlignment::Right } else { CellAlignment::Left });
+        }
+        table
+    }
+}
+
+/// An empty table of the crate `comfy_table` in the style of ours, for programs that fill it themselves. [`Table`] does the same,
+/// and can be shown on a page and as Markdown too.
+pub fn empty_table(heads: &[&str], rules: bool) -> comfy_table::Table {
+    Table::new(heads).ruled(rules).laid_out(&[])
+}
+
+/// The lines of such a table without the blanks that fill them up, [as wide as the terminal](crate::fit_terminal) at most.
+pub fn lines_of(table: &comfy_table::Table) -> String {
+    let parts = fitting(table);
+    let lines = parts.iter().flat_map(comfy_table::Table::lines);
+    lines.map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")
+}
