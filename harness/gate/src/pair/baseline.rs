@@ -286,7 +286,16 @@ mod tests {
         let refused = scenarios.iter().filter(|scenario| why_not_judged(scenario).is_some());
         assert_eq!(
             refused.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>(),
-            ["throughput", "scalability", "fault_tolerance", "disks", "members", "joining", "groups"]
+            [
+                "throughput",
+                "scalability",
+                "fault_tolerance",
+                "byzantine",
+                "disks",
+                "members",
+                "joining",
+                "groups"
+            ]
         );
         let mut sparse = find(&scenarios, "low_load").unwrap().clone();
         sparse.phases.iter_mut().for_each(|phase| phase.rate_per_s = 2.0);
