@@ -62,6 +62,7 @@
 pub const EXAMPLE: &str = include_str!("../example.rs");
 
 mod accusations;
+mod action;
 mod applied;
 mod batch;
 mod behaviour;
@@ -109,6 +110,7 @@ mod timing;
 mod tunable;
 mod wire;
 
+pub use action::{Action, ActionError};
 pub use applied::{Application, Applied, AppliedLog, Order};
 pub use batch::Batch;
 pub use behaviour::Behaviour;

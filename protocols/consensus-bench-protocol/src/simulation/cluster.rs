@@ -219,7 +219,7 @@ impl<R: Replica> SimulatedCluster<R> {
             }
             Event::Timer(id, life, timer, setting) => {
                 let node = &mut self.nodes[id.index()];
-                let latest = node.timers.iter().position(|&set| set == (timer, setting));
+                let latest = node.timers.iter().position(|set| set.setting == setting && set.due == self.now);
                 if let (Some(index), true) = (latest, node.life == life) {
                     node.timers.swap_remove(index);
                     self.arrive(id, Item::Timer(timer));

@@ -34,6 +34,7 @@ pub use events::Events;
 pub use links::Links;
 pub use node::skewed;
 
+use crate::action::{Action, ActionError};
 use crate::applied::AppliedLog;
 use crate::change::{ChangeError, Standing};
 use crate::cluster::{Fault, FaultError, Observation, SubmitError};
@@ -192,6 +193,11 @@ pub trait Simulation: Send {
         Err(DiskFaultError::new(fault, id, "its simulation gives disks no faults"))
     }
 
+    /// Takes one step of an event now. A simulation that can do more than faults of replicas, links and disks overrides it.
+    fn act(&mut self, action: Action) -> Result<(), ActionError> {
+        action.as_fault_of(self)
+    }
+
     /// What the latest fault of a replica's disk did since it was given.
     fn disk_seen(&self, _id: ReplicaId) -> DiskSeen {
         DiskSeen::default()
@@ -239,5 +245,18 @@ pub trait Simulation: Send {
     /// simulation can't record it, and then the trace is given [looks](Trace::look).
     fn trace(&mut self, _trace: &Trace) -> bool {
         false
+    }
+}
+
+impl Action {
+    /// Gives a simulation the actions that are faults, and refuses the others.
+    fn as_fault_of(self, simulation: &mut (impl Simulation + ?Sized)) -> Result<(), ActionError> {
+        if let Action::Fault(fault) = self {
+            return Ok(simulation.inject(fault)?);
+        }
+        if let Action::Disk(id, fault) = self {
+            return Ok(simulation.break_disk(id, fault)?);
+        }
+        Err(ActionError::Unsupported)
     }
 }

@@ -56,6 +56,15 @@ impl Waiting {
     }
 }
 
+/// A timer that is set.
+pub(super) struct SetTimer {
+    pub(super) timer: TimerId,
+    /// The number of its latest setting; events of earlier ones are void.
+    pub(super) setting: u64,
+    /// When it runs out, in true time.
+    pub(super) due: u64,
+}
+
 /// One replica.
 pub(super) struct Node<R: Replica> {
     /// None while it is down.
@@ -79,9 +88,9 @@ pub(super) struct Node<R: Replica> {
     pub(super) paused: bool,
     /// Whether it is Byzantine; what it applied is ignored then.
     pub(super) corrupted: bool,
-    /// Timers that are set, each with the number of its latest setting.
-    pub(super) timers: Vec<(TimerId, u64)>,
-    pub(super) settings: u64,
+    pub(super) timers: Vec<SetTimer>,
+    /// How often timers were set.
+    settings: u64,
     pub(super) waiting: Waiting,
     /// Messages that wait for a flush.
     pub(super) held: Held<R::Message>,
@@ -159,6 +168,13 @@ impl<R: Replica> Node<R> {
             _ => None,
         });
         (self.lingering.drain(..).chain(queued).collect(), self.waiting.take_all())
+    }
+
+    /// Sets a timer that is not set, and returns the number of this setting.
+    pub(super) fn set_timer(&mut self, timer: TimerId, due: u64) -> u64 {
+        self.settings += 1;
+        self.timers.push(SetTimer { timer, setting: self.settings, due });
+        self.settings
     }
 
     /// What the replica's own clock says at a true time.

@@ -266,12 +266,11 @@ impl<R: Replica> SimulatedCluster<R> {
         for index in 0..node.effects.timers.len() {
             let change = node.effects.timers[index];
             let (TimerChange::Set(timer, _) | TimerChange::Cancel(timer)) = change;
-            node.timers.retain(|&(set, _)| set != timer);
+            node.timers.retain(|set| set.timer != timer);
             if let TimerChange::Set(timer, after) = change {
-                node.settings += 1;
-                node.timers.push((timer, node.settings));
                 let after = node.true_duration(u64::try_from(after.as_nanos()).unwrap_or(u64::MAX));
-                self.events.push(at.saturating_add(after), Event::Timer(id, node.life, timer, node.settings));
+                let due = at.saturating_add(after);
+                self.events.push(due, Event::Timer(id, node.life, timer, node.set_timer(timer, due)));
             }
         }
         node.effects.timers.clear();
