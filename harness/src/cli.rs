@@ -1,5 +1,6 @@
 //! The command line: everything that is not `cargo bench`.
 
+mod admit;
 mod baseline;
 mod block;
 mod calibrate;
@@ -45,7 +46,8 @@ use indicatif::ProgressBar;
 use baseline::BaselineCommand;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, with_own_command};
-use consensus_bench_data::scenario::{self, Scenario, ScenarioError, Where};
+use consensus_bench_data::plan::Plans;
+use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_data::store::Store;
 use consensus_bench_gate::answer;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
@@ -221,16 +223,8 @@ impl Source {
         }
     }
 
-    fn scenarios(&self) -> Result<Vec<Scenario>, ScenarioError> {
-        Ok(self.scenarios_with_place()?.0)
-    }
-
-    /// The scenarios, and where their file says that they run.
-    fn scenarios_with_place(&self) -> Result<(Vec<Scenario>, Where), ScenarioError> {
-        match &self.file {
-            Some(path) => scenario::read_with_place(path),
-            None => Ok((scenario::profile(&self.profile)?, Where::default())),
-        }
+    fn plans(&self) -> Result<Plans, ScenarioError> {
+        self.file.as_deref().map_or_else(|| Plans::of_profile(&self.profile), Plans::read)
     }
 }
 

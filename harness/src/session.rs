@@ -4,6 +4,7 @@
 mod baseline;
 mod compared;
 mod ending;
+pub(crate) mod other_work;
 mod pace;
 
 use std::collections::BTreeMap;
@@ -11,9 +12,10 @@ use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_data::analysis::compare_protocols;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{printable, say};
+use consensus_bench_data::plan::{PlannedRun, RunPlans};
 use consensus_bench_data::results::{Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
 use consensus_bench_data::store::{
     Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
@@ -23,6 +25,7 @@ use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress, Verbosity};
 use consensus_bench_run::hooks;
+use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;
 use pace::Pace;
 use protocol_core::Descriptor;
@@ -90,6 +93,7 @@ pub struct Session {
     options: SessionOptions,
     baseline: Option<Recorded>,
     results: RunResults,
+    plans: RunPlans,
     pace: Pace,
     /// What advice knows of the protocols that ran, by name.
     descriptors: BTreeMap<String, Descriptor>,
@@ -140,6 +144,7 @@ impl Session {
             options,
             baseline,
             results,
+            plans: RunPlans::default(),
             pace: Pace::start(),
             descriptors: BTreeMap::new(),
             details: false,
@@ -170,8 +175,29 @@ impl Session {
     }
 
     /// Runs one pair, and puts its result into the history at once. The results so far are on disk then too, unless
-    /// writing them would take too much of the run's time.
+    /// writing them would take too much of the run's time. A pair that can't run is refused in a line, and has no result.
     pub fn run(&mut self, id: &str, pair: &Pair) {
+        let admission = Admission::of([(id.into(), pair.clone().into())], &self.store.home);
+        self.note_refusals(&admission);
+        admission.admitted.iter().for_each(|(id, job)| self.run_job(id, job));
+    }
+
+    /// Says what does not run. What would not fit this machine fails the run, as its numbers are missing.
+    fn note_refusals(&mut self, admission: &Admission) {
+        admission.refusals().iter().for_each(|line| eprintln!("{}", printable(line)));
+        self.plans.refused.extend(admission.refused.iter().cloned());
+        if admission.exceeds_machine {
+            self.worst = self.worst.max(EXIT_USAGE);
+        }
+    }
+
+    /// Where logs and results will be.
+    pub(crate) fn home(&self) -> &Path {
+        &self.store.home
+    }
+
+    fn run_job(&mut self, id: &str, job: &Job) {
+        let pair = &job.pair;
         let folder = match self.folder() {
             Ok(folder) => folder,
             Err(error) => return self.failed(id, &error.to_string()),
@@ -183,13 +209,15 @@ impl Session {
         self.keep_topologies(pair);
         let progress = Progress::default();
         let line = Line::show(id, &progress, self.options.verbosity);
-        let result = pair.run(&folder.path, &progress);
+        let result = job.run(&folder.path, &progress);
         drop(line);
-        self.enter(id, pair, &folder, result);
+        self.enter(id, job, &folder, result);
     }
 
     /// Takes in what a pair came to.
-    fn enter(&mut self, id: &str, pair: &Pair, folder: &RunFolder, result: ScenarioResult) {
+    fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, result: ScenarioResult) {
+        let pair = &job.pair;
+        self.plans.enter(&result, job.work.clone());
         match &result.outcome {
             Outcome::Unsafe => {
                 print_violations(id, &result.safety.violations);
@@ -294,9 +322,13 @@ impl Session {
         Ok(folder)
     }
 
+    fn planned(&self) -> PlannedRun<'_> {
+        PlannedRun { run: &self.results, plans: &self.plans }
+    }
+
     fn write(&mut self, id: &str, folder: &RunFolder) {
         let begin = Instant::now();
-        if let Err(error) = folder.write_results(&self.results) {
+        if let Err(error) = self.planned().write(&folder.results_path()) {
             self.failed(id, &error.to_string());
         }
         self.pace.written_since(begin);

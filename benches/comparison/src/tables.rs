@@ -2,7 +2,7 @@
 
 use consensus_bench::quantity::{count, in_unit};
 use consensus_bench::results::{ExactCell, FaultResult, Metric, Outcome, ScenarioResult, guarantee_in_words};
-use consensus_bench::table::{DiskSights, Table, sheet_of};
+use consensus_bench::table::{DiskSights, Table, sheet_of_rows};
 use consensus_bench::validate::{Quantity, Validation};
 
 use crate::measured::{Measured, withheld};
@@ -118,7 +118,7 @@ pub fn reads(measured: &Measured) -> Table {
 /// All that a part with a built-in series found, as reports show it, and the legend.
 pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
     let rows = measured.rows(part);
-    let sheet = sheet_of(&rows.first()?.scenario)?;
+    let sheet = sheet_of_rows(&rows)?;
     let (heads, lines) = sheet.fill(&rows);
     let rows = lines
         .into_iter()

@@ -500,7 +500,8 @@ fn an_interrupt_keeps_what_was_measured_and_says_so() {
         .unwrap();
     let mut stderr = BufReader::new(child.stderr.take().unwrap());
     let mut line = String::new();
-    stderr.read_line(&mut line).unwrap();
+    // The estimate comes first.
+    (0..2).for_each(|_| _ = stderr.read_line(&mut line).unwrap());
     assert!(line.contains("long/raft-rs: running"), "{line}");
     // Ctrl-C would do the same, but for what a script started in the background.
     let interrupted =

@@ -16,17 +16,15 @@ fn value(row: &ScenarioResult, name: &str) -> f64 {
 #[test]
 fn members_change_in_both_clocks_or_are_unsupported() {
     let place = Place::new();
-    for row in rows(&place, "--scenario members,virtual_members --cycles 1 --protocol raft-rs,openraft,pbft")
-    {
+    let all = rows(&place, "--scenario members,virtual_members --cycles 1 --protocol raft-rs,openraft,pbft");
+    assert_eq!(all.len(), 4, "pbft is refused");
+    for row in all {
         assert_eq!(row.faults.len(), 7);
-        let why = (row.protocol == "pbft").then_some("unsupported by its adapter");
-        assert!(row.faults.iter().all(|fault| fault.not_measured.as_deref() == why), "{:?}", row.faults);
-        if why.is_none() {
-            assert!(row.safety.checked && row.safety.acknowledged > 0);
-            assert!(
-                value(&row, "move_leader_new_views") >= 1.0 && value(&row, "add_with_crash_new_views") >= 1.0
-            );
-        }
+        assert!(row.faults.iter().all(|fault| fault.not_measured.is_none()), "{:?}", row.faults);
+        assert!(row.safety.checked && row.safety.acknowledged > 0);
+        assert!(
+            value(&row, "move_leader_new_views") >= 1.0 && value(&row, "add_with_crash_new_views") >= 1.0
+        );
         for floor in row.metrics.iter().filter(|metric| metric.name.ends_with("_floor")) {
             assert!(value(&row, floor.name.trim_end_matches("_floor")) >= floor.value, "{floor:?}");
         }
@@ -54,6 +52,11 @@ fn groups_have_their_numbers_or_say_what_they_would_need() {
     let row = &rows(&place, "--scenario groups --size 30 --protocol raft-rs")[0];
     assert!(value(row, "groups_30_heap_bytes_per_group") > 1e3);
     assert_eq!(row.metric("groups_30_idle_response_ns_p99").unwrap().n, 29);
-    let said = place.says("run --scenario groups --size 1000000 --protocol openraft");
+    std::fs::write(
+        place.path().join("s.toml"),
+        "[[scenario]]\nname = 's'\nmeasure = { kind = 'groups', groups = [2, 1000000] }",
+    )
+    .unwrap();
+    let said = place.says("run --file s.toml --protocol openraft");
     assert!(said.contains("not run") && said.contains("needs "), "{said}");
 }

@@ -81,6 +81,11 @@ pub enum FileError {
 /// What would not read back is refused: JSON has no infinity, and a file that fails weeks
 /// later, as a baseline, costs more than an error now.
 pub fn write_results(path: &Path, results: &RunResults) -> Result<(), FileError> {
+    write_readable_results(path, results)
+}
+
+/// The same for results with whatever their file holds beside them.
+pub(crate) fn write_readable_results(path: &Path, results: &impl Serialize) -> Result<(), FileError> {
     let refused = |reason| FileError::NotReadableBack { path: path.into(), reason };
     let mut bytes = serde_json::to_vec_pretty(results).map_err(|error| refused(error.to_string()))?;
     bytes.push(b'\n');
@@ -101,7 +106,7 @@ pub struct Document {
 }
 
 /// A run's `results.json`.
-const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
+pub(crate) const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
 /// What `receipt` writes.
 pub(crate) const RECEIPT: Document = Document { what: "receipt", version: 1 };
 

@@ -11,6 +11,16 @@ pub mod exit;
 pub mod files;
 pub mod machine;
 pub mod output;
+/// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
+pub mod plan {
+    pub use crate::results::topic::{Topic, groups_in};
+    pub use crate::scenario::file::Plans;
+    pub use crate::scenario::legacy::{
+        generators, placement_of, scenario_of, use_generators, use_hosts, work_of,
+    };
+    pub use crate::scenario::plan::*;
+    pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
+}
 pub mod receipt;
 pub mod results;
 pub mod scenario;

@@ -45,14 +45,34 @@ pub fn describe() -> Machine {
     machine
 }
 
-/// Memory that this process can still have, a container's limit included.
+/// Memory that this process can still have, within a container's limit and its own (`ulimit -v` and `-d`).
 pub fn free_memory_bytes() -> u64 {
     let parts = RefreshKind::nothing().with_memory(MemoryRefreshKind::nothing().with_ram());
     let system = System::new_with_specifics(parts);
     // What a group counts as used includes cached files, which give way.
     let of_group =
         system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory.saturating_sub(limits.rss));
-    system.available_memory().min(of_group)
+    system.available_memory().min(of_group).min(left_by_limits())
+}
+
+/// What the limits of this process on its address space and its data leave.
+#[cfg(target_os = "linux")]
+fn left_by_limits() -> u64 {
+    use rustix::process::{Resource, getrlimit};
+    // In pages: the whole size first, data and stack sixth (proc_pid_statm(5)).
+    let sizes = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let left = |resource, field: usize| {
+        let pages = sizes.split_whitespace().nth(field).and_then(|pages| pages.parse().ok()).unwrap_or(0_u64);
+        getrlimit(resource)
+            .current
+            .map_or(u64::MAX, |limit| limit.saturating_sub(pages * rustix::param::page_size() as u64))
+    };
+    left(Resource::As, 0).min(left(Resource::Data, 5))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn left_by_limits() -> u64 {
+    u64::MAX
 }
 
 /// Says what a CPU quota leaves of a machine. With another quota it is another machine, which has numbers of its own.

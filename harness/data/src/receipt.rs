@@ -13,6 +13,7 @@ pub use check::{Checked, Expectation, Holds};
 pub use file::digest;
 
 use crate::results::{Class, Manifest, Metric, Outcome, RunResults, Safety, ScenarioResult};
+use crate::scenario::plan::Work;
 use crate::scenario::{Hooks, Scenario};
 
 /// Metrics whose ratio between protocols that ran in turns should hold elsewhere.
@@ -50,6 +51,10 @@ pub struct ReceiptRow {
     pub implementation: String,
     /// As it ran, with its seed and without hooks.
     pub scenario: Scenario,
+    /// What was done, where the scenario alone does not say it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Work>,
     /// Those that differ from the defaults.
     pub settings: BTreeMap<String, f64>,
     /// How it ended.
@@ -104,6 +109,7 @@ impl ReceiptRow {
             protocol: result.protocol.clone(),
             implementation: result.implementation.clone(),
             scenario: Scenario { hooks: Hooks::default(), ..result.scenario.clone() },
+            plan: None,
             settings: result.settings.clone(),
             outcome: result.outcome.clone(),
             disturbed: result.disturbed.clone(),

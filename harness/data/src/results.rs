@@ -13,6 +13,7 @@ mod ranking;
 mod resources;
 mod scalability;
 mod throughput;
+pub(crate) mod topic;
 mod trial;
 
 use std::collections::BTreeMap;

@@ -18,8 +18,9 @@ use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{Listed, Progress};
-use consensus_bench_run::place;
-use consensus_bench_run::run::{Limits, Pair, generators};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::place::HOSTS;
+use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_stats::order;
 use serde_json::json;
@@ -34,19 +35,22 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Whether these pairs of one scenario can take turns: several protocols, and a load that may pause. An overload may
 /// not, and neither may what follows it.
-pub fn can_take_turns(pairs: &[(String, Pair)]) -> bool {
+pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
     // Several generators have their own agreement on when to send.
-    generators().is_none() && pairs.len() > 1 && pairs.iter().all(|(_, pair)| pair.scenario.can_take_turns())
+    pairs.len() > 1
+        && pairs
+            .iter()
+            .all(|(_, job)| job.placement.generators.is_none() && job.pair.scenario.can_take_turns())
 }
 
 /// Runs pairs of one scenario in turns, and gives each result with its pair's place. Whatever becomes of a child is in
 /// its result.
 pub fn run_in_turns(
-    pairs: &[(String, Pair)],
+    pairs: &[(String, Job)],
     folder: &Path,
     progress: &Progress,
 ) -> Vec<(usize, ScenarioResult)> {
-    let mut parties: Vec<Party<'_>> = pairs.iter().map(|(_, pair)| Party::start(pair, folder)).collect();
+    let mut parties: Vec<Party<'_>> = pairs.iter().map(|(_, job)| Party::start(job, folder)).collect();
     progress.step("all clusters start");
     parties.iter_mut().for_each(Party::hear);
     let seed = parties.first().map_or(0, |party| party.pair.scenario.seed);
@@ -84,11 +88,12 @@ struct Running {
 }
 
 impl<'a> Party<'a> {
-    fn start(pair: &'a Pair, folder: &Path) -> Self {
+    fn start(job: &'a Job, folder: &Path) -> Self {
+        let pair = &job.pair;
         let progress = Progress::default();
         let _listed = progress.listed_as(&pair.id());
         let mut party = Party { pair, progress, _listed, running: None, result: None };
-        match Running::start(pair, folder) {
+        match Running::start(job, folder) {
             Ok(running) => party.running = Some(running),
             Err(reason) => party.fail(format!("its process: {reason}")),
         }
@@ -151,7 +156,7 @@ impl Drop for Running {
 }
 
 impl Running {
-    fn start(pair: &Pair, folder: &Path) -> Result<Running, String> {
+    fn start(Job { pair, placement, .. }: &Job, folder: &Path) -> Result<Running, String> {
         let program = std::env::current_exe().map_err(|error| error.to_string())?;
         let part = Part::Turns(Box::new(InTurns {
             protocol: pair.name.clone(),
@@ -162,7 +167,7 @@ impl Running {
         let question = serde_json::to_string(&part).map_err(|error| error.to_string())?;
         let mut child = Command::new(program)
             .env(child::VARIABLE, "1")
-            .envs(place::hosts_for_children())
+            .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

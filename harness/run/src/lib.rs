@@ -1,12 +1,23 @@
 //! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured. Programs use it through
 //! `consensus_bench`.
 
-pub mod block;
+mod admission;
+/// The one measured block. It is for the crates of the harness, and not exported to programs.
+pub mod block {
+    pub use crate::run::block::*;
+}
 pub mod costs;
 pub mod expectation;
 pub mod histogram_log;
 pub mod hooks;
 pub mod host;
+/// Jobs: protocols under plans. They are for the crates of the harness, and not exported to programs.
+pub mod job {
+    pub use crate::admission::{Admission, jobs_of, suite_for};
+    pub use crate::pair::Job;
+    pub use crate::run::needs::Needs;
+    pub use crate::suite::job_of;
+}
 pub mod measure;
 pub mod pair;
 pub mod place;

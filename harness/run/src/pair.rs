@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::plan::{Where, Work, placement_of, work_of};
 use consensus_bench_data::scenario::Scenario;
 use protocol_core::{Protocol, patient};
 
@@ -26,6 +27,23 @@ impl Pair {
     /// How the pair is called: `scenario/protocol`.
     pub fn id(&self) -> String {
         format!("{}/{}", self.scenario.name, self.name)
+    }
+}
+
+/// One protocol under one plan.
+#[derive(Clone)]
+pub struct Job {
+    /// The protocol with its settings, and the scenario with the sizes that the protocol can have.
+    pub pair: Pair,
+    /// What is done to its clusters.
+    pub work: Work,
+    /// Where its replicas and generators run.
+    pub placement: Where,
+}
+
+impl From<Pair> for Job {
+    fn from(pair: Pair) -> Job {
+        Job { work: work_of(&pair.scenario), placement: placement_of(&pair.name), pair }
     }
 }
 

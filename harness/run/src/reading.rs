@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol_core::{Descriptor, Operation, Order, Tunable};
+use protocol_core::{Descriptor, Operation, Order, Settings, Tunable};
 
 /// One way of answering reads.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,16 +14,9 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// What a protocol is called that reads so: `raft-rs:lease`, or `raft-rs:lease@processes`.
+    /// What a protocol is called that reads so: `raft-rs:lease`.
     pub fn name_of(&self, protocol: &str) -> String {
-        let (name, place) = protocol.split_at(protocol.find('@').unwrap_or(protocol.len()));
-        format!("{name}:{}{place}", self.name)
-    }
-
-    /// Whether this is how the protocol of such a name reads.
-    pub fn is_of(&self, protocol: &str) -> bool {
-        let name = protocol.split('@').next().unwrap_or_default();
-        name.rsplit_once(':').is_some_and(|(_, way)| way == self.name)
+        format!("{protocol}:{}", self.name)
     }
 
     /// The settings that also have this share of commands read.
@@ -51,6 +44,23 @@ pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
         others.iter().map(flag).collect()
     };
     names.map(|name| Reading { name, settings: settings(name) }).collect()
+}
+
+/// Whether every request is a read.
+pub(crate) fn only_reads(protocol: &Descriptor, settings: &Settings) -> bool {
+    protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) >= 100.0
+}
+
+/// Whether a protocol with a log has reads that it answers without a place in the log.
+pub(crate) fn reads_bypass_log(protocol: &Descriptor, settings: &Settings) -> bool {
+    let has_choice = protocol.tunables.iter().any(|tunable| tunable.name == Operation::LOG_READS.name);
+    let reads = protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
+    reads && has_choice && settings.get(&Operation::LOG_READS) == 0.0
+}
+
+/// Whether no request reaches the log.
+pub(crate) fn writes_nothing(protocol: &Descriptor, settings: &Settings) -> bool {
+    only_reads(protocol, settings) && reads_bypass_log(protocol, settings)
 }
 
 #[cfg(test)]
@@ -95,6 +105,26 @@ mod tests {
         let writes = Suite::of([Arc::new(Toy(&[])) as Arc<dyn Protocol>]).unwrap();
         let refused = writes.reading(30.0).err().unwrap().to_string();
         assert!(refused.ends_with("read_percent: the commands of toy only write"), "{refused}");
+    }
+
+    #[test]
+    fn settings_of_a_protocol_hold_at_every_place_and_in_every_way_of_reading() {
+        let mut suite = Suite::of([Arc::new(Toy(ALL)) as Arc<dyn Protocol>]).unwrap();
+        let values = |name: &str, value| BTreeMap::from([(name.to_string(), value)]);
+        suite
+            .set("toy", &values("read_percent", 7.0))
+            .unwrap()
+            .set("toy", &values("lease_reads_flag", 1.0))
+            .unwrap();
+        suite.set("toy:log", &values("read_percent", 8.0)).unwrap();
+        for (name, percent, lease) in
+            [("toy@processes", 7.0, 1.0), ("toy:quorum", 7.0, 0.0), ("toy:log@ssh", 8.0, 0.0)]
+        {
+            let settings = &suite.get(name).unwrap().settings;
+            assert_eq!((settings["read_percent"], settings["lease_reads_flag"]), (percent, lease), "{name}");
+        }
+        let refused = suite.set("toy:quorum", &values("lease_reads_flag", 1.0)).err().unwrap().to_string();
+        assert!(refused.contains("toy:quorum reads as its name says"), "{refused}");
     }
 
     #[test]

@@ -37,46 +37,102 @@ pub struct Claims {
     pub acknowledged: IdSet,
 }
 
-/// Waits until all live replicas stand at the same point, at most `limit`, and checks what they
-/// applied against what clients know.
+/// Waits until all live replicas stand at the same point, and checks what they applied against what clients know. Replicas
+/// that are behind have `limit`, and more for as long as they make progress.
 pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Safety {
-    settle_and_check_with(cluster, claims, 0, limit).await
+    loop {
+        match settle(cluster.clone(), claims.clone(), limit).await {
+            Settling::Progresses => {}
+            Settling::Interrupted => return Safety::default(),
+            Settling::Over => {
+                let observation = cluster.observe();
+                return check(&cluster.audit(), &observation, &claims);
+            }
+        }
+    }
 }
 
-/// The same when clients that the cluster here does not know sent commands again, this many times.
-pub(crate) async fn settle_and_check_with(
-    cluster: Arc<dyn Cluster>,
-    claims: Claims,
-    sent_again: u64,
-    limit: Duration,
-) -> Safety {
-    let deadline = tokio::time::Instant::now() + limit;
+/// How a wait for replicas that are behind ended.
+pub(crate) enum Settling {
+    /// They caught up, or they stand still.
+    Over,
+    /// They are still catching up.
+    Progresses,
+    /// They had no time, and so say nothing about safety.
+    Interrupted,
+}
+
+/// Waits until all live replicas stand at the same point, at most `limit`.
+pub(crate) async fn settle(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Settling {
     // What was acknowledged of a set was everywhere then, and what was not may never be; where logs show
     // nothing there is nothing to wait for.
-    let waits = cluster.order() == Order::Total;
-    let is_over = || !waits || tokio::time::Instant::now() >= deadline;
-    let entries = match cluster.mix().filter(|_| waits) {
+    if cluster.order() != Order::Total {
+        return Settling::Over;
+    }
+    let entries = match cluster.mix() {
         Some(mix) => {
             claims.acknowledged.difference(&IdSet::default()).filter(|id| !mix.is_read(*id)).count() as u64
         }
         None => claims.acknowledged.len(),
     };
-    while !is_over() && !settled(&cluster.observe(), entries) {
+    let (began, mut halfway) = (tokio::time::Instant::now(), None);
+    loop {
+        let now = cluster.observe();
+        if settled(&now, entries) {
+            return Settling::Over;
+        }
         if interrupt::is_overdue(GRACE) {
-            // Replicas that had no time to catch up say nothing about safety.
-            return Safety::default();
+            return Settling::Interrupted;
+        }
+        if began.elapsed() >= limit / 2 {
+            let progress = progress(&now, claims.submitted);
+            match (began.elapsed() >= limit, progress > *halfway.get_or_insert(progress)) {
+                (true, true) => return Settling::Progresses,
+                (true, false) => return Settling::Over,
+                (false, _) => {}
+            }
         }
         tokio::time::sleep(POLL).await;
     }
-    let mut observation = cluster.observe();
-    observation.resubmissions += sent_again;
-    check(&cluster.audit(), &observation, &claims)
 }
 
-fn settled(observation: &Observation, acknowledged: u64) -> bool {
+/// Whether all live replicas stand at the same point, which is at least so many deliveries.
+pub(crate) fn settled(observation: &Observation, deliveries: u64) -> bool {
     let mut live = observation.replicas.iter().filter(|replica| replica.live && !replica.corrupted);
     let Some(first) = live.next() else { return true };
-    first.delivered >= acknowledged && live.all(|replica| replica.delivered == first.delivered)
+    first.delivered >= deliveries && live.all(|replica| replica.delivered == first.delivered)
+}
+
+/// A count that rises while replicas catch up. It is bounded, also for a replica that delivers commands for ever.
+pub(crate) fn progress(observation: &Observation, submitted: u64) -> u64 {
+    let most = submitted.saturating_add(observation.resubmissions);
+    observation.replicas.iter().map(|replica| replica.delivered.min(most)).sum()
+}
+
+/// As [`check`], but replicas that only lack the end of what another one applied are an error and no violation: they
+/// stopped catching up, and nothing is lost.
+pub(crate) fn check_unless_behind(
+    logs: &[(ReplicaId, AppliedLog)],
+    observation: &Observation,
+    claims: &Claims,
+) -> Result<Safety, String> {
+    let safety = check(logs, observation, claims);
+    let Some((_, longest)) = logs.iter().max_by_key(|(_, log)| log.delivered()) else { return Ok(safety) };
+    let lacks = |log: &AppliedLog| claims.acknowledged.difference(log.ids()).any(|id| !log.is_read(id));
+    let is_behind = |log: &AppliedLog| {
+        let is_beginning =
+            log.last_slot() < longest.last_slot() && log.ids().difference(longest.ids()).next().is_none();
+        log.order() == Order::Total && is_beginning && lacks(log)
+    };
+    let behind: Vec<_> = logs.iter().filter(|(_, log)| is_behind(log)).collect();
+    match behind.first() {
+        Some((id, log)) if behind.len() == safety.violations.len() => Err(format!(
+            "replica {id} is behind and makes no progress: it applied {} of {} commands",
+            log.delivered(),
+            longest.delivered()
+        )),
+        _ => Ok(safety),
+    }
 }
 
 /// The first replica that stopped by itself, such as one whose disk is full, and why.
@@ -240,6 +296,23 @@ mod tests {
         assert_eq!(found(1).violations, [""; 0]);
         let lost = found(0);
         assert_eq!((lost.lost, lost.violations.len()), (1, 1), "{lost:?}");
+    }
+
+    #[test]
+    fn a_replica_that_only_lacks_the_end_is_behind_and_one_with_a_gap_is_unsafe() {
+        let claims = Claims { submitted: 4, acknowledged: (0..3).map(CommandId).collect() };
+        let verdict = |whole: &[(u64, u64)], other: &[(u64, u64)]| {
+            let logs = [(ReplicaId(0), log(whole)), (ReplicaId(1), log(other))];
+            check_unless_behind(&logs, &Observation::default(), &claims).map(|safety| safety.lost)
+        };
+        let all = [(1, 0), (2, 1), (3, 2)];
+        assert_eq!(verdict(&all, &all), Ok(0));
+        assert_eq!(
+            verdict(&all, &all[..1]),
+            Err("replica 1 is behind and makes no progress: it applied 1 of 3 commands".into())
+        );
+        assert_eq!(verdict(&all, &[(1, 0), (3, 2)]), Ok(1));
+        assert_eq!(verdict(&all[..2], &all[..1]), Ok(2), "no replica has the last command");
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub fn survey_hosts(
     // A host may have none of the servers yet, but libraries are part of this program.
     let known = suite.all().iter().find(|one| !is_server(&*one.protocol)).or(suite.all().first());
     let question = json!({ "part": "host", "protocol": known.map(|one| &one.name) }).to_string();
-    survey(&hosts::of(place)?, &asked(question), folder, lasts)
+    survey(&hosts::of(place, None)?, &asked(question), folder, lasts)
 }
 
 /// One replica, as a child is asked to run it.

@@ -5,17 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::scenario::{
-    ExactPlan, FaultConfig, FaultPlan, Measure, Scenario, Sweep, VirtualFaultPlan,
-};
+use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of, work_of};
+use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, Sweep, TransportKind};
 use protocol_core::{
     Descriptor, LaunchError, Operation, Protocol, Settings, SimulationSpec, check_payload, check_size,
 };
 use thiserror::Error;
 
-use crate::pair::{Limits, Pair};
-use crate::place::{Place, protocol_at, with_network_for};
-use crate::reading::ways_of_reading;
+use crate::pair::{Job, Limits, Pair};
+use crate::place::{Place, protocol_at};
+use crate::reading::{Reading, ways_of_reading};
 
 /// A protocol as it is registered.
 #[derive(Clone)]
@@ -80,7 +79,54 @@ const HALF: f64 = 50.0;
 pub struct Suite {
     registered: Vec<Registration>,
     /// The same protocols at other places, and in each way of reading; found by name only.
-    elsewhere: Vec<Registration>,
+    variants: Vec<Variant>,
+}
+
+/// A protocol in one way of reading, at one place, or both.
+#[derive(Clone)]
+struct Variant {
+    registration: Registration,
+    /// The name under which the protocol was registered.
+    base: String,
+    /// The protocol as it runs in this process.
+    here: Arc<dyn Protocol>,
+    way: Option<Reading>,
+    place: Option<Place>,
+}
+
+impl Variant {
+    fn new(base: &Registration, way: Option<&Reading>, place: Option<Place>) -> Variant {
+        let mut variant = Variant {
+            registration: base.clone(),
+            base: base.name.clone(),
+            here: base.protocol.clone(),
+            way: way.cloned(),
+            place,
+        };
+        let name = variant.name_here();
+        variant.registration.name = place.map_or(name.clone(), |place| place.name_of(&name));
+        variant.registration.settings.extend(way.iter().flat_map(|way| way.with_reads(HALF)));
+        variant.move_to(None);
+        variant
+    }
+
+    fn name_here(&self) -> String {
+        self.way.as_ref().map_or(self.base.clone(), |way| way.name_of(&self.base))
+    }
+
+    /// Has its replicas run at its place, on these hosts.
+    fn move_to(&mut self, hosts: Option<&str>) {
+        if let Some(place) = self.place {
+            self.registration.protocol =
+                protocol_at(place, hosts.map(String::from), &self.name_here(), &self.here);
+        }
+    }
+
+    /// Whether settings for `other` hold for this one too.
+    fn is_covered_by(&self, other: &Variant) -> bool {
+        let same_way = other.way.is_none() || other.way == self.way;
+        self.base == other.base && same_way && other.place.is_none_or(|place| self.place == Some(place))
+    }
 }
 
 impl Suite {
@@ -108,23 +154,11 @@ impl Suite {
         Settings::checked(settings.clone(), &protocol.descriptor())?;
         let registration =
             Registration { name: name.into(), protocol, settings, microbenchmarks: Vec::new() };
-        let reading: Vec<Registration> = ways_of_reading(&registration.protocol.descriptor())
-            .into_iter()
-            .map(|way| {
-                let settings =
-                    registration.settings.clone().into_iter().chain(way.with_reads(HALF)).collect();
-                Registration { name: way.name_of(name), settings, ..registration.clone() }
-            })
-            .collect();
-        for one in [&registration].into_iter().chain(&reading) {
-            self.elsewhere.extend(Place::ALL.iter().map(|place| Registration {
-                name: place.name_of(&one.name),
-                protocol: protocol_at(*place, &one.name, &one.protocol),
-                settings: one.settings.clone(),
-                microbenchmarks: Vec::new(),
-            }));
+        let ways = ways_of_reading(&registration.protocol.descriptor());
+        for way in [None].into_iter().chain(ways.iter().map(Some)) {
+            let places = [None].into_iter().chain(Place::ALL.map(Some));
+            self.variants.extend(places.map(|place| Variant::new(&registration, way, place)));
         }
-        self.elsewhere.extend(reading);
         self.registered.push(registration);
         Ok(self)
     }
@@ -133,7 +167,11 @@ impl Suite {
     pub fn knowing(mut self, name: &str, protocol: impl Protocol + 'static) -> Suite {
         let (name, protocol) = (name.to_string(), Arc::new(protocol));
         let (settings, microbenchmarks) = (BTreeMap::new(), Vec::new());
-        self.elsewhere.push(Registration { name, protocol, settings, microbenchmarks });
+        self.variants.push(Variant::new(
+            &Registration { name, protocol, settings, microbenchmarks },
+            None,
+            None,
+        ));
         self
     }
 
@@ -156,7 +194,7 @@ impl Suite {
 
     /// One protocol, where its name says and reading as it says: `raft-rs`, `raft-rs@processes`, or `raft-rs:lease`.
     pub fn get(&self, name: &str) -> Result<&Registration, SuiteError> {
-        let mut all = self.registered.iter().chain(&self.elsewhere);
+        let mut all = self.registered.iter().chain(self.variants.iter().map(|variant| &variant.registration));
         all.find(|known| known.name == name).ok_or_else(|| self.unknown(name))
     }
 
@@ -164,6 +202,23 @@ impl Suite {
     pub fn at(&self, place: Place) -> Result<Suite, SuiteError> {
         let names: Vec<String> = self.registered.iter().map(|one| place.name_of(&one.name)).collect();
         self.select(&names)
+    }
+
+    /// The same protocols, whose replicas run on these hosts where their place takes a list.
+    pub(crate) fn on_hosts(mut self, hosts: Option<&str>) -> Suite {
+        for variant in self.variants.iter_mut().filter(|variant| hosts.is_some() && variant.place.is_some()) {
+            variant.move_to(hosts);
+            let same = self.registered.iter_mut().filter(|one| one.name == variant.registration.name);
+            same.for_each(|one| one.protocol = variant.registration.protocol.clone());
+        }
+        self
+    }
+
+    fn variant(&self, name: &str) -> Result<&Variant, SuiteError> {
+        self.variants
+            .iter()
+            .find(|variant| variant.registration.name == name)
+            .ok_or_else(|| self.unknown(name))
     }
 
     fn unknown(&self, name: &str) -> SuiteError {
@@ -177,14 +232,13 @@ impl Suite {
             return Ok(self.clone());
         }
         let registered = names.iter().map(|name| self.get(name).cloned()).collect::<Result<_, _>>()?;
-        Ok(Suite { registered, elsewhere: self.elsewhere.clone() })
+        Ok(Suite { registered, variants: self.variants.clone() })
     }
 
     /// Changes settings of every protocol; each must have all of them.
     pub fn with_settings(mut self, settings: &BTreeMap<String, f64>) -> Result<Suite, SuiteError> {
-        for registration in &mut self.registered {
-            registration.settings.extend(settings.clone());
-            Settings::checked(registration.settings.clone(), &registration.protocol.descriptor())?;
+        for registration in self.registered.clone() {
+            self.set(&registration.name, settings)?;
         }
         Ok(self)
     }
@@ -192,19 +246,16 @@ impl Suite {
     /// The protocols that can read, each once for [every way](ways_of_reading) in which it does, as `raft-rs:lease`, with
     /// this share of their commands read.
     pub fn reading(&self, percent: f64) -> Result<Suite, SuiteError> {
-        let mut reading = Suite { registered: Vec::new(), elsewhere: self.elsewhere.clone() };
+        let mut reading = Suite { registered: Vec::new(), variants: self.variants.clone() };
         for known in &self.registered {
-            let descriptor = known.protocol.descriptor();
-            let ways = ways_of_reading(&descriptor);
-            let asked_for = ways.iter().position(|way| way.is_of(&known.name));
-            for way in asked_for.map_or(&ways[..], |asked| &ways[asked..=asked]) {
-                let mut one = match asked_for {
-                    Some(_) => known.clone(),
-                    None => self.get(&way.name_of(&known.name))?.clone(),
-                };
-                one.settings = known.settings.clone();
+            let asked = self.variant(&known.name)?;
+            for variant in
+                self.variants.iter().filter(|one| one.is_covered_by(asked) && one.place == asked.place)
+            {
+                let Some(way) = &variant.way else { continue };
+                let mut one = variant.registration.clone();
                 one.settings.extend(way.with_reads(percent));
-                Settings::checked(one.settings.clone(), &descriptor)?;
+                Settings::checked(one.settings.clone(), &one.protocol.descriptor())?;
                 reading.registered.push(one);
             }
         }
@@ -217,15 +268,31 @@ impl Suite {
         Ok(reading)
     }
 
-    /// Changes settings of one protocol.
+    /// Changes settings of one protocol, at every place and in every way of reading that its name leaves open.
     pub fn set(&mut self, name: &str, settings: &BTreeMap<String, f64>) -> Result<&mut Self, SuiteError> {
-        let index = self.registered.iter().position(|known| known.name == name);
-        let index = index.ok_or_else(|| self.unknown(name))?;
-        let registration = &mut self.registered[index];
-        let mut all = registration.settings.clone();
+        let asked = self.variant(name)?.clone();
+        let mut all = self.get(name)?.settings.clone();
         all.extend(settings.clone());
-        Settings::checked(all.clone(), &registration.protocol.descriptor())?;
-        registration.settings = all;
+        Settings::checked(all, &asked.registration.protocol.descriptor())?;
+        let mut of_way = asked.way.iter().flat_map(|way| &way.settings);
+        if let Some((flag, _)) =
+            of_way.find(|(flag, value)| settings.get(*flag).is_some_and(|set| set != *value))
+        {
+            let why = format!(
+                "{flag}: {name} reads as its name says: leave the setting out, or name `{}`",
+                asked.base
+            );
+            return Err(LaunchError::Settings(why).into());
+        }
+        for Variant { registration, way, .. } in
+            self.variants.iter_mut().filter(|one| one.is_covered_by(&asked))
+        {
+            let name = registration.name.clone();
+            for one in self.registered.iter_mut().filter(|one| one.name == name).chain([registration]) {
+                one.settings.extend(settings.clone());
+                one.settings.extend(way.iter().flat_map(|way| way.settings.clone()));
+            }
+        }
         Ok(self)
     }
 
@@ -233,19 +300,9 @@ impl Suite {
     /// scenario's cluster gets the next larger one that it can, and its results say so. What is larger than
     /// any, and commands that are too large, are refused before anything runs.
     pub fn pairs(&self, scenarios: &[Scenario], limits: Limits) -> Result<Vec<Pair>, SuiteError> {
-        let mut pairs = Vec::with_capacity(scenarios.len() * self.registered.len());
-        for scenario in scenarios {
-            for registration in &self.registered {
-                let protocol = registration.protocol.descriptor();
-                let pair = registration.pair(scenario, limits);
-                sizes(&pair.scenario).into_iter().try_for_each(|replicas| check_size(&protocol, replicas))?;
-                check_payload(&protocol, scenario.payload_bytes)
-                    .map_err(|source| SuiteError::Payload { scenario: scenario.name.clone(), source })?;
-                pair.check_settings()?;
-                pairs.push(pair);
-            }
-        }
-        Ok(pairs)
+        let plans: Vec<Plan> = scenarios.iter().cloned().map(Plan::from).collect();
+        let all = plans.iter().flat_map(|plan| self.registered.iter().map(move |one| (plan, one)));
+        all.map(|(plan, one)| Ok(checked_job(one, plan, limits)?.pair)).collect()
     }
 
     /// Which sizes of scenarios are left out because they are too large for a protocol, a line each.
@@ -254,8 +311,10 @@ impl Suite {
         for (scenario, one) in scenarios.iter().flat_map(|one| self.registered.iter().map(move |r| (one, r)))
         {
             let protocol = one.protocol.descriptor();
-            let (fit, too_large): (Vec<usize>, Vec<usize>) =
-                sizes(scenario).into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
+            let (fit, too_large): (Vec<usize>, Vec<usize>) = work_of(scenario)
+                .sizes(scenario)
+                .into_iter()
+                .partition(|&size| protocol.fits(protocol.size_for(size)));
             let too_large: Vec<String> = too_large.iter().map(usize::to_string).collect();
             if !fit.is_empty() && !too_large.is_empty() {
                 let (name, most) = (&one.name, protocol.cluster_sizes.1);
@@ -288,57 +347,62 @@ impl Registration {
 
     /// The protocol under a scenario, whose clusters grow to the sizes that it can have.
     pub fn pair(&self, scenario: &Scenario, limits: Limits) -> Pair {
-        Pair {
-            name: self.name.clone(),
-            protocol: self.protocol.clone(),
-            scenario: with_network_for(
-                &self.name,
-                with_sizes_for(&self.protocol.descriptor(), scenario.clone()),
-            ),
-            settings: self.settings.clone(),
-            limits: limits.for_start_of(self.protocol.slowest_start()),
-        }
+        job_of(self, &scenario.clone().into(), limits).pair
     }
 }
 
-/// The scenario with every cluster as large as the protocol needs it, and none twice for it. Of several sizes those
-/// are left out that are too large for it. No replicas at all stay none, which is a mistake.
-fn with_sizes_for(protocol: &Descriptor, mut scenario: Scenario) -> Scenario {
+/// A protocol under a plan, whose clusters grow to the sizes that the protocol can have.
+#[doc(hidden)]
+pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
+    let Plan { mut scenario, work, placement, .. } = with_sizes_for(&one.protocol.descriptor(), plan.clone());
+    let own = placement_of(&one.name);
+    let placement = Where {
+        place: own.place,
+        hosts: placement.hosts.or(own.hosts),
+        generators: placement.generators.or(own.generators),
+    };
+    // Processes have no channels between them.
+    if placement.place.is_some() && !scenario.measure.is_virtual() {
+        scenario.network.kind = TransportKind::Tcp;
+    }
+    let limits = limits.for_start_of(one.protocol.slowest_start());
+    let (name, protocol, settings) = (one.name.clone(), one.protocol.clone(), one.settings.clone());
+    Job { pair: Pair { name, protocol, scenario, settings, limits }, work, placement }
+}
+
+/// The same, unless the protocol can't have the plan's sizes, payloads or settings.
+pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Result<Job, SuiteError> {
+    let (protocol, job) = (one.protocol.descriptor(), job_of(one, plan, limits));
+    let scenario = &job.pair.scenario;
+    job.work.sizes(scenario).into_iter().try_for_each(|replicas| check_size(&protocol, replicas))?;
+    check_payload(&protocol, scenario.payload_bytes)
+        .map_err(|source| SuiteError::Payload { scenario: scenario.name.clone(), source })?;
+    job.pair.check_settings()?;
+    Ok(job)
+}
+
+/// The plan with every cluster as large as the protocol needs it, and no size twice. Where there are several sizes, those
+/// that are too large are left out. No replicas at all stay none, which is a mistake.
+fn with_sizes_for(protocol: &Descriptor, mut plan: Plan) -> Plan {
     let raise = |size: &mut usize| *size = if *size == 0 { 0 } else { protocol.size_for(*size) };
-    raise(&mut scenario.replicas);
-    match &mut scenario.measure {
-        Measure::Scalability(Sweep { replicas, .. }) | Measure::Exact(ExactPlan { replicas, .. }) => {
-            replicas.iter_mut().for_each(raise);
-            replicas.dedup();
-            if replicas.iter().any(|&size| protocol.fits(size)) {
-                replicas.retain(|&size| size == 0 || protocol.fits(size));
-            }
+    let fits = |size: usize| size == 0 || protocol.fits(size);
+    raise(&mut plan.scenario.replicas);
+    if let Measure::Scalability(Sweep { replicas, .. }) | Measure::Exact(ExactPlan { replicas, .. }) =
+        &mut plan.scenario.measure
+    {
+        replicas.iter_mut().for_each(raise);
+        replicas.dedup();
+        if replicas.iter().any(|&size| protocol.fits(size)) {
+            replicas.retain(|&size| fits(size));
         }
-        Measure::FaultTolerance(FaultPlan { faults, .. })
-        | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. }) => {
-            faults.iter_mut().filter_map(|fault| fault.replicas.as_mut()).for_each(raise);
-            let fits =
-                |fault: &FaultConfig| fault.replicas.is_none_or(|size| size == 0 || protocol.fits(size));
-            if faults.iter().any(fits) {
-                faults.retain(fits);
-            }
-        }
-        _ => {}
     }
-    scenario
-}
-
-/// Sizes of all clusters that a scenario launches.
-pub(crate) fn sizes(scenario: &Scenario) -> Vec<usize> {
-    match &scenario.measure {
-        Measure::Scalability(sweep) => sweep.replicas.clone(),
-        Measure::Exact(plan) => plan.replicas.clone(),
-        Measure::FaultTolerance(FaultPlan { faults, .. })
-        | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. })
-            if !faults.is_empty() =>
-        {
-            faults.iter().map(|fault| fault.replicas.unwrap_or(scenario.replicas)).collect()
+    let mut work = plan.work.clone();
+    if let Work::Events { faults, .. } = &mut work {
+        faults.iter_mut().filter_map(|event| event.replicas.as_mut()).for_each(raise);
+        let fits = |event: &Event| event.replicas.is_none_or(fits);
+        if faults.iter().any(fits) {
+            faults.retain(fits);
         }
-        _ => vec![scenario.replicas],
     }
+    plan.with_work(work)
 }

@@ -1,12 +1,13 @@
 //! Filters that match nothing. A slip such as `raft_rs` for `raft-rs` must not look like a run in which all is well.
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Measure, Scenario};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use protocol_core::Order;
 
-use super::{BenchArgs, COMMIT_CLIENTS, Closed, closed, configured_scenarios};
+use super::{BenchArgs, COMMIT_CLIENTS, Closed, closed, configured_plans};
 use crate::call::targets::{Others, other_targets};
 
 /// The exit code of a target in which nothing matches, which is then said; none where something does, or where nothing has
@@ -14,11 +15,13 @@ use crate::call::targets::{Others, other_targets};
 pub(super) fn without_match(
     args: &BenchArgs,
     suite: &Suite,
-    scenarios: &[Scenario],
+    plans: &[(&Plan, Suite)],
     loops: Closed,
 ) -> Option<u8> {
     let pattern = asked(args)?;
-    if ids(args, suite, scenarios, loops).iter().any(|id| args.wants(id)) {
+    let mut all =
+        plans.iter().flat_map(|(plan, suite)| ids(args, suite, std::slice::from_ref(&plan.scenario), loops));
+    if all.any(|id| args.wants(&id)) {
         return None;
     }
     match other_targets() {
@@ -82,7 +85,8 @@ fn ids(args: &BenchArgs, suite: &Suite, scenarios: &[Scenario], loops: Closed) -
 
 /// Whether any target of these scenarios would have a match.
 fn matches_elsewhere(args: &BenchArgs, suite: &Suite) -> bool {
-    let scenarios = configured_scenarios().unwrap_or_default();
+    let plans = configured_plans().map(|file| file.all).unwrap_or_default();
+    let scenarios: Vec<Scenario> = plans.into_iter().map(|plan| plan.scenario).collect();
     let commit = [Scenario::named("commit")];
     let all = [
         ids(args, suite, &scenarios, Closed::Scenario),

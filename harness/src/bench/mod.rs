@@ -24,13 +24,15 @@ use aside::Aside;
 use closed::ClosedLoops;
 use consensus_bench_data::caller::folder_of_caller;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_USAGE, exit_code_of};
+use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, Measure, Scenario, ScenarioError};
 use consensus_bench_gate::answer::take_over;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
+use consensus_bench_run::job::{Admission, job_of, suite_for};
 use consensus_bench_run::run::Limits;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_table::fit_terminal;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, Criterion, PlottingBackend};
@@ -56,7 +58,7 @@ pub fn commit(suite: &Suite) -> ExitCode {
         return code;
     }
     match commit_scenario() {
-        Ok(scenario) => target("commit", suite, &[scenario], Closed::Only(&COMMIT_CLIENTS)),
+        Ok(scenario) => target("commit", suite, &[scenario.into()], Closed::Only(&COMMIT_CLIENTS)),
         Err(error) => usage(&error),
     }
 }
@@ -85,11 +87,9 @@ pub fn scenarios(names: &[&str], suite: &Suite) -> ExitCode {
     if let Some(code) = take_over(suite) {
         return code;
     }
-    let find = |all: Vec<Scenario>| -> Result<Vec<Scenario>, ScenarioError> {
-        names.iter().map(|name| scenario::find(&all, name).cloned()).collect()
-    };
-    match configured_scenarios().and_then(find) {
-        Ok(scenarios) => target(names.first().unwrap_or(&"scenarios"), suite, &scenarios, Closed::Scenario),
+    let take = |file: Plans| names.iter().map(|name| file.take(name)).collect::<Result<Vec<_>, _>>();
+    match configured_plans().and_then(take) {
+        Ok(plans) => target(names.first().unwrap_or(&"scenarios"), suite, &plans, Closed::Scenario),
         Err(error) => usage(&error),
     }
 }
@@ -132,11 +132,11 @@ pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     if let Some(code) = take_over(suite) {
         return code;
     }
-    let latency = configured_scenarios().and_then(|all| scenario::find(&all, "latency").cloned());
-    match (latency, suite.reading(percent)) {
-        (Ok(latency), Ok(reading)) => target("reads", &reading, &[latency], Closed::Nothing),
-        (Err(error), _) => usage(&error),
-        (_, Err(error)) => usage(&error),
+    match configured_plans().and_then(|file| file.take("latency")) {
+        Ok(latency) => {
+            target("reads", suite, &[Plan { read_percent: Some(percent), ..latency }], Closed::Nothing)
+        }
+        Err(error) => usage(&error),
     }
 }
 
@@ -145,8 +145,8 @@ pub fn comprehensive(suite: &Suite) -> ExitCode {
     if let Some(code) = take_over(suite) {
         return code;
     }
-    match configured_scenarios() {
-        Ok(scenarios) => target("comprehensive", suite, &scenarios, Closed::Nothing),
+    match configured_plans() {
+        Ok(file) => target("comprehensive", suite, &file.take_all(), Closed::Nothing),
         Err(error) => usage(&error),
     }
 }
@@ -177,10 +177,10 @@ fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criter
     defaults(criterion).configure_from_args()
 }
 
-fn configured_scenarios() -> Result<Vec<Scenario>, ScenarioError> {
+fn configured_plans() -> Result<Plans, ScenarioError> {
     match std::env::var_os(FILE_VARIABLE) {
-        Some(path) => scenario::read(&from_caller(path.into())),
-        None => scenario::profile(
+        Some(path) => Plans::read(&from_caller(path.into())),
+        None => Plans::of_profile(
             &std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| scenario::usual_profile().into()),
         ),
     }
@@ -203,7 +203,7 @@ enum Closed {
     Only(&'static [usize]),
 }
 
-fn target(label: &str, suite: &Suite, scenarios: &[Scenario], closed_loops: Closed) -> ExitCode {
+fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> ExitCode {
     // First, because it ends the process with an explanation when a flag is wrong.
     let criterion = criterion();
     fit_terminal();
@@ -211,7 +211,15 @@ fn target(label: &str, suite: &Suite, scenarios: &[Scenario], closed_loops: Clos
     if let Err(error) = interrupt::listen() {
         eprintln!("Ctrl-C will lose results: {error}");
     }
-    if let Some(code) = matching::without_match(&args, suite, scenarios, closed_loops) {
+    let suites = match plans
+        .iter()
+        .map(|plan| Ok((plan, suite_for(suite, plan)?)))
+        .collect::<Result<Vec<_>, SuiteError>>()
+    {
+        Ok(suites) => suites,
+        Err(error) => return usage(&error),
+    };
+    if let Some(code) = matching::without_match(&args, suite, &suites, closed_loops) {
         return ExitCode::from(code);
     }
     let measures = !matches!(closed_loops, Closed::Only(_));
@@ -230,7 +238,8 @@ fn target(label: &str, suite: &Suite, scenarios: &[Scenario], closed_loops: Clos
         return failed(&missing, EXIT_BASELINE);
     }
     let mut loops = ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, manner };
-    for scenario in scenarios {
+    for (plan, suite) in &suites {
+        let scenario = &plan.scenario;
         let own_clients = [scenario.clients];
         let clients = match closed_loops {
             Closed::Only(clients) => clients,
@@ -241,7 +250,7 @@ fn target(label: &str, suite: &Suite, scenarios: &[Scenario], closed_loops: Clos
             loops.run(&mut session, suite, scenario, clients);
         }
         if measures {
-            open(&mut session, &args, suite, scenario);
+            open(&mut session, &args, suite, plan);
         }
     }
     if closed_loops != Closed::Nothing {
@@ -269,20 +278,20 @@ fn session_options(
     })
 }
 
-fn open(session: &mut Session, args: &BenchArgs, suite: &Suite, scenario: &Scenario) {
+fn open(session: &mut Session, args: &BenchArgs, suite: &Suite, plan: &Plan) {
     if args.profile {
         return;
     }
-    let scenario = if args.test { scenario.brief() } else { scenario.clone() };
+    let plan = if args.test { plan.brief() } else { plan.clone() };
     let of_protocol = |protocol: &Registration| {
-        let pair = protocol.pair(&scenario, Limits::default());
-        (format!("{}/{}", pair.id(), scenario.measure.id()), pair)
+        let job = job_of(protocol, &plan, Limits::default());
+        (format!("{}/{}", job.pair.id(), plan.scenario.measure.id()), job)
     };
     let wanted = suite.all().iter().map(of_protocol).filter(|(id, _)| args.wants(id));
     if args.list {
         wanted.for_each(|(id, _)| println!("{id}: benchmark"));
     } else {
-        session.run_compared(&wanted.collect::<Vec<_>>());
+        session.run_compared(&Admission::of(wanted, session.home()));
     }
 }
 

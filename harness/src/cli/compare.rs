@@ -16,6 +16,7 @@ use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
 use super::{Format, budget, step_line, store};
+use crate::session::other_work::refuse_other_work;
 
 #[derive(Args)]
 pub(super) struct Compare {
@@ -59,7 +60,8 @@ impl Compare {
         let line = step_line();
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
         let how = Rematch { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
-        let judged = compare_side_by_side(
+        let plans = (store.plans(&self.a)?, store.plans(&self.b)?);
+        let mut judged = compare_side_by_side(
             Side { recorded: &a, reference: Some(&self.a) },
             Side { recorded: &b, reference: Some(&self.b) },
             &how,
@@ -67,6 +69,7 @@ impl Compare {
             |step| line.set_message(step.to_string()),
         )?;
         line.finish_and_clear();
+        refuse_other_work(&mut judged, (&a, &plans.0), (&b, &plans.1));
         match self.format {
             Format::Text => say!("{}", judged.shown(self.all)),
             Format::Json => say!("{}", serde_json::to_string_pretty(&judged)?),

@@ -18,7 +18,7 @@ pub(super) fn list(
     source: &Source,
     format: Format,
 ) -> Result<u8, Failure> {
-    let scenarios = source.scenarios()?;
+    let scenarios = Vec::from_iter(source.plans()?.all.into_iter().map(|plan| plan.scenario));
     let names = unless_all(protocols, |name| suite.get(name).is_ok());
     let named = suite.select(names)?;
     match format {

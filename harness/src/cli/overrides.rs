@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use consensus_bench_data::scenario::{Measure, Scenario, StorageConfig, TransportKind};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{Measure, StorageConfig, TransportKind};
 use consensus_bench_run::run::Pair;
 
 use super::failure::Failure;
@@ -46,7 +47,18 @@ fn speed(text: &str) -> Result<f64, String> {
 }
 
 impl Overrides {
-    pub(super) fn apply(&self, scenario: &mut Scenario) {
+    pub(super) fn apply(&self, plan: &mut Plan) {
+        if let Some(cycles) = self.cycles {
+            repeat_events(plan, cycles as usize);
+        }
+        match self.size.map(|size| plan.resized(size)) {
+            Some(Some(sized)) => *plan = sized,
+            Some(None) => {
+                eprintln!("{}: it has no state and no groups, so --size changes nothing", plan.scenario.name)
+            }
+            None => {}
+        }
+        let scenario = &mut plan.scenario;
         let network = &mut scenario.network;
         network.kind = self.network.unwrap_or(network.kind);
         network.delay_ms = self.delay_ms.unwrap_or(network.delay_ms);
@@ -62,16 +74,6 @@ impl Overrides {
             }
         }
         scenario.seed = self.seed.unwrap_or(scenario.seed);
-        if let Some(cycles) = self.cycles {
-            repeat_faults(scenario, cycles as usize);
-        }
-        match self.size.map(|size| scenario.with_size(size)) {
-            Some(Some(sized)) => *scenario = sized,
-            Some(None) => {
-                eprintln!("{}: it has no state and no groups, so --size changes nothing", scenario.name)
-            }
-            None => {}
-        }
         if self.speed.is_some() && scenario.phases.is_empty() {
             eprintln!("{}: it has no phases, so --speed changes nothing", scenario.name);
         }
@@ -87,8 +89,9 @@ impl Overrides {
     }
 
     /// Refuses flags that change nothing for any of these, and says it of those for which they don't.
-    pub(super) fn check(&self, pairs: &[Pair]) -> Result<(), Failure> {
-        let of_pair = |pair: &Pair| Some(format!("{}: {}", pair.name, self.idle(pair)?));
+    pub(super) fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
+        let pairs = Vec::from_iter(pairs);
+        let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.idle(pair)?));
         let idle: Vec<String> = pairs.iter().filter_map(of_pair).collect();
         match idle.first() {
             Some(first) if idle.len() == pairs.len() => Err(Failure::usage(first)),
@@ -134,21 +137,23 @@ impl Overrides {
     }
 }
 
-/// Every fault as often, also one that has its own number.
-fn repeat_faults(scenario: &mut Scenario, cycles: usize) {
-    match &mut scenario.measure {
-        Measure::FaultTolerance(plan) => {
-            plan.cycles = cycles;
-            plan.faults.iter_mut().for_each(|fault| fault.cycles = None);
-        }
-        Measure::VirtualFaultTolerance(plan) => plan.seeds = cycles,
-        _ => eprintln!("{}: it has no faults, so --cycles changes nothing", scenario.name),
+/// Every event as often, also one that has its own number.
+fn repeat_events(plan: &mut Plan, cycles: usize) {
+    match &mut plan.scenario.measure {
+        Measure::FaultTolerance(measure) => measure.cycles = cycles,
+        Measure::VirtualFaultTolerance(measure) => measure.seeds = cycles,
+        _ => eprintln!("{}: it has no faults, so --cycles changes nothing", plan.scenario.name),
     }
+    let mut work = plan.work.clone();
+    if let Work::Events { faults, .. } = &mut work {
+        faults.iter_mut().for_each(|event| event.cycles = None);
+    }
+    *plan = plan.clone().with_work(work);
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::scenario::parse;
+    use consensus_bench_data::plan::Plans;
 
     use super::*;
 
@@ -157,15 +162,11 @@ mod tests {
         let text = "[[scenario]]\nname = \"faults\"\n[scenario.measure]\nkind = \"KIND\"\n\
                     [[scenario.measure.fault]]\nkind = \"cut\"\ntarget = \"leader\"\n";
         let cycles_of = |kind: &str, own: &str| {
-            let mut scenario = parse("test", &(text.replace("KIND", kind) + own)).unwrap().remove(0);
-            Overrides { cycles: Some(2), ..Overrides::default() }.apply(&mut scenario);
-            match scenario.measure {
-                Measure::FaultTolerance(plan) => (plan.cycles, plan.faults[0].cycles),
-                Measure::VirtualFaultTolerance(plan) => (plan.seeds, None),
-                other => panic!("{other:?}"),
-            }
+            let mut plan = Plans::parse("test", &(text.replace("KIND", kind) + own)).unwrap().all.remove(0);
+            Overrides { cycles: Some(2), ..Overrides::default() }.apply(&mut plan);
+            plan.work.episodes(&plan.scenario)[0].repeats
         };
-        assert_eq!(cycles_of("fault_tolerance", "cycles = 9\n"), (2, None));
-        assert_eq!(cycles_of("virtual_fault_tolerance", ""), (2, None));
+        assert_eq!(cycles_of("fault_tolerance", "cycles = 9\n"), 2);
+        assert_eq!(cycles_of("virtual_fault_tolerance", ""), 2);
     }
 }

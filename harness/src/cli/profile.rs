@@ -8,7 +8,8 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{say, with_own_command};
-use consensus_bench_data::scenario::{self, Place};
+use consensus_bench_data::plan::{Plan, placement_of};
+use consensus_bench_data::scenario::Place;
 use consensus_bench_data::store::git_commit;
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::{
@@ -18,12 +19,13 @@ use consensus_bench_profile::{
     profile_text, run_load, watch_load,
 };
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::run::Pair;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_study::subject::{at_its_own_size, beyond_one_load};
 use protocol_core::{Counters, MessageKind, Order, check_size};
 use serde::Serialize;
 
+use super::admit::single_job;
 use super::failure::Failure;
 use super::overrides::Overrides;
 use super::{Format, Source, settings, step_line, store};
@@ -80,6 +82,9 @@ struct MakeProfile {
     /// A tunable of the protocol, as NAME=VALUE; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE")]
     settings: Vec<String>,
+    /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
+    #[arg(long = "settings", value_name = "TOML")]
+    settings_file: Option<PathBuf>,
     /// Also profiles four times the clients, and then up to four more replicas, to find work that grows with them
     #[arg(long, conflicts_with_all = ["rate", "allocations"])]
     growth: bool,
@@ -151,22 +156,26 @@ impl MakeProfile {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
             return Err(Failure::usage(NOTHING));
         };
-        let (scenarios, at) = self.source.scenarios_with_place()?;
-        let mut scenario = scenario::find(&scenarios, scenario)?.clone();
-        Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut scenario);
-        scenario.check("command line")?;
+        let mut plan = self.source.plans()?.take(scenario)?;
+        Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut plan);
+        let scenario = &plan.scenario;
         if scenario.measure.is_virtual() {
             return Err(Failure::usage(format!(
                 "scenario `{}` runs in virtual time, where nothing takes real CPU time: profile another one",
                 scenario.name
             )));
         }
-        if let Some(why) = beyond_one_load(&scenario, "a profile") {
+        if let Some(why) = beyond_one_load(scenario, "a profile") {
             return Err(Failure::usage(format!("{}: {why}", scenario.name)));
         }
-        let suite = suite.select(std::slice::from_ref(protocol))?;
+        let suite = settings::applied(
+            suite,
+            std::slice::from_ref(protocol),
+            self.settings_file.as_deref(),
+            &self.settings,
+        )?;
         for one in suite.all() {
-            if let Some(remedy) = out_of_sight(one, at.place) {
+            if let Some(remedy) = out_of_sight(one, plan.placement.place) {
                 let why = "a profile samples this process only, and the replicas run in others";
                 return Err(Failure::usage(format!("{}: {why}: {remedy}", one.name)));
             }
@@ -174,10 +183,7 @@ impl MakeProfile {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
             }
         }
-        let suite = suite.with_settings(&settings::parse(&self.settings)?)?;
-        let mut pairs = suite.pairs(&[at_its_own_size(scenario)], Limits::default())?;
-        // One name selects one protocol.
-        pairs.pop().ok_or_else(|| Failure::usage(NOTHING))
+        Ok(single_job(&suite, Plan { scenario: at_its_own_size(plan.scenario), ..plan })?.pair)
     }
 
     /// The scenario's clients in a closed loop, unless something else is asked for or can't be had.
@@ -375,7 +381,7 @@ fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option
     if is_server(&*protocol.protocol) {
         return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
     }
-    if let Some(place) = Place::in_name(&protocol.name) {
+    if let Some(place) = placement_of(&protocol.name).place {
         let here = protocol.name.replace(&place.name_of(""), "");
         return Some(format!("profile `{here}`, which runs the same code in this process"));
     }

@@ -1,22 +1,27 @@
 //! `consensus-bench reproduce`: runs a receipt again, and says which of its numbers hold.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{printable, quoted, say};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::receipt::{Bounded, Checked, Expectation, Holds, Receipt, ReceiptRow};
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
-use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::job::{Admission, Job, jobs_of};
+use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::calibration::check_costs;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{NOTHING, count};
 
+use super::admit::{admit, estimate, time_of};
+use super::budget;
 use super::failure::Failure;
 use super::names::Trimmed;
 use crate::session::{Session, SessionOptions};
@@ -42,6 +47,9 @@ pub(super) struct Reproduce {
     /// Protocols to run, by name; by default all of the receipt
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
+    /// Refuses a receipt that takes longer than this, as in 30m or 3d
+    #[arg(long, value_name = "TIME", default_value = "2h")]
+    budget: String,
     /// Prints every number, not only ratios and counts that differ
     #[arg(long, short)]
     verbose: bool,
@@ -49,17 +57,21 @@ pub(super) struct Reproduce {
 
 impl Reproduce {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let claimed = self.chosen()?;
+        let mut claimed = self.chosen()?;
         let folder =
             tempfile::tempdir().map_err(|error| Failure::tool(format!("a temporary folder: {error}")))?;
-        let pairs = claimed.rows.iter().map(|row| self.pair(&claimed, row, suite, folder.path()));
-        let pairs = pairs.collect::<Result<Vec<Pair>, _>>()?;
-        check_costs(&pairs)?;
+        let jobs = claimed.rows.iter().map(|row| self.job(&claimed, row, suite, folder.path()));
+        let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
+        check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.pair.clone())))?;
+        // Older receipts have rows for what was not run.
+        let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());
+        claimed.rows.retain(|row| row.safety.submitted > 0 || is_admitted(row));
+        eprintln!("{}", estimate(&admission));
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose results: {error}");
         }
         let mut session = Session::start("reproduce", SessionOptions::default())?;
-        session.run_compared(&pairs.into_iter().map(|pair| (pair.id(), pair)).collect::<Vec<_>>());
+        session.run_compared(&admission);
         let mut found = Receipt::of(session.results());
         let ended = session.finish();
         if interrupt::requested() {
@@ -83,6 +95,21 @@ impl Reproduce {
         };
         say!("{verdict}");
         Ok(if ended == EXIT_OK { code } else { ended })
+    }
+
+    /// Refuses a receipt that does not fit this machine or the budget.
+    fn admit(&self, jobs: Vec<Job>) -> Result<Admission, Failure> {
+        let (admission, budget) = (admit(jobs)?, budget(&self.budget, Duration::ZERO)?);
+        if admission.exceeds_machine {
+            return Err(self.refused(&admission.refusals().join("; ")));
+        }
+        if time_of(&admission) > budget {
+            let (needs, budget) = (estimate(&admission), &self.budget);
+            return Err(self.refused(&format!(
+                "{needs}, and `--budget` is {budget}: raise it, or choose with --protocol"
+            )));
+        }
+        Ok(admission)
     }
 
     /// The receipt, with the rows that were asked for.
@@ -120,13 +147,7 @@ impl Reproduce {
     }
 
     /// What a row ran. A receipt is a stranger's file: it runs no command and names no file of this machine.
-    fn pair(
-        &self,
-        receipt: &Receipt,
-        row: &ReceiptRow,
-        suite: &Suite,
-        folder: &Path,
-    ) -> Result<Pair, Failure> {
+    fn job(&self, receipt: &Receipt, row: &ReceiptRow, suite: &Suite, folder: &Path) -> Result<Job, Failure> {
         let mut scenario = row.scenario.clone();
         if !scenario.hooks.is_empty() {
             return Err(self.refused("it has hooks, which `receipt` never writes; ask for the original"));
@@ -143,7 +164,9 @@ impl Reproduce {
             write_atomically(&path, text.as_bytes())?;
             *name = path.display().to_string();
         }
-        scenario.check(&self.file.display().to_string())?;
+        let plan = Plan::from(scenario);
+        let plan = row.plan.clone().map_or(plan.clone(), |work| plan.with_work(work));
+        plan.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
             let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());
             let suite = match PROGRAMS.iter().find(|program| made_by.is_some_and(|name| name == **program)) {
@@ -152,8 +175,9 @@ impl Reproduce {
             };
             self.refused(&format!("{error}. Reproduce it with {suite}, or choose other rows with --protocol"))
         })?;
-        let pair = one.with_settings(&row.settings)?.pairs(&[scenario], Limits::default())?.remove(0);
-        Ok(Pair { settings: row.settings.clone(), ..pair })
+        let mut job = jobs_of(&one.with_settings(&row.settings)?, &[plan], Limits::default())?.remove(0);
+        job.pair.settings = row.settings.clone();
+        Ok(job)
     }
 
     fn refused(&self, why: &str) -> Failure {

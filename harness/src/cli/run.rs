@@ -4,20 +4,22 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::scenario::{self, Scenario, Where};
+use consensus_bench_data::plan::{Plan, Where};
 use consensus_bench_history::Retention;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
-use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair, generators, use_generators};
+use consensus_bench_run::job::{Job, jobs_of, suite_for};
+use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_study::calibration::check_costs;
 use protocol_core::check_size;
 
+use super::admit::{admit, estimate};
 use super::failure::Failure;
 use super::names::{Trimmed, unless_all};
 use super::overrides::Overrides;
 use super::{Format, Source, history, live, settings};
-use crate::place::{Place, is_server, use_hosts};
+use crate::place::Place;
 use crate::session::{Baselines, Report, Session, SessionOptions};
 
 #[derive(Args)]
@@ -44,7 +46,7 @@ pub(super) struct Run {
     /// A tunable of the protocols, as NAME=VALUE; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE")]
     settings: Vec<String>,
-    /// Has this share of the commands read, in percent: protocols that can read, in each of their ways
+    /// Percentage of requests that are reads; runs each protocol that can read in each of its ways
     #[arg(long, value_name = "PERCENT")]
     reads: Option<f64>,
     /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
@@ -87,46 +89,10 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let suite = match &self.settings_file {
-            Some(path) => settings::from_file(suite, path)?,
-            None => suite.clone(),
-        };
-        let (scenarios, at) = self.chosen_scenarios()?;
-        let hosts = self.hosts.as_ref().or(at.hosts.as_ref());
-        if let Some(hosts) = hosts {
-            use_hosts(hosts);
-        }
-        if let Some(generators) = self.generators.or(at.generators) {
-            use_generators(generators);
-        }
-        let suite = suite.select(&self.protocol)?;
-        let suite = self.place.or(at.place).map_or(Ok(suite.clone()), |place| suite.at(place))?;
-        let runs_at =
-            |name: &str, places: &[Place]| places.iter().any(|place| name.ends_with(&place.name_of("")));
-        if hosts.is_some()
-            && !suite.all().iter().any(|one| runs_at(&one.name, &[Place::Ssh, Place::Kubernetes]))
-        {
-            return Err(Failure::usage(
-                "nothing runs on the hosts of `--hosts`: add `--place ssh`, or name protocols as in `raft-rs@ssh`",
-            ));
-        }
-        let in_one_process =
-            suite.all().iter().find(|one| !runs_at(&one.name, &Place::ALL) && !is_server(&*one.protocol));
-        if let (Some(_), Some(one)) = (generators(), in_one_process) {
-            return Err(Failure::usage(format!(
-                "{}: several generators need replicas in processes of their own: add `--place processes`",
-                one.name
-            )));
-        }
-        let suite = suite.with_settings(&settings::parse(&self.settings)?)?;
-        let suite = self.reads.map_or(Ok(suite.clone()), |percent| suite.reading(percent))?;
-        // A scenario's cluster grows to what a protocol can have, but not one that someone asks for.
-        if let Some(replicas) = self.overrides.replicas.filter(|&replicas| replicas > 0) {
-            let sizes = suite.all().iter().map(|one| check_size(&one.protocol.descriptor(), replicas));
-            sizes.collect::<Result<(), _>>().map_err(SuiteError::from)?;
-        }
-        let pairs = suite.pairs(&scenarios, Limits::default())?;
-        suite.sizes_left_out(&scenarios).iter().for_each(|which| eprintln!("{which}"));
+        let suite = settings::applied(suite, &self.protocol, self.settings_file.as_deref(), &self.settings)?;
+        let plans = self.plans()?;
+        let admission = admit(self.jobs(&suite, &plans)?)?;
+        let pairs: Vec<Pair> = admission.admitted.iter().map(|(_, job)| job.pair.clone()).collect();
         self.overrides.check(&pairs)?;
         check_costs(&pairs)?;
         let options = self.session_options()?;
@@ -143,9 +109,42 @@ impl Run {
         }
         let session = Session::start("run", options)?.with_details(self.verbose);
         let mut session = session.failing_on_regression(self.fail_on_regression);
-        let pairs: Vec<(String, Pair)> = pairs.into_iter().map(|pair| (pair.id(), pair)).collect();
-        session.run_compared(&pairs);
+        for plan in
+            plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.scenario.phases.is_empty())
+        {
+            eprintln!(
+                "{}: it has no phases, so this process sends its load and no generators do",
+                plan.scenario.name
+            );
+        }
+        if !self.quiet {
+            eprintln!("{}", estimate(&admission));
+        }
+        session.run_compared(&admission);
         Ok(session.finish())
+    }
+
+    fn jobs(&self, suite: &Suite, plans: &[Plan]) -> Result<Vec<Job>, Failure> {
+        // A scenario's cluster grows to what a protocol can have, but not one that someone asks for.
+        for plan in plans {
+            let suite = suite_for(suite, plan)?;
+            for replicas in self.overrides.replicas.iter().filter(|&&replicas| replicas > 0) {
+                let sizes = suite.all().iter().map(|one| check_size(&one.protocol.descriptor(), *replicas));
+                sizes.collect::<Result<(), _>>().map_err(SuiteError::from)?;
+            }
+            suite
+                .sizes_left_out(std::slice::from_ref(&plan.scenario))
+                .iter()
+                .for_each(|which| eprintln!("{which}"));
+        }
+        let jobs = jobs_of(suite, plans, Limits::default())?;
+        let takes_hosts = |job: &Job| matches!(job.placement.place, Some(Place::Ssh | Place::Kubernetes));
+        if plans.iter().any(|plan| plan.placement.hosts.is_some()) && !jobs.iter().any(takes_hosts) {
+            return Err(Failure::usage(
+                "nothing runs on the hosts of `--hosts`: add `--place ssh`, or name protocols as in `raft-rs@ssh`",
+            ));
+        }
+        Ok(jobs)
     }
 
     fn session_options(&self) -> Result<SessionOptions, Failure> {
@@ -173,18 +172,25 @@ impl Run {
         Ok(retention)
     }
 
-    fn chosen_scenarios(&self) -> Result<(Vec<Scenario>, Where), Failure> {
-        let (all, at) = self.source.scenarios_with_place()?;
-        let mut chosen = match unless_all(&self.scenario, |name| scenario::find(&all, name).is_ok()) {
-            [] => all,
-            names => {
-                names.iter().map(|name| scenario::find(&all, name).cloned()).collect::<Result<Vec<_>, _>>()?
-            }
+    /// The chosen scenarios, with all that the command line says instead of their file.
+    fn plans(&self) -> Result<Vec<Plan>, Failure> {
+        let file = self.source.plans()?;
+        let is_known = |name: &str| file.all.iter().any(|plan| plan.scenario.name == name);
+        let mut chosen = match unless_all(&self.scenario, is_known) {
+            [] => file.take_all(),
+            names => names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?,
         };
-        for scenario in &mut chosen {
-            self.overrides.apply(scenario);
-            scenario.check("command line")?;
+        for plan in &mut chosen {
+            self.overrides.apply(plan);
+            let Where { place, hosts, generators } = plan.placement.clone();
+            plan.placement = Where {
+                place: self.place.or(place),
+                hosts: self.hosts.clone().or(hosts),
+                generators: self.generators.or(generators),
+            };
+            plan.read_percent = self.reads.or(plan.read_percent);
+            plan.check("command line")?;
         }
-        Ok((chosen, at))
+        Ok(chosen)
     }
 }

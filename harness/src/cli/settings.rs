@@ -46,8 +46,19 @@ pub(super) fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failu
     }
 }
 
+/// The protocols of these names, or all, with the settings of a file and those of `--set` on top.
+pub(super) fn applied(
+    suite: &Suite,
+    names: &[String],
+    file: Option<&Path>,
+    set: &[String],
+) -> Result<Suite, Failure> {
+    let suite = file.map_or(Ok(suite.clone()), |path| from_file(suite, path))?;
+    Ok(suite.select(names)?.with_settings(&parse(set)?)?)
+}
+
 /// The suite with the settings of a file; every protocol and tunable in it must be one of the suite's.
-pub(super) fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
+fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
     let file = read(path)?;
     let mut suite = suite.clone();
     for (protocol, settings) in &file.settings {

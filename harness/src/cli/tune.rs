@@ -7,11 +7,9 @@ use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
-use consensus_bench_data::scenario::{self, Measure, Scenario};
+use consensus_bench_data::scenario::{Measure, Scenario};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
-use consensus_bench_run::place::use_hosts;
-use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::calibration::{self, CalibrationError, check_costs};
 use consensus_bench_study::trial::{Goal, LoadKind, Trial};
@@ -19,6 +17,7 @@ use consensus_bench_study::tune::{
     LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,
 };
 
+use super::admit::single_job;
 use super::failure::Failure;
 use super::overrides::Overrides;
 use super::{Format, Source, budget, settings, step_line, store};
@@ -61,6 +60,9 @@ pub(super) struct Tune {
     /// A fixed tunable, as NAME=VALUE; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE")]
     settings: Vec<String>,
+    /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
+    #[arg(long = "settings", value_name = "TOML")]
+    settings_file: Option<PathBuf>,
     /// Clock of the search: virtual time first, or the scenario's own clock
     #[arg(long, value_enum, default_value_t = SearchClock::Simulated)]
     search: SearchClock,
@@ -133,28 +135,14 @@ impl Tune {
     }
 
     fn trial(&self, suite: &Suite) -> Result<Trial, Failure> {
-        let suite = suite.select(std::slice::from_ref(&self.protocol))?;
-        let (scenarios, at) = self.source.scenarios_with_place()?;
-        if at.generators.is_some() {
-            return Err(Failure::usage(
-                "a trial has one generator of load: remove `generators` from the file",
-            ));
-        }
-        if let Some(hosts) = &at.hosts {
-            use_hosts(hosts);
-        }
-        let suite = at.place.map_or(Ok(suite.clone()), |place| suite.at(place))?;
-        let suite = suite.with_settings(&settings::parse(&self.settings)?)?;
-        let mut chosen = scenario::find(&scenarios, &self.scenario)?.clone();
-        self.overrides.apply(&mut chosen);
-        self.choose_topology(&mut chosen)?;
-        chosen.check("command line")?;
-        let pairs = suite.pairs(&[chosen], Limits::default())?;
-        self.overrides.check(&pairs)?;
-        check_costs(&pairs)?;
-        let Some(pair) = pairs.into_iter().next() else {
-            return Err(TuneError::NothingToCompareWith("no such protocol".into()).into());
-        };
+        let name = std::slice::from_ref(&self.protocol);
+        let suite = settings::applied(suite, name, self.settings_file.as_deref(), &self.settings)?;
+        let mut plan = self.source.plans()?.take(&self.scenario)?;
+        self.overrides.apply(&mut plan);
+        self.choose_topology(&mut plan.scenario)?;
+        let pair = single_job(&suite, plan)?.pair;
+        self.overrides.check([&pair])?;
+        check_costs(std::slice::from_ref(&pair))?;
         // Live mode follows a response time, under an offered rate.
         let mut trial = Trial::of(pair, self.goal.unwrap_or(Goal::MinP99));
         match (self.clients, self.rate_per_s) {

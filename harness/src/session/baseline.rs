@@ -5,11 +5,13 @@ use consensus_bench_compare::compare;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::output::say;
+use consensus_bench_data::plan::RunPlans;
 use consensus_bench_data::store::{RESULTS_FILE, Recorded};
 use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
-use consensus_bench_run::run::Pair;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
 
+use super::other_work::refuse_other_work;
 use super::{Report, Session, print_saved};
 
 /// Where there are no flags of ours: `cargo bench` has Criterion's.
@@ -32,11 +34,11 @@ impl Session {
 
     /// Says before the start which scenarios a baseline can't judge, and returns whether they may run. A run that is to fail
     /// on a regression is refused. A `cargo bench` goes on, because cargo would skip its other targets, and fails at the end.
-    pub(super) fn admits_to_baseline(&mut self, pairs: &[(String, Pair)]) -> bool {
+    pub(super) fn admits_to_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
         if self.baseline.is_none() {
             return true;
         }
-        let scenarios = pairs.iter().map(|(_, pair)| &pair.scenario);
+        let scenarios = jobs.iter().map(|(_, job)| &job.pair.scenario);
         let mut unjudged: Vec<_> =
             scenarios.filter_map(|one| Some((&one.name, why_not_judged(one)?))).collect();
         unjudged.dedup();
@@ -62,6 +64,7 @@ impl Session {
 
     fn compare_with(&mut self, baseline: &Recorded) {
         let mut now = Recorded { name: "this run".into(), runs: vec![self.results.clone()] };
+        let mut plans = self.plans.clone();
         if compare(baseline, &now).rows.is_empty() && !self.options.baselines.lenient {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
             // What failed says more: it may be why.
@@ -72,13 +75,20 @@ impl Session {
                 return say!("baseline `{}`: compared at the end of the last target", baseline.name);
             }
             let others = call.runs(&self.store);
-            let results =
-                others.iter().map(|run| read_results(&self.store.home.join(run).join(RESULTS_FILE)));
-            now.runs.splice(0..0, results.flatten());
+            let paths: Vec<_> =
+                others.iter().map(|run| self.store.home.join(run).join(RESULTS_FILE)).collect();
+            now.runs.splice(0..0, paths.iter().flat_map(|path| read_results(path)));
+            plans
+                .plans
+                .extend(paths.iter().flat_map(|path| RunPlans::read(path)).flat_map(|other| other.plans));
         }
         if self.is_over() {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
+        let planned_before = match self.store.plans_of_baseline(&baseline.name) {
+            Ok(plans) => plans,
+            Err(error) => return self.failed("baseline", &error.to_string()),
+        };
         let known = |name: &str| self.descriptors.get(name).cloned();
         let how = Rematch { store: &self.store, known: &known, budget: USUAL_BUDGET, planted: None };
         let sides = [
@@ -86,7 +96,8 @@ impl Session {
             Side { recorded: &now, reference: None },
         ];
         match compare_side_by_side(sides[0], sides[1], &how, |text| eprintln!("{text}"), |_| ()) {
-            Ok(judged) => {
+            Ok(mut judged) => {
+                refuse_other_work(&mut judged, (baseline, &planned_before), (&now, &plans));
                 match self.options.report {
                     Report::Tables => say!("\n{}", judged.shown(self.details)),
                     Report::Json => eprintln!("{}", judged.shown(self.details)),
@@ -104,7 +115,7 @@ impl Session {
     }
 
     fn save(&mut self, name: &str) {
-        let report = match self.store.save_baseline(name, &self.results) {
+        let report = match self.store.save_planned_baseline(name, &self.planned()) {
             Ok(report) => report,
             Err(error) => return self.failed("save-baseline", &error.to_string()),
         };

@@ -9,18 +9,21 @@ use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_gate::turns::{can_take_turns, run_in_turns};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;
 
 use super::Session;
 
 impl Session {
-    /// Runs pairs with their ids, those of a scenario together. This program must answer as a part of itself (see
-    /// [`part`](crate::part)).
-    pub(crate) fn run_compared(&mut self, pairs: &[(String, Pair)]) {
-        if !self.admits_to_baseline(pairs) {
+    /// Says what is refused, and runs the other jobs, those of a scenario together. This program must answer as a part of
+    /// itself (see [`part`](crate::part)).
+    pub(crate) fn run_compared(&mut self, admission: &Admission) {
+        self.note_refusals(admission);
+        let jobs = &admission.admitted;
+        if !self.admits_to_baseline(jobs) {
             return;
         }
-        for of_scenario in pairs.chunk_by(|(_, a), (_, b)| a.scenario.name == b.scenario.name) {
+        for of_scenario in jobs.chunk_by(|(_, a), (_, b)| a.pair.scenario.name == b.pair.scenario.name) {
             if self.is_over() {
                 break;
             }
@@ -34,49 +37,49 @@ impl Session {
         }
     }
 
-    fn run_one_by_one(&mut self, pairs: &[(String, Pair)]) {
-        for (id, pair) in pairs {
+    fn run_one_by_one(&mut self, jobs: &[(String, Job)]) {
+        for (id, job) in jobs {
             if !self.is_over() {
-                self.run(id, pair);
+                self.run_job(id, job);
             }
         }
     }
 
-    /// Runs pairs by a function that gives the results of those that ran, each with its pair's place.
+    /// Runs jobs by a function that gives the results of those that ran, each with its job's place.
     fn run_together(
         &mut self,
-        pairs: &[(String, Pair)],
+        jobs: &[(String, Job)],
         how: &str,
-        run: impl FnOnce(&[(String, Pair)], &Path, &Progress) -> Vec<(usize, ScenarioResult)>,
+        run: impl FnOnce(&[(String, Job)], &Path, &Progress) -> Vec<(usize, ScenarioResult)>,
     ) {
-        let Some((_, first)) = pairs.first() else { return };
-        let name = &first.scenario.name;
+        let Some((_, first)) = jobs.first() else { return };
+        let name = &first.pair.scenario.name;
         let folder = match self.folder() {
             Ok(folder) => folder,
             Err(error) => return self.failed(name, &error.to_string()),
         };
-        pairs.iter().for_each(|(_, pair)| self.keep_topologies(pair));
+        jobs.iter().for_each(|(_, job)| self.keep_topologies(&job.pair));
         let progress = Progress::default();
-        let id = format!("{name}: {} protocols {how}", pairs.len());
+        let id = format!("{name}: {} protocols {how}", jobs.len());
         let line = Line::show(&id, &progress, self.options.verbosity);
-        let results = run(pairs, &folder.path, &progress);
+        let results = run(jobs, &folder.path, &progress);
         drop(line);
         for (place, result) in results {
-            let (id, pair) = &pairs[place];
-            self.enter(id, pair, &folder, result);
+            let (id, job) = &jobs[place];
+            self.enter(id, job, &folder, result);
         }
     }
 }
 
 /// Virtual time passes alike whatever else runs, and hooks expect to be alone.
-fn can_run_at_once(pairs: &[(String, Pair)]) -> bool {
+fn can_run_at_once(jobs: &[(String, Job)]) -> bool {
     let fits = |pair: &Pair| pair.scenario.measure.is_virtual() && pair.scenario.hooks.is_empty();
-    pairs.len() > 1 && pairs.iter().all(|(_, pair)| fits(pair))
+    jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(&job.pair))
 }
 
-/// Runs pairs on all cores, each on one. An interrupt starts no more of them.
-fn run_at_once(pairs: &[(String, Pair)], folder: &Path, progress: &Progress) -> Vec<(usize, ScenarioResult)> {
-    let threads = std::thread::available_parallelism().map_or(1, usize::from).min(pairs.len());
+/// Runs jobs on all cores, each on one. An interrupt starts no more of them.
+fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, ScenarioResult)> {
+    let threads = std::thread::available_parallelism().map_or(1, usize::from).min(jobs.len());
     let next = AtomicUsize::new(0);
     let (sender, ended) = channel();
     std::thread::scope(|scope| {
@@ -84,17 +87,16 @@ fn run_at_once(pairs: &[(String, Pair)], folder: &Path, progress: &Progress) -> 
             let (sender, next) = (sender.clone(), &next);
             scope.spawn(move || {
                 let take = || (!interrupt::requested()).then(|| next.fetch_add(1, Relaxed));
-                while let Some((place, (_, pair))) = take().and_then(|place| Some((place, pairs.get(place)?)))
-                {
-                    sender.send((place, pair.run(folder, &Progress::default()))).ok();
+                while let Some((place, (_, job))) = take().and_then(|place| Some((place, jobs.get(place)?))) {
+                    sender.send((place, job.run(folder, &Progress::default()))).ok();
                 }
             });
         }
         drop(sender);
-        let mut results: Vec<(usize, ScenarioResult)> = Vec::with_capacity(pairs.len());
+        let mut results: Vec<(usize, ScenarioResult)> = Vec::with_capacity(jobs.len());
         for result in ended {
             results.push(result);
-            progress.step(&format!("{} of {}", results.len(), pairs.len()));
+            progress.step(&format!("{} of {}", results.len(), jobs.len()));
         }
         results.sort_by_key(|(place, _)| *place);
         results

@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
+use consensus_bench_data::plan::placement_of;
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::expectation::against;
+use consensus_bench_study::subject::beyond_one_load;
 use consensus_bench_table::{ranking_table, scenario_table};
 
 use super::{Report, Session};
@@ -31,7 +33,7 @@ impl Session {
                 say!("results: {}", folder.path.display());
             }
             Report::Tables => say!("\n{}", brief_tables(&self.results.results)),
-            Report::Json => match serde_json::to_string_pretty(&self.results) {
+            Report::Json => match serde_json::to_string_pretty(&self.planned()) {
                 Ok(json) => say!("{json}"),
                 Err(error) => self.failed("results as JSON", &error.to_string()),
             },
@@ -113,7 +115,10 @@ impl Session {
             .results
             .results
             .iter()
-            .filter(|one| !one.scenario.measure.is_virtual() && one.scenario.series().is_none())
+            .filter(|one| {
+                !one.scenario.measure.is_virtual() && beyond_one_load(&one.scenario, "a profile").is_none()
+            })
+            .filter(|one| placement_of(&one.protocol).place.is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
             .collect();

@@ -1,7 +1,7 @@
 //! What a scenario's numbers are about. Trials, profiles and comparisons with a baseline load one cluster without faults, and
 //! ask here whether that says anything about the scenario.
 
-use consensus_bench_data::scenario::{Measure, Scenario, Series, Sweep};
+use consensus_bench_data::scenario::{Measure, Scenario, Sweep};
 
 /// What a scenario's numbers are about.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -23,10 +23,8 @@ pub enum Subject<'a> {
 impl Subject<'_> {
     /// The subject of a scenario.
     pub fn of(scenario: &Scenario) -> Subject<'_> {
-        if matches!(scenario.series(), Some(Series::Groups(_))) {
-            return Subject::Groups;
-        }
         match &scenario.measure {
+            Measure::Resources if scenario.phases.is_empty() => Subject::Groups,
             Measure::Load | Measure::Latency | Measure::Resources => Subject::Load,
             Measure::Throughput(_) => Subject::HighestRate,
             Measure::Scalability(sweep) => Subject::Sizes(sweep),

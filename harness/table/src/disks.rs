@@ -1,5 +1,6 @@
 //! Faults of disks: a row per fault and protocol, in real and in virtual time.
 
+use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric};
 
 use super::quantity;
@@ -25,7 +26,7 @@ pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",
     legend: LEGEND,
     heads: &HEADS,
-    lines: |result| by_fault(result, cells),
+    lines: |result| by_fault(result, (&[Topic::Disks], "stopped_share"), cells),
 };
 
 fn cells(fault: &FaultResult) -> Vec<Option<String>> {

@@ -31,7 +31,7 @@ pub use faults::faults_not_measured;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;
-pub use series::{sheet_of, sheet_table};
+pub use series::{sheet_of, sheet_of_rows, sheet_table, sheets_of_rows};
 pub use sheet::{Sheet, SheetLine};
 pub use throughput::search_ended_by;
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
@@ -80,7 +80,7 @@ pub fn scenario_table(results: &[ScenarioResult]) -> String {
 
 /// What is shown depends on what was measured.
 fn body(rows: &[&ScenarioResult]) -> String {
-    if let Some(sheet) = sheet_of(&rows[0].scenario) {
+    if let Some(sheet) = sheet_of_rows(rows) {
         return series::series_table(sheet, rows);
     }
     let parts = match &rows[0].scenario.measure {
@@ -96,7 +96,10 @@ fn body(rows: &[&ScenarioResult]) -> String {
         Measure::Exact(_) => vec![virtual_load::virtual_load_table(rows)],
         Measure::VirtualFaultTolerance(_) => vec![virtual_faults::virtual_faults_table(rows)],
     };
-    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
+    let sheets = sheets_of_rows(rows)
+        .into_iter()
+        .filter_map(|sheet| Some(format!("{}\n{}", sheet_table(sheet, rows)?, sheet.legend)));
+    parts.into_iter().chain(sheets).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
 /// The rows whose numbers may be seen.

@@ -11,7 +11,7 @@ use super::{missing_numbers, no_numbers};
 pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
-    let loads = rows[0].scenario.measure.needs_phases() && rows[0].scenario.series().is_none();
+    let loads = rows[0].scenario.measure.needs_phases() && !rows[0].scenario.phases.is_empty();
     if loads && rows.iter().any(|result| no_numbers(result).is_none()) {
         note("Response times; below a value its 95 % interval (± its wider side); - is not measured.".into());
         let batches: Vec<String> = rows.iter().filter_map(|result| batches(result)).collect();

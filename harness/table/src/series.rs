@@ -1,7 +1,8 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
-use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
-use consensus_bench_data::scenario::{Scenario, Series};
+use consensus_bench_data::plan::{Topic, groups_in, work_of};
+use consensus_bench_data::results::{FaultResult, Metric, OF_GROUPS, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 
 use super::Table;
 use super::disks::DISKS;
@@ -27,7 +28,7 @@ const MEMBERS: Sheet = Sheet {
         "leader's\nCPU time",
         "safety",
     ],
-    lines: |result| by_fault(result, procedure),
+    lines: |result| by_fault(result, (&[Topic::Members, Topic::Joining], "changed_ns"), procedure),
 };
 
 const JOINING: Sheet = Sheet {
@@ -49,12 +50,29 @@ const GROUPS: Sheet = Sheet {
 
 /// The sheet of a scenario that runs a series.
 pub fn sheet_of(scenario: &Scenario) -> Option<&'static Sheet> {
-    match scenario.series()? {
-        Series::Disks => Some(&DISKS),
-        Series::Members => Some(&MEMBERS),
-        Series::Joining(_) => Some(&JOINING),
-        Series::Groups(_) => Some(&GROUPS),
-        _ => None,
+    sheet_about(Topic::of_work(&work_of(scenario)))
+}
+
+/// The sheet that shows all of these rows; none where their table is another one.
+pub fn sheet_of_rows(rows: &[&ScenarioResult]) -> Option<&'static Sheet> {
+    sheet_about(Topic::of_rows(rows))
+}
+
+/// All sheets that may have lines of these rows: for events of several topics, one for disks and one for members.
+pub fn sheets_of_rows(rows: &[&ScenarioResult]) -> Vec<&'static Sheet> {
+    match Topic::of_rows(rows) {
+        Topic::Events => vec![&DISKS, &MEMBERS],
+        topic => Vec::from_iter(sheet_about(topic)),
+    }
+}
+
+fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
+    match topic {
+        Topic::Disks => Some(&DISKS),
+        Topic::Members => Some(&MEMBERS),
+        Topic::Joining => Some(&JOINING),
+        Topic::Groups => Some(&GROUPS),
+        Topic::Loads | Topic::Events => None,
     }
 }
 
@@ -96,15 +114,17 @@ fn procedure(fault: &FaultResult) -> Vec<Option<String>> {
 }
 
 fn groups(result: &ScenarioResult) -> Vec<Line> {
-    let Some(Series::Groups(counts)) = result.scenario.series() else { return Vec::new() };
     let line = |count: u64| {
         let metric = |name: &str| result.metric(&format!("groups_{count}_{name}"));
-        let too_large = metric("heap_bytes_per_group").filter(|_| metric("busy_response_ns_p50").is_none());
+        let needs = |each: &Metric| match metric("idle_cpu_ns_per_group_and_s") {
+            Some(idle) => format!("needs {:.1} cores", idle.value * count as f64 / 1e9),
+            None => format!("needs {}", in_unit(each.value * count as f64, "bytes")),
+        };
         let too_large =
-            too_large.map(|each| format!("needs {}", in_unit(each.value * count as f64, "bytes")));
+            metric("heap_bytes_per_group").filter(|_| metric("busy_response_ns_p50").is_none()).map(needs);
         let cells: Vec<_> =
             OF_GROUPS.iter().map(|known| metric(known.name).map(with_interval)).chain([too_large]).collect();
         cells.iter().any(Option::is_some).then(|| (count.to_string(), cells))
     };
-    counts.into_iter().filter_map(line).collect()
+    groups_in(result).into_iter().filter_map(line).collect()
 }

@@ -1,5 +1,6 @@
 //! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
 
+use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric, ScenarioResult};
 
 use super::quantity::{self, NOTHING};
@@ -47,9 +48,17 @@ impl Sheet {
     }
 }
 
-/// A line for each fault that was measured.
-pub(super) fn by_fault(result: &ScenarioResult, cells: fn(&FaultResult) -> Vec<Option<String>>) -> Vec<Line> {
-    let measured = result.faults.iter().filter(|fault| fault.not_measured.is_none());
+/// A line for each episode that was measured and is about one of these topics, or that has their metric among others.
+pub(super) fn by_fault(
+    result: &ScenarioResult,
+    (topics, metric): (&[Topic], &str),
+    cells: fn(&FaultResult) -> Vec<Option<String>>,
+) -> Vec<Line> {
+    let belongs = |fault: &FaultResult| {
+        topics.contains(&Topic::of_episode(&fault.fault))
+            || fault.metrics.iter().any(|one| one.name == metric)
+    };
+    let measured = result.faults.iter().filter(|fault| fault.not_measured.is_none() && belongs(fault));
     measured.map(|fault| (fault.fault.clone(), cells(fault))).collect()
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use consensus_bench::files;
 use consensus_bench::gate::report::{GateReport, GateVerdict};
 use consensus_bench::profile::Attribution;
-use consensus_bench::results::RunResults;
+use consensus_bench_data::plan::PlannedRun;
 use serde_json::{Value, json};
 
 /// A report of schema version 1. It is not refreshed: later versions must go on reading it.
@@ -18,7 +18,7 @@ const STORED_PROFILE: &str = include_str!("profile-v1.json");
 const UPDATE: &str = "UPDATE_SCHEMA";
 
 fn schema() -> Value {
-    schemars::schema_for!(RunResults).to_value()
+    schemars::schema_for!(PlannedRun).to_value()
 }
 
 fn gate_schema() -> Value {

@@ -1,6 +1,7 @@
 //! A scenario's shape in a moment, for `--test`: it shows that everything runs, and measures nothing.
 
-use super::{ExactPlan, FaultConfig, FaultPlan, KneeSearch, Measure, Scenario, Sweep, VirtualFaultPlan};
+use super::plan::{Event, Plan, Work};
+use super::{ExactPlan, FaultPlan, KneeSearch, Measure, Scenario, Sweep, VirtualFaultPlan};
 
 /// Long enough to send something.
 const PHASE_S: f64 = 0.2;
@@ -11,7 +12,23 @@ const SIZE: u64 = 2;
 impl Scenario {
     /// The same scenario, in a fraction of a second per part.
     pub fn brief(&self) -> Scenario {
-        let mut brief = self.with_size(SIZE).unwrap_or_else(|| self.clone());
+        Plan::from(self.clone()).brief().scenario
+    }
+}
+
+impl Plan {
+    /// The same plan, in a fraction of a second per part.
+    pub fn brief(&self) -> Plan {
+        let mut plan = self.resized(SIZE).unwrap_or_else(|| self.clone());
+        let mut work = plan.work.clone();
+        // Faults of disks and procedures are short, so all of them run. Of other faults the first one matters most.
+        let all_run =
+            work.events().all(|event| event.disk_trouble().is_some() || event.procedure().is_some());
+        if let Work::Events { faults, .. } = &mut work {
+            let kept = if all_run { faults.len() } else { 1 };
+            *faults = faults.iter().take(kept).map(|event| Event { cycles: None, ..*event }).collect();
+        }
+        let brief = &mut plan.scenario;
         for phase in &mut brief.phases {
             phase.requests = None;
             phase.duration_s = phase.duration_s.min(PHASE_S);
@@ -21,7 +38,7 @@ impl Scenario {
                 ramp.increment_per_s = ramp.increment_per_s.min(RATE_PER_S);
             }
         }
-        brief.measure = match &self.measure {
+        brief.measure = match &self.scenario.measure {
             Measure::Throughput(_) => Measure::Throughput(KneeSearch {
                 start_per_s: RATE_PER_S,
                 highest_per_s: 2.0 * RATE_PER_S,
@@ -38,11 +55,8 @@ impl Scenario {
             Measure::FaultTolerance(plan) => Measure::FaultTolerance(FaultPlan {
                 cycles: 1,
                 before_s: 0.1,
-                // Those of disks, which have no list, are many.
-                for_s: if plan.faults.is_empty() { plan.for_s.min(PHASE_S) } else { plan.for_s },
+                for_s: if all_run { plan.for_s.min(PHASE_S) } else { plan.for_s },
                 after_s: 0.1,
-                // The first is the one that matters most: the leader's crash.
-                faults: plan.faults.iter().take(1).map(brief_fault).collect(),
                 ..plan.clone()
             }),
             Measure::Exact(plan) => Measure::Exact(ExactPlan {
@@ -54,19 +68,13 @@ impl Scenario {
                 rates_per_s: plan.rates_per_s.iter().copied().take(2).collect(),
                 ..plan.clone()
             }),
-            Measure::VirtualFaultTolerance(plan) => Measure::VirtualFaultTolerance(VirtualFaultPlan {
-                seeds: 1,
-                faults: plan.faults.iter().take(1).copied().collect(),
-                ..plan.clone()
-            }),
+            Measure::VirtualFaultTolerance(plan) => {
+                Measure::VirtualFaultTolerance(VirtualFaultPlan { seeds: 1, ..plan.clone() })
+            }
             other => other.clone(),
         };
-        brief
+        plan.with_work(work)
     }
-}
-
-fn brief_fault(fault: &FaultConfig) -> FaultConfig {
-    FaultConfig { cycles: None, ..*fault }
 }
 
 #[cfg(test)]

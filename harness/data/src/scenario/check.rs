@@ -1,9 +1,8 @@
 //! Ranges of every value of a scenario, with errors that name file, key and range on one line.
 
 use super::{
-    CostsConfig, ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Measure,
-    NetworkConfig, Phase, PlannedFault, Scenario, ScenarioError, Series, StorageConfig, Sweep, Target,
-    TimingConfig, VirtualFaultPlan,
+    CostsConfig, ExactPlan, Hooks, KneeSearch, Measure, NetworkConfig, Phase, Scenario, ScenarioError, Sweep,
+    Target, TimingConfig, VirtualFaultPlan,
 };
 
 use crate::output::{printable, shown};
@@ -18,23 +17,20 @@ const MOST_VIRTUAL_CLIENTS: usize = 100_000;
 const MOST_COPIES: usize = 2_000_000;
 /// Payloads of the commands under way, at most.
 const MOST_PAYLOAD_BYTES: usize = 1 << 30;
-/// Requests that a simulation is given at once, at most; each takes a few hundred bytes until it is answered.
-const MOST_VIRTUAL_REQUESTS: f64 = 1e7;
-/// Requests of one fault in real time, at most: the end of each is kept, in 24 bytes.
-const MOST_TRACED_REQUESTS: f64 = 2e8;
 
-/// Checks a scenario; `file` names it in errors.
-pub(super) fn check(file: &str, scenario: &Scenario) -> Result<(), ScenarioError> {
-    Checker { file, scenario: &shown(&scenario.name) }.check(scenario)
-}
-
-struct Checker<'a> {
-    file: &'a str,
-    scenario: &'a str,
+/// Checks the values of one scenario.
+pub(super) struct Checker<'a> {
+    /// What errors call its source.
+    pub(super) file: &'a str,
+    pub(super) scenario: &'a str,
 }
 
 impl Checker<'_> {
-    fn check(&self, scenario: &Scenario) -> Result<(), ScenarioError> {
+    /// Requests that a simulation is given at once, at most; each takes a few hundred bytes until it is answered.
+    pub(super) const MOST_VIRTUAL_REQUESTS: f64 = 1e7;
+
+    /// All values but the lists of events. `has_loads` is false where a plan has other work than the scenario's loads.
+    pub(super) fn check(&self, scenario: &Scenario, has_loads: bool) -> Result<(), ScenarioError> {
         let whole = |value: usize| value as f64;
         let safe_name = !scenario.name.is_empty()
             && scenario.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
@@ -54,12 +50,14 @@ impl Checker<'_> {
             Measure::Load | Measure::Latency | Measure::Resources => {}
             Measure::Throughput(search) => self.check_knee_search(search)?,
             Measure::Scalability(sweep) => self.check_sweep(sweep)?,
-            Measure::FaultTolerance(plan) => self.check_faults(scenario, plan)?,
+            Measure::FaultTolerance(plan) => {
+                self.check_fault_times(plan.rate_per_s, [plan.before_s, plan.for_s, plan.after_s])?;
+                self.within("measure.cycles", plan.cycles as f64, 1.0, 100_000.0, "1 to 100000")?;
+            }
             Measure::Exact(plan) => self.check_exact(scenario, plan)?,
             Measure::VirtualFaultTolerance(plan) => self.check_virtual_faults(scenario, plan)?,
         }
-        self.check_series(scenario)?;
-        if scenario.measure.needs_phases() && scenario.series().is_none() {
+        if scenario.measure.needs_phases() && has_loads {
             self.require(!scenario.phases.is_empty(), "phase", "[]", "at least one phase")?;
             let measured = scenario.measured_phase().is_some();
             self.require(measured, "phase", "none measured", "at least one `steady` or `stress` phase")?;
@@ -68,26 +66,6 @@ impl Checker<'_> {
             self.require(none, "phase", "given", "none: this kind of measurement generates its own load")?;
         }
         scenario.phases.iter().enumerate().try_for_each(|(index, phase)| self.check_phase(index, phase))
-    }
-
-    fn check_series(&self, scenario: &Scenario) -> Result<(), ScenarioError> {
-        let all_within = |key, sizes: &[u64], most, allowed| {
-            sizes.iter().try_for_each(|&size| self.within(key, size as f64, 1.0, most, allowed))
-        };
-        match scenario.series() {
-            None | Some(Series::Disks) => return Ok(()),
-            Some(Series::Groups(counts)) => return all_within("groups", &counts, 1e6, "1 to 1000000"),
-            Some(Series::Joining(sizes)) => {
-                all_within("state in MB", &sizes, protocol_core::MOST_STATE_BYTES as f64 / 1e6, "1 to 2000")?
-            }
-            Some(Series::Members) => {}
-        }
-        self.require(
-            scenario.replicas >= 3,
-            "replicas",
-            scenario.replicas,
-            "at least 3: with fewer, a member that is away leaves no quorum",
-        )
     }
 
     fn check_network(&self, network: &NetworkConfig) -> Result<(), ScenarioError> {
@@ -192,7 +170,7 @@ impl Checker<'_> {
         self.require(most * scenario.payload_bytes <= MOST_PAYLOAD_BYTES, key, given, allowed)?;
         let at_once = if plan.rates_per_s.is_empty() { 0.0 } else { plan.commits as f64 };
         let allowed = "1 to 10000000 with `rates_per_s`, whose requests are all given at once";
-        self.require(at_once <= MOST_VIRTUAL_REQUESTS, "measure.commits", plan.commits, allowed)
+        self.require(at_once <= Self::MOST_VIRTUAL_REQUESTS, "measure.commits", plan.commits, allowed)
     }
 
     fn check_no_network(&self, scenario: &Scenario) -> Result<(), ScenarioError> {
@@ -201,7 +179,7 @@ impl Checker<'_> {
         self.require(untouched, "network", "given", allowed)
     }
 
-    fn check_topology(
+    pub(super) fn check_topology(
         &self,
         key: &'static str,
         reference: &str,
@@ -237,33 +215,7 @@ impl Checker<'_> {
         self.check_no_network(scenario)?;
         self.within("measure.clients", plan.clients as f64, 1.0, 100_000.0, "1 to 100000")?;
         self.within("measure.seeds", plan.seeds as f64, 1.0, 100_000.0, "1 to 100000")?;
-        self.check_fault_times(plan.rate_per_s, [plan.before_s, plan.for_s, plan.after_s])?;
-        self.check_fault_list(scenario, &plan.faults)?;
-        let for_s = plan.planned().iter().filter_map(PlannedFault::for_s).fold(plan.for_s, f64::max);
-        let requests = plan.rate_per_s * (plan.before_s + for_s + plan.after_s);
-        let allowed = "at most 10000000 requests in the time before, during and after a fault";
-        self.require(requests <= MOST_VIRTUAL_REQUESTS, "measure.rate_per_s", plan.rate_per_s, allowed)?;
-        for (index, fault) in plan.faults.iter().enumerate() {
-            let key = format!("fault {} ({}): cycles", index + 1, fault.name());
-            let given = fault.cycles.unwrap_or_default();
-            self.require(fault.cycles.is_none(), &key, given, "none: each seed gives a fault once")?;
-        }
-        let sizes = plan.faults.iter().filter_map(|fault| fault.replicas);
-        let largest = sizes.max().unwrap_or(scenario.replicas).max(scenario.replicas);
-        self.check_topology("measure.topology", &plan.topology, largest).map(drop)
-    }
-
-    fn check_faults(&self, scenario: &Scenario, plan: &FaultPlan) -> Result<(), ScenarioError> {
-        self.check_fault_times(plan.rate_per_s, [plan.before_s, plan.for_s, plan.after_s])?;
-        self.within("measure.cycles", plan.cycles as f64, 1.0, 100_000.0, "1 to 100000")?;
-        self.check_fault_list(scenario, &plan.faults)?;
-        let requests = |fault: &PlannedFault| {
-            let cycle_s = plan.before_s + fault.for_s().unwrap_or(plan.for_s) + plan.after_s;
-            plan.rate_per_s * cycle_s * fault.cycles().unwrap_or(plan.cycles) as f64
-        };
-        let most = plan.planned().iter().map(requests).fold(0.0, f64::max);
-        let allowed = "at most 200000000 requests in all cycles of a fault together";
-        self.require(most <= MOST_TRACED_REQUESTS, "measure.cycles", plan.cycles, allowed)
+        self.check_fault_times(plan.rate_per_s, [plan.before_s, plan.for_s, plan.after_s])
     }
 
     fn check_fault_times(
@@ -275,42 +227,6 @@ impl Checker<'_> {
         self.within("measure.before_s", before_s, 0.1, 3_600.0, "0.1 to 3600")?;
         self.within("measure.for_s", for_s, 0.05, 3_600.0, "0.05 to 3600")?;
         self.within("measure.after_s", after_s, 0.1, 3_600.0, "0.1 to 3600")
-    }
-
-    fn check_fault_list(&self, scenario: &Scenario, faults: &[FaultConfig]) -> Result<(), ScenarioError> {
-        // Every series restarts replicas.
-        let has_disks = !faults.is_empty() || scenario.storage == StorageConfig::Wal;
-        let allowed = "faults in `[[scenario.measure.fault]]`, or `storage = \"wal\"` for a built-in series";
-        self.require(has_disks, "measure.fault", "[]", allowed)?;
-        let names: Vec<String> = faults.iter().map(FaultConfig::name).collect();
-        for (index, fault) in faults.iter().enumerate() {
-            let key = |name: &str| format!("fault {} ({}): {name}", index + 1, names[index]);
-            let again = names[..index].contains(&names[index]);
-            self.require(!again, &key("kind"), fault.kind.name(), "each kind and target once")?;
-            self.check_fault(&key, scenario, fault)?;
-        }
-        Ok(())
-    }
-
-    fn check_fault(
-        &self,
-        key: &dyn Fn(&str) -> String,
-        scenario: &Scenario,
-        fault: &FaultConfig,
-    ) -> Result<(), ScenarioError> {
-        let durable = fault.kind != FaultKind::Crash || scenario.storage == StorageConfig::Wal;
-        self.require(durable, &key("kind"), "crash", "`storage = \"wal\"`: a restart needs a log")?;
-        let one = fault.kind != FaultKind::PartialConnectivity || fault.target == FaultTarget::Leader;
-        self.require(one, &key("target"), fault.target.name(), "leader: the hub is another replica")?;
-        let bounded = fault.kind.behaviour().is_none() || fault.target != FaultTarget::Majority;
-        let allowed = "as many as are tolerated: a Byzantine majority makes every answer meaningless";
-        self.require(bounded, &key("target"), fault.target.name(), allowed)?;
-        let replicas = fault.replicas.unwrap_or(scenario.replicas);
-        self.within(&key("replicas"), replicas as f64, 3.0, 1_000.0, "3 to 1000")?;
-        self.within(&key("for_s"), fault.for_s.unwrap_or(1.0), 0.05, 3_600.0, "0.05 to 3600")?;
-        self.within(&key("cycles"), fault.cycles.unwrap_or(1) as f64, 1.0, 100_000.0, "1 to 100000")?;
-        self.within(&key("loss"), fault.loss, 0.0, 1.0, "0 to 1")?;
-        self.within(&key("extra_delay_ms"), fault.extra_delay_ms, 0.0, 60_000.0, "0 to 60000")
     }
 
     fn check_phase(&self, index: usize, phase: &Phase) -> Result<(), ScenarioError> {
@@ -334,7 +250,7 @@ impl Checker<'_> {
         }
     }
 
-    fn within(
+    pub(super) fn within(
         &self,
         key: &str,
         value: f64,
@@ -347,7 +263,7 @@ impl Checker<'_> {
         self.require((low..=high).contains(&value), key, text, allowed)
     }
 
-    fn require(
+    pub(super) fn require(
         &self,
         holds: bool,
         key: &str,

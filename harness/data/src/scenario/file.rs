@@ -1,13 +1,17 @@
 //! Files of scenarios: read, completed by what only the file knows, and checked.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::OnceLock;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::Place;
-use super::{Phase, Scenario, ScenarioError};
+use super::legacy;
+use super::plan::{Plan, Where};
+use super::tables::ScenarioTable;
+use super::{Place, Scenario, ScenarioError};
+use crate::output::printable;
 use crate::{text, topology};
 
 /// More than this on one machine would be a mistake, and hosts have no more.
@@ -40,18 +44,64 @@ struct ScenarioFile {
     place: Option<Place>,
     hosts: Option<String>,
     generators: Option<u64>,
-    scenario: Vec<Scenario>,
+    scenario: Vec<ScenarioTable>,
 }
 
-/// Where the scenarios of a file run, unless the command line says something else.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Where {
-    /// Where replicas run, instead of all in one process.
-    pub place: Option<Place>,
-    /// Hosts of that place, separated by commas.
-    pub hosts: Option<String>,
-    /// Processes that send the load together.
-    pub generators: Option<u64>,
+/// The plans of a file.
+#[derive(Clone, Debug)]
+pub struct Plans {
+    /// What errors call the file.
+    pub source: String,
+    /// At least one, in the file's order.
+    pub all: Vec<Plan>,
+    /// How to state what the file only implies, by the name of each scenario that does.
+    pub hints: Vec<(String, String)>,
+}
+
+impl Plans {
+    /// The plans of a built-in profile.
+    pub fn of_profile(name: &str) -> Result<Plans, ScenarioError> {
+        let (_, text) = BUILT_IN
+            .iter()
+            .find(|(known, _)| *known == name)
+            .ok_or_else(|| ScenarioError::UnknownProfile { name: name.into() })?;
+        Plans::parse(&format!("profile {name}"), text)
+    }
+
+    /// The plans of a file. Paths in it are relative to it.
+    pub fn read(path: &Path) -> Result<Plans, ScenarioError> {
+        let text =
+            text::read(path).map_err(|source| ScenarioError::Unreadable { path: path.into(), source })?;
+        parse_in(path.parent(), &path.display().to_string(), &text)
+    }
+
+    /// Reads and checks the text of a file; `file` names it in errors.
+    pub fn parse(file: &str, text: &str) -> Result<Plans, ScenarioError> {
+        parse_in(None, file, text)
+    }
+
+    /// Picks one plan by its scenario's name, and prints its hint.
+    pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
+        let plan = self.all.iter().find(|plan| plan.scenario.name == name);
+        let plan = plan.ok_or_else(|| unknown(name, self.all.iter().map(|plan| &plan.scenario)))?;
+        self.hints.iter().filter(|(known, _)| known == name).for_each(|hint| self.print(hint));
+        Ok(plan.clone())
+    }
+
+    /// All plans, with their hints printed.
+    pub fn take_all(&self) -> Vec<Plan> {
+        self.hints.iter().for_each(|hint| self.print(hint));
+        self.all.clone()
+    }
+
+    fn print(&self, (name, hint): &(String, String)) {
+        eprintln!("{}: scenario `{name}` {hint}", printable(&self.source));
+    }
+
+    /// The scenarios alone. A plan that says more than a scenario can hold is refused.
+    fn scenarios(self) -> Result<Vec<Scenario>, ScenarioError> {
+        self.all.into_iter().map(|plan| legacy::scenario_of(plan, &self.source)).collect()
+    }
 }
 
 pub(super) fn known_profiles() -> String {
@@ -60,11 +110,7 @@ pub(super) fn known_profiles() -> String {
 
 /// The scenarios of a built-in profile.
 pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    let (_, text) = BUILT_IN
-        .iter()
-        .find(|(known, _)| *known == name)
-        .ok_or_else(|| ScenarioError::UnknownProfile { name: name.into() })?;
-    parse(&format!("profile {name}"), text)
+    Plans::of_profile(name)?.scenarios()
 }
 
 /// The scenarios of a file. Paths in it are relative to it.
@@ -78,53 +124,59 @@ pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
 
 /// The same, and where they run.
 pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Where), ScenarioError> {
-    let text = text::read(path).map_err(|source| ScenarioError::Unreadable { path: path.into(), source })?;
-    parse_in(path.parent(), &path.display().to_string(), &text)
+    let plans = Plans::read(path)?;
+    let placement = plans.all.first().map(|plan| plan.placement.clone()).unwrap_or_default();
+    Ok((plans.scenarios()?, placement))
 }
 
 /// Picks one scenario by name.
 pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, ScenarioError> {
-    scenarios.iter().find(|scenario| scenario.name == name).ok_or_else(|| {
-        let known = scenarios.iter().map(|scenario| scenario.name.as_str()).collect::<Vec<_>>().join(", ");
-        // A file is easily taken for the name of what is in it.
-        let hint = if name.ends_with(".toml") {
-            format!("; for the scenarios of a file: --file {name}")
-        } else {
-            String::new()
-        };
-        ScenarioError::UnknownScenario { name: name.into(), known: known + &hint }
-    })
+    scenarios.iter().find(|scenario| scenario.name == name).ok_or_else(|| unknown(name, scenarios.iter()))
+}
+
+fn unknown<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> ScenarioError {
+    let mut known = scenarios.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>().join(", ");
+    // A file is easily taken for the name of what is in it.
+    if name.ends_with(".toml") {
+        known += &format!("; for the scenarios of a file: --file {name}");
+    }
+    ScenarioError::UnknownScenario { name: name.into(), known }
 }
 
 /// Reads and checks scenarios; `file` names them in errors.
 pub fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    Ok(parse_in(None, file, text)?.0)
+    Plans::parse(file, text)?.scenarios()
 }
 
-fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<(Vec<Scenario>, Where), ScenarioError> {
+fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {
     let refused = |reason| ScenarioError::Syntax { file: file.into(), reason };
-    let ScenarioFile { scenario: mut scenarios, place, hosts, generators } =
-        text::parse(text).map_err(refused)?;
+    let ScenarioFile { scenario: tables, place, hosts, generators } = text::parse(text).map_err(refused)?;
     if let Some(count) = generators.filter(|count| !(1..=MOST_GENERATORS).contains(count)) {
         return Err(refused(format!("generators = {count}; expected 1 to {MOST_GENERATORS}")));
     }
-    for scenario in &mut scenarios {
-        scenario.phases.iter_mut().for_each(Phase::settle_duration);
+    if tables.is_empty() {
+        return Err(refused("it has no scenario: add a `[[scenario]]` with a `name`".into()));
+    }
+    let placement = Where { place, hosts, generators };
+    let (mut plans, mut names) =
+        (Plans { source: file.into(), all: Vec::new(), hints: Vec::new() }, BTreeSet::new());
+    for table in tables {
+        let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
-            for reference in scenario.measure.topologies_mut() {
+            for reference in plan.scenario.measure.topologies_mut() {
                 *reference = topology::beside(folder, reference);
             }
         }
-    }
-    scenarios.iter().try_for_each(|scenario| scenario.check(file))?;
-    // Results, logs and baselines go by the name, so that of two with one name only one would be left.
-    for (index, Scenario { name, .. }) in scenarios.iter().enumerate() {
-        if scenarios[..index].iter().any(|other| other.name == *name) {
-            let reason = format!("two scenarios are called `{name}`: rename one of them");
-            return Err(refused(reason));
+        plan.check(file)?;
+        let name = plan.scenario.name.clone();
+        // Results, logs and baselines go by the name, so that of two with one name only one would be left.
+        if !names.insert(name.clone()) {
+            return Err(refused(format!("two scenarios are called `{name}`: rename one of them")));
         }
+        plans.hints.extend(hint.map(|hint| (name, hint)));
+        plans.all.push(plan);
     }
-    Ok((scenarios, Where { place, hosts, generators }))
+    Ok(plans)
 }
 
 #[cfg(test)]
@@ -151,9 +203,9 @@ mod tests {
     #[test]
     fn a_file_says_where_its_scenarios_run() {
         let text = format!("place = \"ssh\"\nhosts = \"a,b\"\ngenerators = 2\n{SMALLEST}");
-        let (_, at) = parse_in(None, "s.toml", &text).unwrap();
+        let at = parse_in(None, "s.toml", &text).unwrap().all.remove(0).placement;
         assert_eq!(at, Where { place: Some(Place::Ssh), hosts: Some("a,b".into()), generators: Some(2) });
-        assert_eq!(parse_in(None, "s.toml", SMALLEST).unwrap().1, Where::default());
+        assert_eq!(parse_in(None, "s.toml", SMALLEST).unwrap().all[0].placement, Where::default());
         let error = error_of(&format!("generators = 0\n{SMALLEST}"));
         assert_eq!(error, "s.toml: generators = 0; expected 1 to 256");
         assert!(error_of(&format!("place = \"moon\"\n{SMALLEST}")).contains("expected one of `processes`"));

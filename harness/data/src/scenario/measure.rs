@@ -37,7 +37,7 @@ pub enum Measure {
 }
 
 /// Kinds without keys of their own refuse the keys of others, which they would otherwise drop in silence.
-fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+pub(super) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Nothing {}
@@ -249,23 +249,23 @@ pub struct FaultPlan {
     pub faults: Vec<FaultConfig>,
 }
 
-fn default_fault_rate() -> f64 {
+pub(super) fn default_fault_rate() -> f64 {
     2_000.0
 }
 
-fn default_before() -> f64 {
+pub(super) fn default_before() -> f64 {
     0.4
 }
 
-fn default_for() -> f64 {
+pub(super) fn default_for() -> f64 {
     1.2
 }
 
-fn default_after() -> f64 {
+pub(super) fn default_after() -> f64 {
     0.6
 }
 
-fn default_cycles() -> usize {
+pub(super) fn default_cycles() -> usize {
     3
 }
 
@@ -299,19 +299,19 @@ pub struct VirtualFaultPlan {
     pub faults: Vec<FaultConfig>,
 }
 
-fn default_topology() -> String {
+pub(super) fn default_topology() -> String {
     "lan".into()
 }
 
-fn default_virtual_fault_rate() -> f64 {
+pub(super) fn default_virtual_fault_rate() -> f64 {
     1_000.0
 }
 
-fn default_virtual_clients() -> usize {
+pub(super) fn default_virtual_clients() -> usize {
     10
 }
 
-fn default_seeds() -> usize {
+pub(super) fn default_seeds() -> usize {
     5
 }
 
@@ -351,12 +351,17 @@ fn named_target<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FaultTarge
     FaultTarget::deserialize(deserializer).map_err(|error| D::Error::custom(format!("fault.target: {error}")))
 }
 
+/// The share of messages that `loss` loses by default.
+pub(super) const LOSS: f64 = 0.1;
+/// The delay that `slow` adds by default.
+pub(super) const SLOW_BY_MS: f64 = 20.0;
+
 fn default_loss() -> f64 {
-    0.1
+    LOSS
 }
 
 fn default_extra_delay() -> f64 {
-    20.0
+    SLOW_BY_MS
 }
 
 /// What happens to a replica.
@@ -396,6 +401,27 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
+    pub(super) const ALL: [FaultKind; 15] = {
+        use FaultKind::*;
+        [
+            Crash,
+            Cut,
+            CutOutgoing,
+            CutIncoming,
+            PartialConnectivity,
+            Loss,
+            Slow,
+            Pause,
+            Silent,
+            Late,
+            Equivocate,
+            CorruptSignatures,
+            LyingViewChange,
+            Replay,
+            SelectiveSending,
+        ]
+    };
+
     /// The name in files and tables.
     pub fn name(self) -> &'static str {
         match self {

@@ -3,11 +3,14 @@
 mod brief;
 mod check;
 mod costs;
-mod file;
+mod disk_trouble;
+pub(crate) mod file;
+pub(crate) mod legacy;
 mod measure;
 mod place;
-mod planned;
-mod series;
+pub(crate) mod plan;
+mod procedure;
+mod tables;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -23,16 +26,16 @@ use crate::output::read_printable;
 
 pub use consensus_bench_load::phase::{Arrivals, Phase, PhaseKind, Ramp};
 pub use costs::{CostsConfig, NamedCosts, WorkCosts};
-pub use file::{
-    MOST_GENERATORS, Where, find, parse, profile, read, read_with_place, use_profile, usual_profile,
-};
+pub use disk_trouble::DiskTrouble;
+pub use file::{MOST_GENERATORS, find, parse, profile, read, read_with_place, use_profile, usual_profile};
+pub use legacy::{PlannedFault, Series};
 pub use measure::{
     ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Measure, Sweep, Target,
     VirtualFaultPlan,
 };
 pub use place::Place;
-pub use planned::{DiskTrouble, PlannedFault};
-pub use series::{Procedure, Series};
+pub use plan::Where;
+pub use procedure::Procedure;
 
 /// The seed of scenarios that don't say one.
 pub const USUAL_SEED: u64 = 1;
@@ -245,7 +248,7 @@ impl Scenario {
 
     /// Checks every value against its range; `source` names where it comes from in errors.
     pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
-        check::check(source, self)
+        plan::Plan::from(self.clone()).check(source)
     }
 
     /// The phase that the scenario's table shows.

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Between the name of a protocol and its place.
-const AT: char = '@';
+pub(super) const AT: char = '@';
 
 /// Where replicas run, when not all in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, JsonSchema)]
@@ -25,7 +25,7 @@ impl Place {
     /// All places.
     pub const ALL: [Place; 4] = [Place::Processes, Place::Ssh, Place::Slurm, Place::Kubernetes];
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Place::Processes => "processes",
             Place::Ssh => "ssh",
@@ -38,11 +38,5 @@ impl Place {
     pub fn name_of(self, protocol: &str) -> String {
         // One that says itself where it runs stays there.
         if protocol.contains(AT) { protocol.into() } else { format!("{protocol}{AT}{}", self.name()) }
-    }
-
-    /// Where a protocol of this name runs; none when its replicas are threads of one process.
-    pub fn in_name(protocol: &str) -> Option<Place> {
-        let (_, place) = protocol.rsplit_once(AT)?;
-        Place::ALL.into_iter().find(|known| known.name() == place)
     }
 }

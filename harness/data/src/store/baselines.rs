@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::plans::{PlannedRun, RunPlans};
 use super::{EXACT_BASELINE, Recorded, Store, StoreError, folder_error, is_plain, names_in};
 use crate::files::{self, remove_leftovers};
 use crate::results::{Outcome, RunResults, ScenarioResult};
@@ -65,6 +66,13 @@ impl Store {
     ///
     /// Rows of the same name are replaced, other rows of the baseline stay.
     pub fn save_baseline(&self, name: &str, run: &RunResults) -> Result<SaveReport, StoreError> {
+        self.save_planned_baseline(name, &PlannedRun { run, plans: &RunPlans::default() })
+    }
+
+    /// The same, with the plan of each row.
+    #[doc(hidden)]
+    pub fn save_planned_baseline(&self, name: &str, planned: &PlannedRun) -> Result<SaveReport, StoreError> {
+        let PlannedRun { run, plans } = *planned;
         check_name(name)?;
         let folder = self.local_baselines().join(name);
         remove_leftovers(&folder);
@@ -82,7 +90,7 @@ impl Store {
                     report.not_saved.push(NotSaved { row, reason });
                 }
                 None => {
-                    write_row(&path, &alone(run, result))?;
+                    write_row(&path, &alone(run, result), &plans.of(result))?;
                     known.insert(path.clone());
                     report.saved.push(path);
                 }
@@ -97,6 +105,17 @@ impl Store {
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
         let runs = rows_in(&folder)?.iter().map(|path| read_row(path)).collect::<Result<_, _>>()?;
         Ok(Recorded { name: name.into(), runs })
+    }
+
+    /// The plans of its rows.
+    #[doc(hidden)]
+    pub fn plans_of_baseline(&self, name: &str) -> Result<RunPlans, StoreError> {
+        let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
+        let mut all = RunPlans::default();
+        for path in rows_in(&folder)? {
+            all.plans.extend(RunPlans::read(&path)?.plans);
+        }
+        Ok(all)
     }
 
     /// All baselines that this machine can load or that a local one hides, by name.
@@ -128,10 +147,11 @@ impl Store {
             return Err(self.unknown_baseline(name));
         }
         // All rows are looked at before the first is copied.
-        let rows = paths.iter().map(|path| self.read_own_row(path)).collect::<Result<Vec<_>, _>>()?;
+        let rows = paths.iter().map(|path| Ok((self.read_own_row(path)?, RunPlans::read(path)?)));
+        let rows = rows.collect::<Result<Vec<_>, StoreError>>()?;
         let copies: Vec<PathBuf> =
             paths.iter().filter_map(|path| path.file_name()).map(|name| committed.join(name)).collect();
-        copies.iter().zip(&rows).try_for_each(|(copy, row)| write_row(copy, row))?;
+        copies.iter().zip(&rows).try_for_each(|(copy, (row, plans))| write_row(copy, row, plans))?;
         Ok(copies)
     }
 
@@ -262,9 +282,9 @@ fn read_row(path: &Path) -> Result<RunResults, StoreError> {
     }
 }
 
-fn write_row(path: &Path, row: &RunResults) -> Result<(), StoreError> {
+fn write_row(path: &Path, run: &RunResults, plans: &RunPlans) -> Result<(), StoreError> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(|source| folder_error("make", folder, source))?;
     }
-    Ok(files::write_results(path, row)?)
+    Ok(PlannedRun { run, plans }.write(path)?)
 }

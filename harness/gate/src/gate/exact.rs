@@ -15,6 +15,7 @@ use consensus_bench_data::results::{ExactResult, Metric, Outcome, ScenarioResult
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_data::store::{StoreError, reason_not_to_compare};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{Limits, Pair, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{LaunchError, locked};
@@ -234,7 +235,10 @@ pub fn count(
     scenarios: &[Scenario],
     progress: impl Fn(&str) + Sync,
 ) -> Result<Counted, SuiteError> {
-    let pairs = suite.pairs(scenarios, Limits::default())?;
+    let mut pairs = suite.pairs(scenarios, Limits::default())?;
+    // What a protocol can't be asked has no counts. One that can't be simulated at all stays, so that the report says so.
+    let simulates = |pair: &Pair| suite.get(&pair.name).is_ok_and(|one| why_not_simulated(one).is_none());
+    pairs.retain(|pair| !simulates(pair) || Job::from(pair.clone()).refusal().is_none());
     let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(pairs.len())));
     let limit = time_limit();
     let work = || {
@@ -314,7 +318,10 @@ impl Counted {
             }
             Outcome::Completed => None,
         };
-        self.results.iter().filter_map(of).collect()
+        let ran = |result: &&ScenarioResult| {
+            result.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none())
+        };
+        self.results.iter().filter(ran).filter_map(of).collect()
     }
 
     /// Why some rows have no counts, a line each.

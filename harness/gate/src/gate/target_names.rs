@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use consensus_bench_data::plan::{Work, work_of};
 use consensus_bench_data::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
-use consensus_bench_data::scenario::{Measure, Scenario, Series};
+use consensus_bench_data::scenario::{Measure, Scenario};
 use consensus_bench_run::run::Pair;
 
 use crate::policy::{Policy, PolicyError};
@@ -31,15 +32,13 @@ fn names_of(scenario: &Scenario) -> Vec<String> {
     let after = |prefix: String, metrics: &[KnownMetric]| {
         metrics.iter().map(|metric| format!("{prefix}_{}", metric.name)).collect::<Vec<_>>()
     };
-    let own: Vec<String> = match (scenario.series(), &scenario.measure) {
-        (Some(Series::Groups(counts)), _) => {
+    let work = work_of(scenario);
+    let own: Vec<String> = match (&work, &scenario.measure) {
+        (Work::Groups { counts }, _) => {
             counts.iter().flat_map(|count| after(format!("groups_{count}"), OF_GROUPS)).collect()
         }
-        (Some(series @ (Series::Members | Series::Joining(_))), _) => {
-            series.procedures().iter().flat_map(|procedure| after(procedure.name(), OF_FAULTS)).collect()
-        }
-        (_, Measure::FaultTolerance(plan)) => {
-            plan.planned().iter().flat_map(|fault| after(fault.name(), OF_FAULTS)).collect()
+        (Work::Events { .. }, _) => {
+            work.episodes(scenario).into_iter().flat_map(|episode| after(episode.name, OF_FAULTS)).collect()
         }
         (_, Measure::Scalability(sweep)) => {
             let of_size = |&size: &usize| {

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::{ExactCell, ExactResult, Outcome, ScenarioResult, head_of};
-use consensus_bench_data::scenario::{Measure, Series};
+use consensus_bench_data::scenario::Measure;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    DiskSights, Table, faults_not_measured, held_back, missing_numbers, search_ended_by, sheet_of,
+    DiskSights, Table, faults_not_measured, held_back, missing_numbers, search_ended_by, sheet_of_rows,
     sheet_table,
 };
 
@@ -36,10 +37,7 @@ pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -
 }
 
 fn table(rows: &Rows) -> String {
-    // The sheet of disks is too long.
-    let scenario =
-        rows.all.first().map(|first| &first.scenario).filter(|one| one.series() != Some(Series::Disks));
-    if let Some(sheet) = scenario.and_then(sheet_of) {
+    if let Some(sheet) = sheet_of_rows(&rows.all).filter(|_| !has_usual_disks(rows)) {
         let head = format!("{}: {}", rows.scenario, sheet.title.to_lowercase());
         let table = sheet_table(sheet, &rows.shown().collect::<Vec<_>>());
         return [head].into_iter().chain(table).chain(notes(rows)).collect::<Vec<_>>().join("\n");
@@ -70,6 +68,12 @@ fn table(rows: &Rows) -> String {
     }
     parts.extend(notes(rows));
     parts.join("\n")
+}
+
+/// Whether the rows are about disks and have the faults that say most. The sheet of all faults of disks is too long.
+fn has_usual_disks(rows: &Rows) -> bool {
+    let has = |name: &str| rows.all.iter().flat_map(|row| &row.faults).any(|fault| fault.fault == name);
+    Topic::of_rows(&rows.all) == Topic::Disks && DISKS.iter().all(|(name, _)| has(name))
 }
 
 /// Network and storage, where all rows have the same: what a head says need not be said with every row.
@@ -139,7 +143,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 sizes.map(|size| metric(&format!("{size} replicas"), format!("replicas_{size}_peak_per_s")));
             ("most commits per second by size, in a closed loop".into(), peak.collect())
         }
-        _ if first.scenario.series() == Some(Series::Disks) => {
+        _ if has_usual_disks(rows) => {
             ("time without a commit when a disk fails, and the replica then".into(), DISKS.map(disk).into())
         }
         Measure::FaultTolerance(_) | Measure::VirtualFaultTolerance(_) => {
@@ -156,7 +160,11 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 .map(|name| metric(&name.replace('_', " "), format!("{name}_unavailability_ns")));
             let lost: Column =
                 ("commands lost".into(), Box::new(|result| Some(result.commands_lost()?.to_string())));
-            ("time without a commit, by fault".into(), outages.chain([lost]).collect())
+            let about = match names.contains(&TIMELINE) {
+                true => format!("time without a commit; {}", about("events on one timeline")),
+                false => "time without a commit, by fault".into(),
+            };
+            (about, outages.chain([lost]).collect())
         }
         Measure::Exact(plan) if plan.topologies.len() > 1 => {
             let places = plan.topologies.iter().take(TOPOLOGIES);

@@ -1,6 +1,6 @@
 //! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
 
-use consensus_bench_table::{Cell, Table, sheet_of};
+use consensus_bench_table::{Cell, Sheet, Table, sheets_of_rows};
 use maud::{Markup, html};
 
 use super::identity::Looks;
@@ -8,12 +8,15 @@ use super::material::{Material, Rows};
 
 /// A table for each scenario that runs a series; none without one.
 pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
-    let tables: Vec<Markup> = material.scenarios().iter().filter_map(|rows| table(rows, looks)).collect();
+    let tables: Vec<Markup> = material
+        .scenarios()
+        .iter()
+        .flat_map(|rows| sheets_of_rows(&rows.all).into_iter().filter_map(|sheet| table(sheet, rows, looks)))
+        .collect();
     (!tables.is_empty()).then(|| html! { @for table in tables { (table) } })
 }
 
-fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
-    let sheet = sheet_of(&rows.all.first()?.scenario)?;
+fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
     let (heads, lines) = sheet.fill(&rows.shown().collect::<Vec<_>>());
     lines.first()?;
     let mut table = Table::new(&heads).scrolling(format!("Table of {}", rows.scenario));

@@ -1,14 +1,16 @@
 //! What an operator's procedure took, beside the outage, and the least that it could.
 
-use consensus_bench_data::results::{FaultCycle, Metric};
+use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Procedure;
 use protocol_core::{Counters, MessageKind};
 
 use super::outage::median_metric;
 
-/// One time that a procedure was carried out.
+/// The procedures of one cycle.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangeCycle {
+    /// From the beginning of the first procedure until the last one was done.
+    pub(crate) took_ns: u64,
     /// By all replicas, from its beginning for as long as the cluster was watched.
     pub(crate) sent: Counters,
     /// While it lasted; none where the leader has no process of its own.
@@ -16,15 +18,10 @@ pub(crate) struct ChangeCycle {
 }
 
 /// Medians over the cycles.
-pub(crate) fn change_metrics(
-    procedure: Procedure,
-    cycles: &[FaultCycle],
-    changes: &[ChangeCycle],
-    seed: u64,
-) -> Vec<Metric> {
-    let transfers = changes.iter().filter(|_| procedure.state_bytes().is_some());
+pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle], seed: u64) -> Vec<Metric> {
+    let transfers = changes.iter().filter(|_| has_state);
     let all: [(&str, Vec<f64>); 3] = [
-        ("changed_ns", cycles.iter().map(|cycle| cycle.fault_ns as f64).collect()),
+        ("changed_ns", changes.iter().map(|one| one.took_ns as f64).collect()),
         (
             "snapshot_bytes_sent",
             transfers.clone().map(|one| one.sent.of(MessageKind::StateTransfer).bytes as f64).collect(),
@@ -36,8 +33,8 @@ pub(crate) fn change_metrics(
 }
 
 /// The time that the state takes on a link of so many bytes per second.
-pub(crate) fn transfer_floor(procedure: Procedure, bandwidth: Option<f64>) -> Option<Metric> {
-    Some(Metric::measured("changed_ns_floor", procedure.state_bytes()? as f64 * 1e9 / bandwidth?, None, 1))
+pub(crate) fn transfer_floor(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Option<Metric> {
+    Some(Metric::measured("changed_ns_floor", state_bytes? as f64 * 1e9 / bandwidth?, None, 1))
 }
 
 /// Messages and one-way delays in Raft with so many members before, when a new one needs no catching up. An entry goes

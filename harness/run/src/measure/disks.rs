@@ -44,6 +44,8 @@ pub fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
     let shares = [
         share(cycles, "replaced_share", |cycle| cycle.replaced),
         share(cycles, "stopped_share", |cycle| Some(cycle.stopped)),
+        share(cycles, "restart_needed_share", |cycle| Some(cycle.restart_needed))
+            .filter(|share| share.value > 0.0),
     ];
     let exact = |metric: Metric| Metric { n: metric.n, ..Metric::exact(&metric.name, metric.value) };
     shares.into_iter().flatten().map(exact).collect()

@@ -32,7 +32,7 @@ pub use outage::{
     read_metrics, succession_metrics,
 };
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
-pub(crate) use reads::reads_apart;
+pub(crate) use reads::{reads_apart, without_floors};
 pub use target::{Steadiness, derived_metrics, generator_kept_up};
 pub use virtual_faults::virtual_fault_metrics;
 

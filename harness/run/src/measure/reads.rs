@@ -33,3 +33,8 @@ pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: 
     };
     kinds.into_iter().flat_map(percentiles).collect()
 }
+
+/// Drops the ratios to floors, which are those of writes, where some commits are reads that cost less.
+pub(crate) fn without_floors(metrics: &mut Vec<Metric>) {
+    metrics.retain(|metric| !metric.name.ends_with("_over_floor"));
+}

@@ -3,8 +3,8 @@
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::process::Command;
-use std::sync::OnceLock;
 
+use consensus_bench_data::plan::placement_of;
 use protocol_live::HostSpec;
 
 use super::Place;
@@ -14,21 +14,15 @@ pub const HOSTS: &str = "CONSENSUS_BENCH_HOSTS";
 /// Where this program is on the hosts, if not where it is here.
 const PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
 
-static CHOSEN: OnceLock<String> = OnceLock::new();
-
-/// Uses these hosts instead of those of the environment: names separated by commas, each perhaps with its address
-/// behind `=`. Children find them in [`HOSTS`].
-pub fn use_hosts(list: &str) {
-    CHOSEN.set(list.into()).ok();
-}
-
 /// [`HOSTS`] for the environment of a child.
 pub fn hosts_for_children() -> Option<(&'static str, String)> {
-    Some((HOSTS, chosen()?))
+    Some((HOSTS, chosen(None)?))
 }
 
-fn chosen() -> Option<String> {
-    CHOSEN.get().cloned().or_else(|| std::env::var(HOSTS).ok()).filter(|list| !list.trim().is_empty())
+/// The hosts of a plan, or else those that the program chose, or else those of the environment.
+fn chosen(planned: Option<&str>) -> Option<String> {
+    let list = planned.map(String::from).or(placement_of("").hosts).or_else(|| std::env::var(HOSTS).ok());
+    list.filter(|list| !list.trim().is_empty())
 }
 
 pub(super) fn program_there() -> String {
@@ -36,9 +30,9 @@ pub(super) fn program_there() -> String {
     std::env::var(PROGRAM).unwrap_or_else(|_| here())
 }
 
-/// The hosts of a place.
-pub(crate) fn of(place: Place) -> io::Result<Vec<HostSpec>> {
-    let names = match (place, chosen()) {
+/// The hosts of a place, with those that a plan lists.
+pub(crate) fn of(place: Place, planned: Option<&str>) -> io::Result<Vec<HostSpec>> {
+    let names = match (place, chosen(planned)) {
         (Place::Processes, _) => return Ok(vec![HostSpec::here()]),
         (Place::Slurm, None) => allocated()?,
         (_, Some(list)) => named(&list)?,

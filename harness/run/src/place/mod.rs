@@ -9,7 +9,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use consensus_bench_data::child;
-use consensus_bench_data::scenario::{DiskTrouble, Scenario, TransportKind};
+use consensus_bench_data::plan::Where;
+use consensus_bench_data::scenario::DiskTrouble;
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
 use serde_json::json;
@@ -17,15 +18,21 @@ use serde_json::json;
 pub use consensus_bench_data::child::PROGRAMS;
 pub use consensus_bench_data::scenario::Place;
 
-pub use hosts::{HOSTS, hosts_for_children, use_hosts};
+pub use consensus_bench_data::plan::use_hosts;
+pub use hosts::{HOSTS, hosts_for_children};
 pub use protocol_live::{Heard, Overheard, Unknown};
 
 /// The arguments of this program before it took some out for itself and started anew, as JSON.
 pub const ARGUMENTS: &str = "CONSENSUS_BENCH_ARGUMENTS";
-/// A protocol of this name at a place.
-pub(crate) fn protocol_at(place: Place, name: &str, protocol: &Arc<dyn Protocol>) -> Arc<dyn Protocol> {
+/// A protocol of this name at a place, on the hosts that a plan lists.
+pub(crate) fn protocol_at(
+    place: Place,
+    hosts: Option<String>,
+    name: &str,
+    protocol: &Arc<dyn Protocol>,
+) -> Arc<dyn Protocol> {
     let question = json!({ "part": "host", "protocol": name }).to_string();
-    let (agent, hosts) = (asked(question), Arc::new(move || hosts::of(place)));
+    let (agent, hosts) = (asked(question), Arc::new(move || hosts::of(place, hosts.as_deref())));
     match Server::behind(&**protocol) {
         Some(server) => Arc::new(server.on_hosts(agent, hosts)),
         None => Arc::new(Distributed::new(protocol.clone(), starting(name.into()), agent, hosts)),
@@ -53,9 +60,21 @@ pub(crate) fn runs_already(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some_and(Server::runs_already)
 }
 
-/// Why the disks of a protocol's nodes can't have a fault, wherever it runs; none where they can.
-pub(crate) fn no_fault_of(protocol: &dyn Protocol, trouble: DiskTrouble) -> Option<&'static str> {
-    if is_server(protocol) { out_of_reach(trouble.fault()) } else { None }
+/// Why the disks of a protocol's nodes can't have a fault at a place; none where they can.
+pub(crate) fn no_fault_of(
+    protocol: &dyn Protocol,
+    place: Option<Place>,
+    trouble: DiskTrouble,
+) -> Option<&'static str> {
+    if !is_server(protocol) {
+        return None;
+    }
+    // Other hosts have programs of their own.
+    let path = std::env::var_os("PATH").filter(|_| place.is_none_or(|place| place == Place::Processes));
+    let lacks_tracer =
+        path.is_some_and(|path| !std::env::split_paths(&path).any(|folder| folder.join("strace").is_file()));
+    let missing = "faults of a server's disk need strace, which is not on the PATH: `apt-get install strace` installs it";
+    lacks_tracer.then_some(missing).or(out_of_reach(trouble.fault()))
 }
 
 /// Requests per second that a cluster may get which others run; none for clusters of our own.
@@ -98,8 +117,8 @@ pub(crate) fn asked(question: String) -> Agent {
 
 /// Asks this program something on as many hosts, in turn, as there are questions: those that a protocol's replicas run
 /// on, and else this machine.
-pub(crate) fn ask_on_hosts(protocol: &str, questions: Vec<String>) -> io::Result<Vec<Talk>> {
-    let hosts = hosts::of(Place::in_name(protocol).unwrap_or(Place::Processes))?;
+pub(crate) fn ask_on_hosts(placement: &Where, questions: Vec<String>) -> io::Result<Vec<Talk>> {
+    let hosts = hosts::of(placement.place.unwrap_or(Place::Processes), placement.hosts.as_deref())?;
     hosts.iter().cycle().zip(questions).map(|(host, question)| Talk::start(host, &asked(question))).collect()
 }
 
@@ -110,14 +129,6 @@ pub(crate) fn starting(protocol: String) -> Arc<Start> {
         let question = json!({ "part": "replica", "protocol": protocol, "assignment": assignment });
         Ok((program, format!("{question}\n")))
     })
-}
-
-/// The scenario as a protocol of this name can run it: processes have no channels between them.
-pub(crate) fn with_network_for(name: &str, mut scenario: Scenario) -> Scenario {
-    if Place::in_name(name).is_some() && !scenario.measure.is_virtual() {
-        scenario.network.kind = TransportKind::Tcp;
-    }
-    scenario
 }
 
 #[cfg(test)]

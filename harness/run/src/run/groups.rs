@@ -10,6 +10,7 @@ use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_load::quantity::in_unit;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
 
@@ -20,7 +21,7 @@ use crate::resources::HeapCounts;
 use crate::safety::{Claims, settle_and_check};
 
 /// How long all groups are watched while none has work.
-const IDLE: Duration = Duration::from_secs(2);
+pub(super) const IDLE: Duration = Duration::from_secs(2);
 /// The group that works gets more commands until it has had so many, or for so long.
 const COMMANDS: usize = 20_000;
 const BUSY: Duration = Duration::from_secs(2);
@@ -30,30 +31,43 @@ const ASKED: usize = 200;
 const FIRST: usize = 20;
 /// Share of the free memory that groups may take.
 const MOST_OF_MEMORY: f64 = 0.7;
-/// For what all groups do together.
+/// Groups that show how much CPU time the others will take while they idle, and that are launched in one step.
+const STEP: usize = 1_000;
+/// Share of their thread that idle groups may take. Beyond it their heartbeats crowd out all commands.
+const MOST_OF_THREAD: f64 = 0.9;
+/// For each step of all groups together.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Measures each number of groups. Of one that does not fit into memory only what a group takes is known.
+/// Why a pair can't run in groups; none when it can.
+pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
+    let scenario = &pair.scenario;
+    let is_plain = scenario.network == NetworkConfig::default() && scenario.storage == StorageConfig::Memory;
+    if pair.protocol.descriptor().order == Order::Set {
+        return Some("gossip is not run in groups");
+    }
+    let why = "groups are those of a library in this process, with channels and logs in memory: leave out network, storage and place";
+    (is_server(&*pair.protocol) || !is_plain).then_some(why)
+}
+
+/// The memory that so many groups take, as a few of them show; an error where they don't fit this machine.
+pub(super) fn memory_of(pair: &Pair, count: u64) -> Result<f64, String> {
+    if count <= FIRST as u64 {
+        return Ok(0.0);
+    }
+    // A protocol that does not start fails in the run, which says why.
+    let Ok(sample) = Groups::launch(pair).and_then(|mut groups| groups.sample(count as usize)) else {
+        return Ok(0.0);
+    };
+    sample.misfit.map_or(Ok(sample.memory_bytes), Err)
+}
+
+/// Measures each number of groups. Of a number that does not fit this machine only the needs of one group are known.
 pub(super) fn run(
     pair: &Pair,
     counts: &[u64],
     progress: &Progress,
     result: &mut ScenarioResult,
 ) -> Result<(), RunError> {
-    let scenario = &pair.scenario;
-    let is_plain = scenario.network == NetworkConfig::default() && scenario.storage == StorageConfig::Memory;
-    let left_out = if pair.protocol.descriptor().order == Order::Set {
-        Some("gossip is not run in groups")
-    } else {
-        (is_server(&*pair.protocol) || !is_plain)
-            .then_some("groups are those of a library, in one process without sockets and disks")
-    };
-    if let Some(why) = left_out {
-        // Nothing runs, and so nothing goes wrong.
-        result.safety.checked = true;
-        result.disturbed.push(format!("not measured: {why}"));
-        return Ok(());
-    }
     for &count in counts {
         if interrupt::requested() {
             result.outcome = Outcome::Interrupted;
@@ -61,7 +75,13 @@ pub(super) fn run(
         }
         progress.step(&format!("{count} groups"));
         let mut groups = Groups::launch(pair)?;
-        let metrics = groups.measure(count as usize)?;
+        let metrics = match groups.sample(count as usize)? {
+            Sample { misfit: Some(why), .. } if result.metrics.is_empty() => {
+                return Err(RunError::Failed(why));
+            }
+            Sample { misfit: Some(_), metrics, .. } => metrics,
+            Sample { misfit: None, .. } => groups.measure(count as usize, progress)?,
+        };
         groups.check_and_stop(&mut result.safety)?;
         let named = |metric: Metric| Metric { name: format!("groups_{count}_{}", metric.name), ..metric };
         result.metrics.extend(metrics.into_iter().map(named));
@@ -75,6 +95,18 @@ struct Groups<'a> {
     clusters: Vec<Arc<dyn Cluster>>,
     loops: Vec<Arc<ClosedLoop>>,
     host: Host,
+    /// The live heap with the first group, which also pays for what all share.
+    heap_of_first: Option<f64>,
+}
+
+/// What a few groups show of many.
+struct Sample {
+    /// Of one group.
+    metrics: Vec<Metric>,
+    /// Of all.
+    memory_bytes: f64,
+    /// Why they don't fit this machine.
+    misfit: Option<String>,
 }
 
 impl<'a> Groups<'a> {
@@ -82,14 +114,21 @@ impl<'a> Groups<'a> {
     fn launch(pair: &'a Pair) -> Result<Self, RunError> {
         let spec = pair.launch_spec(&pair.scenario, Path::new(""))?;
         let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
-        let mut groups = Groups { pair, clusters: vec![host.cluster().clone()], loops: Vec::new(), host };
+        let mut groups = Groups {
+            pair,
+            clusters: vec![host.cluster().clone()],
+            loops: Vec::new(),
+            host,
+            heap_of_first: None,
+        };
         groups.grow_to(1)?;
+        groups.heap_of_first = live_bytes();
         Ok(groups)
     }
 
     /// Launches further ones, and has each commit a command.
     fn grow_to(&mut self, count: usize) -> Result<(), RunError> {
-        let Groups { pair, clusters, loops, host } = self;
+        let Groups { pair, clusters, loops, host, .. } = self;
         let (protocol, spec) = (pair.protocol.clone(), pair.launch_spec(&pair.scenario, Path::new(""))?);
         let new = clusters.len()..count;
         let launching = async move {
@@ -115,28 +154,47 @@ impl<'a> Groups<'a> {
         Ok(())
     }
 
-    fn measure(&mut self, count: usize) -> Result<Vec<Metric>, RunError> {
-        let live_bytes = || HeapCounts::now().map(|counts| counts.live_bytes as f64);
-        // The first group also pays for what all share.
-        let before = live_bytes();
-        let heap_of_each = |groups: usize| {
-            let further = Some(groups as u64 - 1).filter(|&further| further > 0)?;
-            Some(Metric::measured(
-                "heap_bytes_per_group",
-                (live_bytes()? - before?) / further as f64,
-                None,
-                further,
-            ))
-        };
-        self.grow_to(count.min(FIRST))?;
+    fn heap_of_each(&self) -> Option<Metric> {
+        let further = Some(self.loops.len() as u64 - 1).filter(|&further| further > 0)?;
+        let bytes = (live_bytes()? - self.heap_of_first?) / further as f64;
+        Some(Metric::measured("heap_bytes_per_group", bytes, None, further))
+    }
+
+    fn idle_time_of_each(&self) -> Option<Metric> {
+        let ns = idle_share()? * 1e9 / self.loops.len() as f64;
+        Some(Metric::measured("idle_cpu_ns_per_group_and_s", ns, None, 1))
+    }
+
+    /// Launches as many groups as show whether `count` fit.
+    fn sample(&mut self, count: usize) -> Result<Sample, RunError> {
         let room = free_memory_bytes() as f64 * MOST_OF_MEMORY;
-        if let Some(each) = heap_of_each(self.loops.len()).filter(|each| each.value * count as f64 > room) {
-            return Ok(vec![each]);
+        self.grow_to(count.min(FIRST))?;
+        let mut metrics = Vec::from_iter(self.heap_of_each());
+        let memory_bytes = metrics.first().map_or(0.0, |each| each.value * count as f64);
+        let mut misfit = None;
+        if memory_bytes > room {
+            let [needed, room] = [memory_bytes, room].map(|bytes| in_unit(bytes, "bytes"));
+            misfit =
+                Some(format!("{count} groups need {needed} of memory, and may take {room} here: take fewer"));
+        } else if count > STEP {
+            self.grow_to(STEP)?;
+            let idle = self.idle_time_of_each();
+            let cores = idle.as_ref().map_or(0.0, |each| each.value * count as f64 / 1e9);
+            misfit = (cores > MOST_OF_THREAD).then(|| {
+                format!("{count} idle groups need {cores:.1} cores, and share one thread: take fewer, or a longer `heartbeat_ms`")
+            });
+            metrics.extend(idle);
         }
-        self.grow_to(count)?;
-        let mut metrics = Vec::from_iter(heap_of_each(count));
-        let idle_ns = idle_share().map(|share| share * 1e9 / count as f64);
-        metrics.extend(idle_ns.map(|ns| Metric::measured("idle_cpu_ns_per_group_and_s", ns, None, 1)));
+        Ok(Sample { metrics, memory_bytes, misfit })
+    }
+
+    fn measure(&mut self, count: usize, progress: &Progress) -> Result<Vec<Metric>, RunError> {
+        while self.loops.len() < count {
+            progress.step(&format!("{count} groups, {} launched", self.loops.len()));
+            self.grow_to(count.min(self.loops.len() + STEP))?;
+        }
+        let mut metrics: Vec<Metric> =
+            self.heap_of_each().into_iter().chain(self.idle_time_of_each()).collect();
         let (busy, idle) = self.host.call(
             "work of a group",
             LONGEST,
@@ -167,6 +225,10 @@ impl<'a> Groups<'a> {
         }
         Ok(())
     }
+}
+
+fn live_bytes() -> Option<f64> {
+    HeapCounts::now().map(|counts| counts.live_bytes as f64)
 }
 
 /// Cores that this process takes while it is left alone.

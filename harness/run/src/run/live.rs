@@ -160,7 +160,7 @@ pub fn live_virtual(
         value = adapt(&interval);
         intervals.push(interval);
     }
-    safe(cluster.check(), intervals)
+    safe(cluster.check_unless_behind()?, intervals)
 }
 
 fn safe(safety: Safety, intervals: Vec<LiveInterval>) -> Result<Vec<LiveInterval>, RunError> {

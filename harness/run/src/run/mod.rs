@@ -1,17 +1,15 @@
 //! One protocol under one scenario: launch, load, drain, safety check, numbers, clean-up.
 
-mod blow;
-mod fault_script;
+pub(crate) mod block;
+mod events;
 mod groups;
+mod job;
 mod live;
-mod operator;
-mod procedures;
+pub(crate) mod needs;
+mod observed;
 mod real_time;
-mod standing;
 mod virtual_time;
 
-use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,33 +18,30 @@ use protocol_core::{
 };
 use thiserror::Error;
 
-pub use fault_script::bears_faults;
+pub use consensus_bench_data::plan::{generators, use_generators};
+pub use events::bears_faults;
 pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
-pub use real_time::{
-    ClosedStage, GeneratorPart, Load, Stage, await_first_commit, generators, use_generators,
-};
+pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,
     count_commits, simulate, simulation_spec, stoppable, time_limit,
 };
 
-use consensus_bench_data::machine::file_system::in_memory;
+use consensus_bench_data::plan::work_of;
 use consensus_bench_data::results::{
     ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, ScenarioResult, TimingUsed,
 };
-use consensus_bench_data::scenario::{Measure, Scenario, Series, StorageConfig};
+use consensus_bench_data::scenario::{Measure, Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology, TopologyError};
-use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ClosedLoopError, Turns};
 use consensus_bench_load::progress::Progress;
 
 use crate::costs::CalibrationError;
 use crate::histogram_log::LogError;
 use crate::host::HostError;
-use crate::measure::fault_metrics_of_scenario;
+use crate::pair::Job;
 pub use crate::pair::{Limits, Pair};
 use crate::safety::Registers;
-use crate::suite::sizes;
 pub use consensus_bench_data::scenario::MOST_GENERATORS;
 
 /// Why a pair did not run to its end.
@@ -115,7 +110,7 @@ impl Pair {
     /// Runs the pair; histograms and logs go to `folder`. Whatever fails, a panic of the adapter
     /// included, is in the outcome, and the cluster is stopped in every case.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
-        self.guarded(folder, |result| self.measure(folder, progress, result))
+        Job::from(self.clone()).run(folder, progress)
     }
 
     /// The same for phases of load that take turns with others.
@@ -130,73 +125,7 @@ impl Pair {
         turns: Box<dyn Turns + Send>,
         progress: &Progress,
     ) -> ScenarioResult {
-        self.guarded(folder, |result| real_time::phases::run(self, folder, progress, Some(turns), result))
-    }
-
-    fn guarded(
-        &self,
-        folder: &Path,
-        measure: impl FnOnce(&mut ScenarioResult) -> Result<(), RunError>,
-    ) -> ScenarioResult {
-        let mut result = self.blank();
-        let measured = catch_unwind(AssertUnwindSafe(|| measure(&mut result)));
-        match measured {
-            Ok(Ok(())) => {}
-            // What was cut off has not failed.
-            Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
-            Ok(Err(error)) => result.outcome = Outcome::Failed { reason: error.to_string() },
-            Err(panic) => match Stopped::of(&*panic) {
-                Some(Stopped::Interrupted) => result.outcome = Outcome::Interrupted,
-                // Its meaning is known where the limit was set.
-                Some(Stopped::OutOfTime) => resume_unwind(panic),
-                None => result.outcome = Outcome::Failed { reason: panic_message(&*panic) },
-            },
-        }
-        if !result.safety.violations.is_empty() {
-            result.outcome = Outcome::Unsafe;
-        }
-        match result.outcome {
-            Outcome::Unsafe | Outcome::Failed { .. } => withhold_all_but_faults(&mut result),
-            Outcome::Completed | Outcome::Interrupted => {}
-        }
-        result.disturbed.extend(self.free_flushes(folder));
-        if result.outcome == Outcome::Completed && !self.scenario.measure.is_virtual() {
-            result.metrics.extend(self.own_election_window());
-        }
-        result
-    }
-
-    /// What is wrong with the costs of logs that no disk keeps.
-    fn free_flushes(&self, folder: &Path) -> Option<String> {
-        let writes = self.scenario.storage == StorageConfig::Wal && !self.scenario.measure.is_virtual();
-        let kind = in_memory(folder).filter(|_| writes)?;
-        Some(format!(
-            "logs are on {kind}, in memory, where a flush costs nothing: set CONSENSUS_BENCH_HOME to a folder on a disk"
-        ))
-    }
-
-    fn measure(
-        &self,
-        folder: &Path,
-        progress: &Progress,
-        result: &mut ScenarioResult,
-    ) -> Result<(), RunError> {
-        match self.scenario.series() {
-            Some(Series::Groups(counts)) => return groups::run(self, &counts, progress, result),
-            Some(series @ (Series::Members | Series::Joining(_))) => {
-                return procedures::run(self, &series.procedures(), folder, progress, result);
-            }
-            _ => {}
-        }
-        match &self.scenario.measure {
-            Measure::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
-            Measure::FaultTolerance(plan) => real_time::faults::run(self, plan, folder, progress, result),
-            Measure::Exact(plan) => virtual_time::exact::run(self, plan, progress, result),
-            Measure::VirtualFaultTolerance(plan) => virtual_time::faults::run(self, plan, progress, result),
-            Measure::Load | Measure::Throughput(_) | Measure::Latency | Measure::Resources => {
-                real_time::phases::run(self, folder, progress, None, result)
-            }
-        }
+        Job::from(self.clone()).run_in_turns(folder, turns, progress)
     }
 
     /// The spec to launch with, with logs in `folder` when there are any.
@@ -244,7 +173,7 @@ impl Pair {
             _ => vec![None],
         };
         let at = move |place: Option<Topology>| {
-            sizes(scenario).into_iter().map(move |replicas| match &place {
+            work_of(scenario).sizes(scenario).into_iter().map(move |replicas| match &place {
                 Some(topology) => (replicas, virtual_time::simulated::timing(scenario, topology, replicas)),
                 None => (replicas, scenario.timing()),
             })
@@ -297,7 +226,11 @@ impl Pair {
             family: family.name().into(),
             promise: self.protocol.promise().into(),
             commit_means: commit_means.into(),
-            quorums: ClusterQuorums::of(&descriptor, &self.settings, sizes(&self.scenario)),
+            quorums: ClusterQuorums::of(
+                &descriptor,
+                &self.settings,
+                work_of(&self.scenario).sizes(&self.scenario),
+            ),
             scenario: self.scenario.clone(),
             settings: self.settings.clone(),
             timing: TimingUsed::of(self.timing()),
@@ -317,15 +250,6 @@ impl Pair {
     }
 }
 
-/// Takes back the numbers of a run that was unsafe or did not finish. Each fault had its own cluster, though, with its own
-/// check: what was measured of one says nothing less because another one failed.
-fn withhold_all_but_faults(result: &mut ScenarioResult) {
-    let faults = std::mem::take(&mut result.faults);
-    result.withhold();
-    result.metrics = fault_metrics_of_scenario(&faults);
-    result.faults = faults;
-}
-
 /// The result, if its numbers may be used; its failure otherwise.
 pub fn complete(result: ScenarioResult) -> Result<ScenarioResult, RunError> {
     match &result.outcome {
@@ -333,12 +257,6 @@ pub fn complete(result: ScenarioResult) -> Result<ScenarioResult, RunError> {
         Outcome::Unsafe => Err(RunError::Unsafe(result.safety.violations.join("; "))),
         Outcome::Completed | Outcome::Interrupted => Ok(result),
     }
-}
-
-fn panic_message(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(ToString::to_string);
-    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-    format!("panicked: {}", text.unwrap_or_else(|| "its message is on standard error".into()))
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! Every protocol under every scenario: one number each, the one that the scenario is about.
 
 use consensus_bench_data::output::printable;
+use consensus_bench_data::plan::{Topic, groups_in};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of};
-use consensus_bench_data::scenario::{Measure, Series};
+use consensus_bench_data::scenario::Measure;
 
 use super::{is_rising, metric_of, shown};
 use crate::report::material::{Material, Rows};
@@ -69,7 +70,8 @@ fn headline(rows: &Rows) -> (String, String) {
     let Some(result) = rows.all.first() else { return Default::default() };
     let of = |metric: &str, what: &str| (metric.to_string(), what.to_string());
     let named = |metric: &str| of(metric, head_of(metric));
-    if let Some(Series::Groups(counts)) = result.scenario.series() {
+    if Topic::of_rows(&rows.all) == Topic::Groups {
+        let counts: Vec<u64> = rows.all.iter().flat_map(|row| groups_in(row)).collect();
         let count = counts.iter().find(|&&count| count > 1).unwrap_or(&1);
         return of(&format!("groups_{count}_busy_response_ns_p99"), &format!("p99, {count} groups"));
     }

@@ -5,9 +5,9 @@
 //! puts together what the others recorded. A request begins and ends on the clock of its generator.
 
 use std::io;
-use std::sync::OnceLock;
 use std::time::Duration;
 
+use consensus_bench_data::plan::Where;
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::interrupt;
@@ -33,18 +33,6 @@ const AHEAD_NS: u64 = 20_000_000;
 /// How long a generator may take to answer, beyond the time of what it does.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-static CHOSEN: OnceLock<u64> = OnceLock::new();
-
-/// Has this many generators send each load from now on.
-pub fn use_generators(count: u64) {
-    CHOSEN.set(count).ok();
-}
-
-/// How many generators send a load; none when this process does.
-pub fn generators() -> Option<u64> {
-    CHOSEN.get().copied()
-}
-
 /// The generators of a cluster's load; none when this process sends it.
 #[derive(Default)]
 pub(super) struct Generators {
@@ -65,17 +53,17 @@ struct Generator {
 
 impl Generators {
     /// Starts as many as were asked for.
-    pub(super) fn start(pair: &Pair, cluster: &dyn Cluster) -> Result<Generators, RunError> {
-        let Some(of) = generators() else { return Ok(Generators::default()) };
-        let refused = |why: &str| Err(RunError::Failed(format!("several generators: {why}")));
+    pub(super) fn start(
+        pair: &Pair,
+        placement: &Where,
+        cluster: &dyn Cluster,
+    ) -> Result<Generators, RunError> {
+        let Some(of) = placement.generators else { return Ok(Generators::default()) };
         let Some(invitation) = cluster.invitation() else {
-            return refused(
-                "its replicas are threads of this process; give them their own with --place processes",
-            );
+            return Err(RunError::Failed(
+                "several generators: its cluster takes commands from this process only".into(),
+            ));
         };
-        if pair.registers()?.is_some() {
-            return refused("what registers did is only judged by the clock of one");
-        }
         let question = |generator| {
             let (protocol, scenario) = (pair.name.clone(), pair.scenario.clone());
             let share = Share { generator, of };
@@ -84,7 +72,7 @@ impl Generators {
             question["part"] = "generator".into();
             question.to_string()
         };
-        let talks = ask_on_hosts(&pair.name, (0..of).map(question).collect()).map_err(failed)?;
+        let talks = ask_on_hosts(placement, (0..of).map(question).collect()).map_err(failed)?;
         let all = talks.into_iter().map(|talk| Generator { talk, ahead_ns: 0 }).collect();
         Ok(Generators { all, ..Generators::default() })
     }

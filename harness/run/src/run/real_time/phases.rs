@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::advice::bottlenecks;
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::plan::Where;
 use consensus_bench_data::results::{
     CurvePoint, Knee, Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
 };
@@ -28,9 +29,10 @@ use crate::host::HostError;
 use crate::measure::{
     GeneratorRecord, Steadiness, conduct_of_phase, derived_metrics, disturbances,
     disturbances_outside_stalls, interval, latency_metrics, metrics_outside_stalls, phase_metrics,
-    reads_apart,
+    reads_apart, without_floors,
 };
 use crate::place::most_per_s;
+use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
 use crate::safety::{Claims, Registers};
 use consensus_bench_load::machine::stall_watch::StallWatch;
@@ -53,6 +55,7 @@ const CURVE_SHARES: [f64; 4] = [0.1, 0.25, 0.5, 0.75];
 /// Runs the scenario's phases, and fills the result with what came of them.
 pub(crate) fn run(
     pair: &Pair,
+    placement: &Where,
     folder: &Path,
     progress: &Progress,
     turns: Option<Box<dyn Turns + Send>>,
@@ -69,7 +72,7 @@ pub(crate) fn run(
     let thread = stage.cluster_thread();
     // Who gives the turns also notices when one does not end.
     let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
-    let generators = Generators::start(pair, &**stage.cluster())?;
+    let generators = Generators::start(pair, placement, &**stage.cluster())?;
     let load = stage.start_load(move |cluster| {
         drive(cluster, &scenario, thread, registers, start, &progress, turns, generators)
     })?;
@@ -377,6 +380,9 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
             let outside =
                 metrics_outside_stalls(&phase.metrics, outside_stalls, delays, *periods, scenario.seed);
             phase.metrics.extend(outside);
+        }
+        if reads_bypass_log(&pair.protocol.descriptor(), &pair.checked_settings()?) {
+            without_floors(&mut phase.metrics);
         }
         let name = format!("{}.{}.{index}-{}", scenario.name, result.protocol, kind.name());
         match write_histograms(folder, &name, record, delays, generators) {

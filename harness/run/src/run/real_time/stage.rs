@@ -11,21 +11,21 @@ use consensus_bench_data::machine::calibrate_fsync;
 use consensus_bench_data::results::{FsyncCalibration, Metric, OF, Safety};
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::interrupt;
-use protocol_core::{
-    Cluster, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError, Observation, ReplicaId, Span,
-};
+use protocol_core::{Cluster, Fault, FaultError, Observation, Span};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 use super::super::{Limits, Pair, RunError};
 use crate::host::{Host, HostError};
-use crate::safety::{Claims, settle_and_check_with, stopped};
+use crate::place::is_server;
+use crate::safety::{Claims, Settling, check, check_unless_behind, settle, stopped};
 
 /// A launched cluster. Dropping it stops the cluster and removes its logs.
 pub struct Stage {
     // Before the logs: fields are dropped in this order.
     host: Host,
     limits: Limits,
+    is_server: bool,
     fsync: Option<FsyncCalibration>,
     _logs: TempDir,
 }
@@ -41,7 +41,7 @@ impl Stage {
         };
         let spec = pair.launch_spec(scenario, logs.path())?;
         let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
-        Ok(Stage { host, limits: pair.limits, fsync, _logs: logs })
+        Ok(Stage { host, limits: pair.limits, is_server: is_server(&*pair.protocol), fsync, _logs: logs })
     }
 
     /// The cluster, for what returns at once.
@@ -107,27 +107,9 @@ impl Stage {
         Ok(self.host.call("inject", self.limits.grace, async move { cluster.inject(fault).await })?)
     }
 
-    /// Gives the disk of a replica a fault.
-    pub(crate) fn break_disk(
-        &self,
-        id: ReplicaId,
-        fault: DiskFault,
-    ) -> Result<Result<(), DiskFaultError>, RunError> {
-        let cluster = self.cluster().clone();
-        let breaking = async move { cluster.break_disk(id, fault).await };
-        Ok(self.host.call("break_disk", self.limits.grace, breaking)?)
-    }
-
-    /// What the latest fault of a replica's disk did.
-    pub(crate) fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError> {
-        self.ask("disk_seen", move |cluster| cluster.disk_seen(id))
-    }
-
-    /// Whether a replica answers who reads what it holds; none where clients can't ask it.
-    pub(crate) fn answers_reads(&self, id: ReplicaId) -> Result<Option<bool>, RunError> {
-        let cluster = self.cluster().clone();
-        let asking = async move { cluster.answers_reads(id).await };
-        Ok(self.host.call("answers_reads", self.limits.grace, asking)?)
+    /// How long it is waited for.
+    pub(crate) fn limits(&self) -> Limits {
+        self.limits
     }
 
     /// Waits until live replicas stand at the same point, and checks what they applied.
@@ -137,8 +119,24 @@ impl Stage {
 
     /// The same when other generators sent commands again, this many times.
     pub(crate) fn check_of_generators(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
-        let check = settle_and_check_with(self.cluster().clone(), claims, sent_again, self.limits.settle);
-        Ok(self.host.call("safety check", self.limits.settle + self.limits.grace, check)?)
+        let limit = self.limits.settle + self.limits.grace;
+        loop {
+            let settling = settle(self.cluster().clone(), claims.clone(), self.limits.settle);
+            match self.call("safety check", limit, settling)? {
+                Settling::Progresses => {}
+                Settling::Interrupted => return Ok(Safety::default()),
+                Settling::Over => break,
+            }
+        }
+        let cluster = self.cluster().clone();
+        let (mut observation, logs) =
+            self.call("safety check", limit, async move { (cluster.observe(), cluster.audit()) })?;
+        observation.resubmissions += sent_again;
+        // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
+        match self.is_server {
+            true => Ok(check(&logs, &observation, &claims)),
+            false => check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed),
+        }
     }
 
     /// Runs a future on the cluster's runtime, within `limit`.

@@ -12,7 +12,7 @@ use protocol_core::check_size;
 
 use super::super::{Pair, RunError};
 use super::closed::ClosedStage;
-use crate::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
+use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
 
 /// Commands of the round that shows how fast a combination is, per client and at least.
 const PROBE_PER_CLIENT: u64 = 10;

@@ -3,17 +3,20 @@
 
 use consensus_bench_data::results::Safety;
 use protocol_core::{
-    Answered, CommandId, CommandSource, IdSet, LaunchError, Protocol, Simulation, SimulationSpec, Time,
+    Answered, CommandId, CommandSource, IdSet, LaunchError, Order, Protocol, Simulation, SimulationSpec, Time,
 };
 
 use super::super::RunError;
 use super::simulated::SECOND_NS;
 use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
-use crate::safety::{Claims, Registers, check};
+use crate::safety::{Claims, Registers, check_unless_behind, progress, settled};
 
 /// A command that takes longer than this in virtual time is not waited for.
 const STALLED_AFTER_S: u64 = 600;
+
+/// Virtual time after the last request in which replicas that are behind have to make progress.
+const SETTLING_NS: u64 = 10 * SECOND_NS;
 
 /// All clients of one simulation.
 pub(crate) struct VirtualClients {
@@ -24,6 +27,8 @@ pub(crate) struct VirtualClients {
     open: usize,
     acknowledged: IdSet,
     registers: Option<Registers>,
+    /// Whether all replicas come to apply the same commands in one order.
+    is_ordered: bool,
     /// What the simulation took from the heap so far; none where that is not an exact count.
     heap: Option<ThreadHeapCounts>,
 }
@@ -54,6 +59,7 @@ impl VirtualClients {
             open: 0,
             acknowledged: IdSet::default(),
             registers: Registers::of(&descriptor, &spec.settings),
+            is_ordered: descriptor.order == Order::Total,
             heap: ThreadHeapCounts::now()
                 .filter(|_| !descriptor.particulars.heap_varies)
                 .map(|_| ThreadHeapCounts::default()),
@@ -82,6 +88,11 @@ impl VirtualClients {
         self.registers.is_some()
     }
 
+    /// Whether the next request is a read.
+    pub(crate) fn next_is_read(&self) -> bool {
+        self.registers.as_ref().is_some_and(|registers| registers.is_read(CommandId(self.submitted)))
+    }
+
     /// Sends a request at `at`, which may lie ahead.
     pub(crate) fn send(&mut self, at: Time, deadline: Time) {
         let command = self.commands.command(CommandId(self.submitted), &self.payload);
@@ -95,10 +106,8 @@ impl VirtualClients {
 
     /// Sends the next request that reads, and leaves out those before it.
     pub(crate) fn send_read(&mut self, at: Time, deadline: Time) {
-        if let Some(registers) = &self.registers {
-            while !registers.is_read(CommandId(self.submitted)) {
-                self.submitted += 1;
-            }
+        while self.has_registers() && !self.next_is_read() {
+            self.submitted += 1;
         }
         self.send(at, deadline);
     }
@@ -148,16 +157,26 @@ impl VirtualClients {
         self.open = 0;
     }
 
-    /// Lets replicas settle for so long, and checks what they applied and what clients read. The last call.
-    pub(crate) fn check(&mut self, settling_ns: u64) -> Safety {
-        self.simulation.run_until(Time(self.now().0 + settling_ns));
-        self.take_answers();
+    /// Lets replicas catch up for as long as they make progress, and checks what they applied and what clients read. The
+    /// last call.
+    pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
+        let mut before = None;
+        loop {
+            self.simulation.run_until(Time(self.now().0 + SETTLING_NS));
+            self.take_answers();
+            let now = self.simulation.observe();
+            let progress = progress(&now, self.submitted);
+            if !self.is_ordered || settled(&now, 0) || before.replace(progress) >= Some(progress) {
+                break;
+            }
+        }
         let claims = Claims { submitted: self.submitted, acknowledged: self.acknowledged.clone() };
-        let mut safety = check(&self.simulation.audit(), &self.simulation.observe(), &claims);
+        let mut safety = check_unless_behind(&self.simulation.audit(), &self.simulation.observe(), &claims)
+            .map_err(RunError::Failed)?;
         if let Some(registers) = self.registers.take() {
             registers.judge(&mut safety);
         }
-        safety
+        Ok(safety)
     }
 
     /// Calls the simulation, and counts what it takes from the heap: the loop around it takes from there

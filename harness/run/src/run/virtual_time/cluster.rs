@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::super::RunError;
 use super::clients::VirtualClients;
-use super::simulated::{NEVER, SETTLING_NS};
+use super::simulated::NEVER;
 use crate::measure::{Latencies, Looks};
 
 /// Looks at the cluster during an open loop.
@@ -173,9 +173,15 @@ impl VirtualCluster {
         Ok(None)
     }
 
-    /// Checks what replicas applied.
+    /// Checks what replicas applied. A replica that stays behind is among the violations.
     pub fn check(&mut self) -> Safety {
-        self.clients.check(SETTLING_NS)
+        self.check_unless_behind()
+            .unwrap_or_else(|error| Safety { violations: vec![error.to_string()], ..Safety::default() })
+    }
+
+    /// The same, where a replica that stays behind is an error.
+    pub fn check_unless_behind(&mut self) -> Result<Safety, RunError> {
+        self.clients.check()
     }
 
     /// Hands over all requests of an open loop. A generator that is awake when the next is due sends it

@@ -20,8 +20,6 @@ const SEED: u64 = 1;
 const PATIENCE_NS: u64 = 10 * SECOND_NS;
 /// A command that takes longer than this is not waited for.
 const STALLED_AFTER_S: u64 = 600;
-/// How long replicas have to catch up before they are compared.
-const SETTLING_NS: u64 = 10 * SECOND_NS;
 
 /// The only function in which a cluster works while commits are counted, for tools that ask for a function's name.
 pub const COUNTED_FUNCTION: &str = "until_the_next_counted_answer";
@@ -84,7 +82,7 @@ pub fn count_commits(
     commit(commits / 2, |simulation, limit| simulation.run_until_answer(limit))?;
     let (commits, heap) = commit(commits, until_the_next_counted_answer)?;
     let real_ns = started.elapsed().as_nanos() as u64;
-    let safety = clients.check(SETTLING_NS);
+    let safety = clients.check()?;
     if let Some(violation) = safety.violations.first() {
         return Err(RunError::Unsafe(violation.clone()));
     }

@@ -10,18 +10,19 @@ use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::{ClientRule, CommandId, Fault, LaunchError, Observation, Order, SimulationSpec, Time};
+use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
 use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
 use super::exact_open;
 use super::reads::costs_of_reads;
-use super::simulated::{NEVER, SETTLING_NS, spec, uniform_delay};
+use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
 use crate::measure::{
     Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
-    dissemination_metrics, exact_metrics, growth_fits, growth_metrics,
+    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, without_floors,
 };
+use crate::reading::reads_bypass_log;
 use crate::resources::ThreadHeapCounts;
 
 /// Looks at the cluster while commands are counted.
@@ -48,20 +49,10 @@ pub(crate) fn run(
                 }
                 progress.step(&format!("{}, {replicas} replicas, {clients} clients", printable(topology)));
                 let combination = Combination { pair, plan, model, topology, replicas, clients };
-                match combination.count() {
-                    Ok((cell, safety, events)) => {
-                        found.events += events;
-                        found.cells.push(cell);
-                        result.safety.include(safety);
-                    }
-                    // Said in the results, and not a failure: there is nothing to fix here.
-                    Err(RunError::Settings(error @ LaunchError::NotSimulated { .. })) => {
-                        found.not_simulated = Some(error.to_string());
-                        result.exact = Some(found);
-                        return Ok(());
-                    }
-                    Err(error) => return Err(error),
-                }
+                let (cell, safety, events) = combination.count()?;
+                found.events += events;
+                found.cells.push(cell);
+                result.safety.include(safety);
             }
         }
     }
@@ -155,9 +146,15 @@ impl Combination<'_> {
                 .into_iter()
                 .chain(dissemination_metrics(&spreading, &record, churn))
                 .collect(),
+            // Reads that take no place in the log are never proposed, and share the costs all the same.
+            false if reads_bypass_log(&descriptor, &spec.settings) => {
+                let mut metrics = exact_metrics(&record);
+                without_floors(&mut metrics);
+                metrics
+            }
             false => closed_loop_metrics(&record),
         };
-        let mut safety = run.clients.check(SETTLING_NS);
+        let mut safety = run.clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
             metrics.push(idle_messages(self.pair, &spec)?);

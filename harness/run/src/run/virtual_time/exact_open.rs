@@ -9,7 +9,8 @@ use protocol_core::SimulationSpec;
 
 use super::super::{Pair, RunError};
 use super::cluster::{VirtualCluster, VirtualOpenLoop};
-use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics};
+use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, without_floors};
+use crate::reading::reads_bypass_log;
 
 /// Adds a cell per topology, size and rate to what was found of the closed loops. `spec` says what the
 /// cluster of a topology and a size is.
@@ -54,6 +55,9 @@ pub(crate) fn run(
                     floors,
                     one_way_ns: None,
                 });
+                if reads_bypass_log(&pair.protocol.descriptor(), &spec.settings) {
+                    without_floors(&mut metrics);
+                }
                 // Acknowledged in time, where the closed loop has all that it committed.
                 if let Some(rate) = metrics.iter_mut().find(|metric| metric.name == "throughput_per_s") {
                     rate.value = record.throughput_per_s();
@@ -68,7 +72,7 @@ pub(crate) fn run(
                     metrics,
                     conduct: Some(conduct((&before, &after), &record.looks, spec.timing, links)),
                 });
-                result.safety.include(cluster.check());
+                result.safety.include(cluster.check_unless_behind()?);
             }
         }
     }

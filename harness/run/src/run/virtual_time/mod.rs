@@ -6,13 +6,11 @@ mod cluster;
 mod counted;
 pub(crate) mod exact;
 mod exact_open;
-mod fault_load;
-pub(crate) mod faults;
-pub(crate) mod procedure;
 mod reads;
 pub(crate) mod simulated;
 mod stoppable;
 
+pub(crate) use clients::VirtualClients;
 pub use cluster::{VirtualCluster, VirtualOpenLoop, VirtualRecord};
 pub use counted::{COUNTED_FUNCTION, CountedCommits, CountedHeap, count_commits};
 pub use simulated::spec as simulation_spec;

@@ -5,7 +5,7 @@ use protocol_core::{MessageKind, Settings, SimulationSpec, Time};
 
 use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
-use super::simulated::{NEVER, SETTLING_NS};
+use super::simulated::NEVER;
 use crate::measure::Latencies;
 use crate::reading::{Reading, ways_of_reading};
 
@@ -70,6 +70,6 @@ fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, R
     Ok(Counted {
         messages: (after - before).saturating_sub(idle) as f64 / READS as f64,
         latency_ns: latencies.at_leader(0.5),
-        safety: clients.check(SETTLING_NS),
+        safety: clients.check()?,
     })
 }

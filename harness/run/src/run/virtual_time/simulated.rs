@@ -7,8 +7,6 @@ use protocol_core::{SimulationSpec, Time, Timing};
 use super::super::{Pair, RunError};
 
 pub(crate) const SECOND_NS: u64 = 1_000_000_000;
-/// Virtual time after the last request in which replicas that are behind catch up, whatever the delays.
-pub(crate) const SETTLING_NS: u64 = 10 * SECOND_NS;
 /// The deadline of requests whose clients wait as long as it takes.
 pub(crate) const NEVER: Time = Time(u64::MAX);
 
@@ -41,7 +39,7 @@ pub fn spec(pair: &Pair, topology: &str, replicas: usize, seed: u64) -> Result<S
 }
 
 /// The one-way delay of all links, in nanoseconds, if they have the same.
-pub(super) fn uniform_delay(spec: &SimulationSpec) -> Option<u64> {
+pub(crate) fn uniform_delay(spec: &SimulationSpec) -> Option<u64> {
     let between = |from: usize| spec.links[from].iter().enumerate().filter(move |(to, _)| *to != from);
     let mut delays = (0..spec.replicas).flat_map(between).map(|(_, link)| link.delay);
     let first = delays.next()?;

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use consensus_bench_load::interrupt;
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError, DiskSeen, Fault,
-    FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation, SimulationSpec,
-    Standing, Time,
+    Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError,
+    DiskSeen, Fault, FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation,
+    SimulationSpec, Standing, Time,
 };
 
 /// About how long a simulation runs before it looks whether to go on.
@@ -115,6 +115,10 @@ impl Simulation for Stoppable {
 
     fn break_disk(&mut self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
         self.simulation.break_disk(id, fault)
+    }
+
+    fn act(&mut self, action: Action) -> Result<(), ActionError> {
+        self.simulation.act(action)
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {

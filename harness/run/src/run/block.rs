@@ -11,7 +11,7 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
 use protocol_core::ProcessUse;
 
-use crate::run::{ClosedStage, Pair, RunError, complete};
+use super::{ClosedStage, Pair, RunError, complete};
 
 /// A round may take this long before the cluster counts as hung.
 pub const ROUND_LIMIT: Duration = Duration::from_secs(60);

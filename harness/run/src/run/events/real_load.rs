@@ -1,4 +1,4 @@
-//! The constant load on a cluster that is given faults.
+//! The constant load on a cluster that is given events in real time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -6,35 +6,32 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{Side, keep_to_cores_of};
-use consensus_bench_data::scenario::{FaultPlan, Phase, PhaseKind, Scenario};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, OpenLoop, Pacer, Trace, drain, run_phase};
 use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
-use super::super::{Pair, RunError};
-use super::failover::Sights;
-use super::phases::await_first_commit;
-use super::scene::Scene;
-use super::stage::Stage;
+use super::super::{Pair, RunError, Stage, await_first_commit};
 use crate::safety::{Claims, Registers};
 
 /// The load is sent in phases of this length, until the last cycle is over.
 const SLICE_S: f64 = 1.0;
 
-/// Does something to a cluster under the plan's load; returns the scene, what came of it, and what the load recorded.
-pub(super) fn under_load<'a, T>(
+/// Does something to a cluster under so many requests per second, given the start of all times and what clients know.
+/// Returns what came of it, and what the load recorded.
+pub(super) fn under_load<T>(
     pair: &Pair,
-    plan: &FaultPlan,
-    (stage, sights): (&'a Stage, &'a Sights),
+    rate_per_s: f64,
+    stage: &Stage,
     progress: &Progress,
-    act: impl FnOnce(&Scene) -> T,
-) -> Result<(Scene<'a>, T, LoadRecord), RunError> {
+    act: impl FnOnce(Instant, Arc<Book>) -> T,
+) -> Result<(T, LoadRecord), RunError> {
     let (started, has_started) = channel();
     let over = Arc::new(AtomicBool::new(false));
     let load = FaultLoad {
         scenario: pair.scenario.clone(),
-        rate_per_s: plan.rate_per_s,
+        rate_per_s,
         start_limit: pair.limits.start,
         registers: pair.registers()?,
         started,
@@ -43,15 +40,12 @@ pub(super) fn under_load<'a, T>(
     };
     let load = stage.start_load(move |cluster| load.drive(cluster))?;
     let patience = pair.limits.start + pair.limits.grace;
-    let acted = interrupt::receive(&has_started, patience, Duration::ZERO).map(|(epoch, book)| {
-        let scene = Scene { stage, epoch, book, sights };
-        (act(&scene), scene)
-    });
+    let acted =
+        interrupt::receive(&has_started, patience, Duration::ZERO).map(|(epoch, book)| act(epoch, book));
     over.store(true, Relaxed);
     // When the load ends before it started, its own error says why.
     let load = load.wait(pair.scenario.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
-    let (acted, scene) = acted.map_err(|_| RunError::NoFirstCommit(patience))?;
-    Ok((scene, acted, load))
+    Ok((acted.map_err(|_| RunError::NoFirstCommit(patience))?, load))
 }
 
 /// What is sent, and to whom it is told.

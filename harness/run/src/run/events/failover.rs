@@ -8,7 +8,7 @@ use consensus_bench_load::load::Ended;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
-use super::super::standing::{is_led, view};
+use super::super::observed::{is_led, view};
 use crate::measure::{FaultMarks, Succession};
 
 /// Time before the fault that is shown, and after the first answer.

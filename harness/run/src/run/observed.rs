@@ -17,11 +17,6 @@ pub(super) fn most_delivered(now: &Observation) -> u64 {
         .unwrap_or(0)
 }
 
-/// Whether every replica runs and delivered this many commands.
-pub(super) fn all_delivered(now: &Observation, commands: u64) -> bool {
-    now.replicas.iter().all(|replica| replica.live && replica.delivered >= commands)
-}
-
 /// The highest view known, as a number.
 pub(super) fn view(now: &Observation) -> u64 {
     now.view.map_or(0, |view| view.0)

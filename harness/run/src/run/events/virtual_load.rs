@@ -2,25 +2,26 @@
 //! requests, and the end of every single one.
 
 use consensus_bench_data::results::Safety;
-use consensus_bench_data::scenario::{Scenario, VirtualFaultPlan};
-use consensus_bench_load::load::Ended;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::load::{Ended, Trace};
 use protocol_core::{Protocol, SimulationSpec, Time};
 use rand::Rng;
 
 use super::super::RunError;
-use super::clients::VirtualClients;
-use super::simulated::{SECOND_NS, SETTLING_NS};
+use crate::run::virtual_time::VirtualClients;
+use crate::run::virtual_time::simulated::SECOND_NS;
 
 /// What became of one request, in nanoseconds of virtual time.
 struct Sent {
     due_ns: u64,
+    is_read: bool,
     /// When it was acknowledged; none until then, or when it never was.
     acknowledged_ns: Option<u64>,
 }
 
 /// A load on one cluster.
-pub(crate) struct VirtualLoad {
-    pub(crate) clients: VirtualClients,
+pub(super) struct VirtualLoad {
+    pub(super) clients: VirtualClients,
     /// When each client sends next.
     next_ns: Vec<u64>,
     period_ns: u64,
@@ -31,15 +32,15 @@ pub(crate) struct VirtualLoad {
 }
 
 impl VirtualLoad {
-    /// A cluster under clients that share the plan's rate, each beginning at its own moment.
-    pub(crate) fn start(
+    /// A cluster under clients that share a rate, each beginning at its own moment.
+    pub(super) fn start(
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
-        (scenario, plan): (&Scenario, &VirtualFaultPlan),
+        scenario: &Scenario,
+        (clients, rate_per_s): (usize, f64),
         random: &mut impl Rng,
     ) -> Result<Self, RunError> {
-        let clients = plan.clients.max(1);
-        let period_ns = ((clients as f64 / plan.rate_per_s * SECOND_NS as f64).round() as u64).max(1);
+        let period_ns = ((clients as f64 / rate_per_s * SECOND_NS as f64).round() as u64).max(1);
         Ok(VirtualLoad {
             clients: VirtualClients::of(protocol, spec, scenario.payload_bytes)?,
             next_ns: (0..clients).map(|_| random.random_range(0..period_ns)).collect(),
@@ -51,17 +52,17 @@ impl VirtualLoad {
     }
 
     /// Requests acknowledged so far, late ones included.
-    pub(crate) fn acknowledged(&self) -> u64 {
+    pub(super) fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
 
     /// Clients send nothing more.
-    pub(crate) fn stop_sending(&mut self) {
+    pub(super) fn stop_sending(&mut self) {
         self.next_ns.clear();
     }
 
     /// Goes on for so long.
-    pub(crate) fn advance(&mut self, ns: u64) {
+    pub(super) fn advance(&mut self, ns: u64) {
         let until_ns = self.clients.now().0.saturating_add(ns);
         self.send_until(until_ns);
         self.clients.simulation.run_until(Time(until_ns));
@@ -76,7 +77,7 @@ impl VirtualLoad {
                 return;
             }
             *next += self.period_ns;
-            self.sent.push(Sent { due_ns, acknowledged_ns: None });
+            self.sent.push(Sent { due_ns, is_read: self.clients.next_is_read(), acknowledged_ns: None });
             self.clients.send(Time(due_ns), Time(due_ns.saturating_add(self.timeout_ns)));
         }
     }
@@ -93,17 +94,17 @@ impl VirtualLoad {
     }
 
     /// Sends nothing more, waits for what is open, and checks what replicas applied.
-    pub(crate) fn end(&mut self) -> Safety {
+    pub(super) fn end(&mut self) -> Result<Safety, RunError> {
         let answered_by = self.clients.now().0.saturating_add(self.timeout_ns);
         self.clients.simulation.run_until(Time(answered_by));
         self.take_answers();
-        self.clients.check(SETTLING_NS)
+        self.clients.check()
     }
 
     /// The ends of all requests, in the order in which they came. One that took longer than the time-out
     /// ended with it.
-    pub(crate) fn trace(&self) -> Vec<Ended> {
-        let ended = self.sent.iter().map(|sent| {
+    pub(super) fn trace(&self) -> Trace {
+        let ended = |sent: &Sent| {
             let limit = sent.due_ns.saturating_add(self.timeout_ns);
             let in_time = sent.acknowledged_ns.filter(|&at| at <= limit);
             Ended {
@@ -111,9 +112,13 @@ impl VirtualLoad {
                 ended_ns: in_time.unwrap_or(limit),
                 acknowledged: in_time.is_some(),
             }
+        };
+        let [writes, reads] = [false, true].map(|is_read| {
+            let mut ends: Vec<Ended> =
+                self.sent.iter().filter(|sent| sent.is_read == is_read).map(ended).collect();
+            ends.sort_by_key(|one| one.ended_ns);
+            ends
         });
-        let mut trace: Vec<Ended> = ended.collect();
-        trace.sort_by_key(|one| one.ended_ns);
-        trace
+        Trace { writes, reads }
     }
 }

@@ -1,0 +1,351 @@
+//! The rules of released versions, and the conversions between their types and a [`Plan`].
+//!
+//! Released types can't gain fields or variants. So released versions took from a name, from an empty list or from a static
+//! what a plan states. Those rules hold for old files and programs, and this is the only file that knows them.
+
+use std::sync::OnceLock;
+
+use super::measure::{LOSS, SLOW_BY_MS};
+use super::place::AT;
+use super::plan::{Event, EventKind, Plan, Where, Work};
+use super::{
+    DiskTrouble, FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Place, Procedure, Scenario,
+    ScenarioError, VirtualFaultPlan,
+};
+
+static HOSTS: OnceLock<String> = OnceLock::new();
+static GENERATORS: OnceLock<u64> = OnceLock::new();
+
+impl From<Scenario> for Plan {
+    fn from(scenario: Scenario) -> Plan {
+        Plan { work: work_of(&scenario), scenario, read_percent: None, placement: Where::default() }
+    }
+}
+
+/// What a released scenario does.
+pub fn work_of(scenario: &Scenario) -> Work {
+    match (scenario.series(), listed(&scenario.measure)) {
+        (Some(Series::Disks), _) => Work::disks(),
+        (Some(Series::Members), _) => Work::members(),
+        (Some(Series::Joining(sizes)), _) => Work::joining(&sizes),
+        (Some(Series::Groups(counts)), _) => Work::Groups { counts },
+        (None, Some(faults)) => Work::apart(faults.iter().map(event_of)),
+        (None, None) => Work::Loads,
+    }
+}
+
+/// What a scenario without a list runs, and how its file would state that; none where nothing is implied.
+pub(super) fn hint_for(scenario: &Scenario) -> Option<String> {
+    let clock = if scenario.measure.is_virtual() { "virtual_" } else { "" };
+    let (runs, keys) = match scenario.series()? {
+        Series::Disks => {
+            ("lists no faults, so it runs all faults of disks".into(), format!("kind = \"{clock}disks\""))
+        }
+        Series::Members => {
+            ("changes members because of its name".into(), format!("kind = \"{clock}members\""))
+        }
+        Series::Joining(sizes) => (
+            format!("runs replicas that join with states of {sizes:?} MB because of its name"),
+            format!("kind = \"{clock}joining\", state_mb = {sizes:?}"),
+        ),
+        Series::Groups(counts) => (
+            format!("runs {counts:?} groups because of its name"),
+            format!("kind = \"groups\", groups = {counts:?}"),
+        ),
+    };
+    Some(format!("{runs}: write `{keys}` in its `measure`, or what you meant instead"))
+}
+
+/// The scenario of a plan, if released rules read the whole plan from it.
+pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
+    let lost = match plan.read_percent {
+        Some(_) => "its `read_percent`",
+        None if work_of(&plan.scenario) != plan.work => "its events or sizes",
+        None => return Ok(plan.scenario),
+    };
+    let name = &plan.scenario.name;
+    let reason =
+        format!("scenario `{name}`: {lost} can't be used here: run it with `run --file` or `cargo bench`");
+    Err(ScenarioError::Syntax { file: file.into(), reason })
+}
+
+impl Plan {
+    /// The plan with other work. Its scenario, which results show, lists the faults that released types can hold.
+    pub fn with_work(mut self, work: Work) -> Plan {
+        if let Measure::FaultTolerance(FaultPlan { faults, .. })
+        | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. }) = &mut self.scenario.measure
+            && let Work::Events { faults: events, .. } = &work
+        {
+            *faults = events.iter().filter_map(config_of).collect();
+        }
+        Plan { work, ..self }
+    }
+
+    /// The plan with one size, of the state in megabytes or of groups; none where it has no sizes. The size also ends the
+    /// scenario's name, by which stored baselines and histories know such rows.
+    pub fn resized(&self, size: u64) -> Option<Plan> {
+        let mut plan = self.clone().with_work(self.work.resized(size)?);
+        let unit = if matches!(self.work, Work::Groups { .. }) { "" } else { "mb" };
+        let is_size = |word: &str| number(&word.to_lowercase(), &[(unit, 1), ("gb", 1)]).is_some();
+        let words: Vec<&str> = self.scenario.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
+        plan.scenario.name = format!("{}_{size}{unit}", words.join("_"));
+        Some(plan)
+    }
+}
+
+fn listed(measure: &Measure) -> Option<&[FaultConfig]> {
+    match measure {
+        Measure::FaultTolerance(FaultPlan { faults, .. })
+        | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. }) => Some(faults),
+        _ => None,
+    }
+}
+
+fn event_of(fault: &FaultConfig) -> Event {
+    let FaultConfig { kind, target, for_s, replicas, cycles, loss, extra_delay_ms } = *fault;
+    let (loss, extra_delay_ms) = (Some(loss), Some(extra_delay_ms));
+    let event = Event::new(EventKind::Fault(kind), Some(target));
+    without_idle_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
+}
+
+/// Released files may give every fault a `loss` and an `extra_delay_ms`, whether its kind uses them or not.
+pub(super) fn without_idle_keys(event: Event) -> Event {
+    let EventKind::Fault(kind) = event.kind else { return event };
+    Event {
+        loss: event.loss.filter(|&loss| kind == FaultKind::Loss && loss != LOSS),
+        extra_delay_ms: event.extra_delay_ms.filter(|&ms| kind == FaultKind::Slow && ms != SLOW_BY_MS),
+        ..event
+    }
+}
+
+fn config_of(event: &Event) -> Option<FaultConfig> {
+    let Event { kind: EventKind::Fault(kind), target, for_s, replicas, cycles, .. } = *event else {
+        return None;
+    };
+    let (loss, extra_delay_ms) = (event.loss.unwrap_or(LOSS), event.extra_delay_ms.unwrap_or(SLOW_BY_MS));
+    Some(FaultConfig { kind, target: target?, for_s, replicas, cycles, loss, extra_delay_ms })
+}
+
+/// Where a protocol of this name runs, and what the program chose for all of its runs.
+pub fn placement_of(protocol: &str) -> Where {
+    Where { place: Place::in_name(protocol), hosts: HOSTS.get().cloned(), generators: generators() }
+}
+
+/// Uses these hosts instead of those of the environment: names separated by commas, each perhaps with its address
+/// behind `=`.
+pub fn use_hosts(list: &str) {
+    HOSTS.set(list.into()).ok();
+}
+
+/// Has this many generators send each load from now on.
+pub fn use_generators(count: u64) {
+    GENERATORS.set(count).ok();
+}
+
+/// What [`use_generators`] chose; none when this process sends the load.
+pub fn generators() -> Option<u64> {
+    GENERATORS.get().copied()
+}
+
+impl Place {
+    /// Where a protocol of this name runs; none when its replicas are threads of one process.
+    pub fn in_name(protocol: &str) -> Option<Place> {
+        let (_, place) = protocol.rsplit_once(AT)?;
+        Place::ALL.into_iter().find(|known| known.name() == place)
+    }
+}
+
+/// What a scenario without a list measures.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Series {
+    /// Faults of disks: a plan of faults with any name but those below.
+    Disks,
+    /// Changes of members: `members`.
+    Members,
+    /// Replicas that join or return, with states of so many megabytes: `joining`, or `joining_500mb`.
+    Joining(Vec<u64>),
+    /// So many groups in one process: `groups` or `groups_500`, of the kind `resources`.
+    Groups(Vec<u64>),
+}
+
+impl Series {
+    /// What an operator does in it.
+    pub fn procedures(&self) -> Vec<Procedure> {
+        let work = match self {
+            Series::Members => Work::members(),
+            Series::Joining(sizes) => Work::joining(sizes),
+            Series::Disks | Series::Groups(_) => Work::Loads,
+        };
+        work.events().filter_map(Event::procedure).collect()
+    }
+}
+
+impl Scenario {
+    /// The series that it runs; none when it has a list of its own.
+    pub fn series(&self) -> Option<Series> {
+        let name = self.name.to_lowercase();
+        let words = || name.split(['_', '-']);
+        let has = |wanted: &str| words().any(|word| word == wanted);
+        let numbers = |units: &[(&str, u64)], usual: &[u64]| {
+            let mut said: Vec<u64> = words().filter_map(|word| number(word, units)).collect();
+            said.sort_unstable();
+            said.dedup();
+            if said.is_empty() { usual.to_vec() } else { said }
+        };
+        match &self.measure {
+            Measure::FaultTolerance(FaultPlan { faults, .. })
+            | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. })
+                if faults.is_empty() =>
+            {
+                Some(if has("members") {
+                    Series::Members
+                } else if has("joining") {
+                    Series::Joining(numbers(&[("mb", 1), ("gb", 1_000)], &Work::STATES_MB))
+                } else {
+                    Series::Disks
+                })
+            }
+            Measure::Resources if self.phases.is_empty() && has("groups") => {
+                Some(Series::Groups(numbers(&[("", 1)], &Work::GROUPS)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Its series with this one size, of the state in megabytes or of groups; none where it has no sizes.
+    pub fn with_size(&self, size: u64) -> Option<Scenario> {
+        Some(Plan::from(self.clone()).resized(size)?.scenario)
+    }
+}
+
+/// The number in a word of digits and one of these units. One that is too large is the largest, for checks to refuse.
+fn number(word: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let unit = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let digits = word.strip_suffix(unit).filter(|digits| !digits.is_empty())?;
+    let (_, factor) = units.iter().find(|(known, _)| *known == unit)?;
+    Some(digits.parse().unwrap_or(u64::MAX).saturating_mul(*factor))
+}
+
+/// What a plan gives to a cluster.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum PlannedFault {
+    /// A fault that the plan lists.
+    Listed(FaultConfig),
+    /// A fault of a disk.
+    Disk(DiskTrouble, FaultTarget),
+}
+
+impl PlannedFault {
+    fn all(listed: &[FaultConfig]) -> Vec<PlannedFault> {
+        if !listed.is_empty() {
+            return listed.iter().copied().map(PlannedFault::Listed).collect();
+        }
+        let of_disk = |event: &Event| Some(PlannedFault::Disk(event.disk_trouble()?, event.target?));
+        Work::disks().events().filter_map(of_disk).collect()
+    }
+
+    fn listed(&self) -> Option<&FaultConfig> {
+        match self {
+            PlannedFault::Listed(fault) => Some(fault),
+            PlannedFault::Disk(..) => None,
+        }
+    }
+
+    /// The name in tables and metrics: `crash_leader`.
+    pub fn name(&self) -> String {
+        match self {
+            PlannedFault::Listed(fault) => fault.name(),
+            PlannedFault::Disk(trouble, target) => format!("{}_{}", trouble.name(), target.name()),
+        }
+    }
+
+    /// Whom it hits.
+    pub fn target(&self) -> FaultTarget {
+        match self {
+            PlannedFault::Listed(fault) => fault.target,
+            PlannedFault::Disk(_, target) => *target,
+        }
+    }
+
+    /// Size of its cluster, instead of the scenario's.
+    pub fn replicas(&self) -> Option<usize> {
+        self.listed()?.replicas
+    }
+
+    /// How long it lasts, instead of the plan's time.
+    pub fn for_s(&self) -> Option<f64> {
+        self.listed()?.for_s
+    }
+
+    /// How often it is given, instead of the plan's number.
+    pub fn cycles(&self) -> Option<usize> {
+        self.listed()?.cycles
+    }
+}
+
+impl FaultPlan {
+    /// The faults that it gives.
+    pub fn planned(&self) -> Vec<PlannedFault> {
+        PlannedFault::all(&self.faults)
+    }
+}
+
+impl VirtualFaultPlan {
+    /// The faults that it gives.
+    pub fn planned(&self) -> Vec<PlannedFault> {
+        PlannedFault::all(&self.faults)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::parse;
+
+    fn scenario(name: &str, kind: &str, replicas: usize) -> Result<Scenario, String> {
+        let text = format!(
+            "[[scenario]]\nname = '{name}'\nreplicas = {replicas}\nstorage = 'wal'\nmeasure.kind = '{kind}'"
+        );
+        parse("s.toml", &text).map(|mut all| all.remove(0)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_name_says_which_series_runs() {
+        for (name, kind, series) in [
+            ("ours", "disks", Series::Disks),
+            ("wan-members", "virtual_fault_tolerance", Series::Members),
+            ("joining_5", "fault_tolerance", Series::Joining(vec![10, 100])),
+            ("joining_1GB_20mb", "fault_tolerance", Series::Joining(vec![20, 1_000])),
+            ("groups_500", "resources", Series::Groups(vec![500])),
+        ] {
+            assert_eq!(scenario(name, kind, 3).unwrap().series(), Some(series), "{name}");
+        }
+        let resized = scenario("joining_1gb_wan", "fault_tolerance", 3).unwrap().with_size(7).unwrap();
+        assert_eq!(resized.name, "joining_wan_7mb");
+    }
+
+    #[test]
+    fn released_scenarios_come_back_from_their_plans() {
+        for scenario in
+            ["quick", "full", "servers"].iter().flat_map(|name| crate::scenario::profile(name).unwrap())
+        {
+            let plan = Plan::from(scenario.clone());
+            assert_eq!(plan.clone().with_work(plan.work).scenario, scenario);
+        }
+    }
+
+    #[test]
+    fn sizes_beyond_the_limits_are_refused() {
+        for (name, kind, replicas, expected) in [
+            ("joining_3gb", "fault_tolerance", 3, "state_mb = 3000; expected 1 to 2000"),
+            ("joining_99999999999999999999999mb", "fault_tolerance", 3, "expected 1 to 2000"),
+            ("members", "fault_tolerance", 2, "leaves no quorum"),
+            ("groups_0", "resources", 3, "groups = 0; expected 1 to 1000000"),
+        ] {
+            let error = scenario(name, kind, replicas).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! Events: everything that can happen to a cluster under load, as files list it and as a cluster is given it.
+
+use std::time::Duration;
+
+use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
+use schemars::JsonSchema;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::super::measure::{LOSS, SLOW_BY_MS};
+use super::super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
+
+/// The state of a replica that joins or returns, unless the event has its own.
+const STATE_MB: u64 = 10;
+
+/// One thing that happens to a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Event {
+    /// What happens.
+    #[schemars(with = "String")]
+    pub kind: EventKind,
+    /// The replicas that a fault hits, by their roles when it begins. A procedure has no target.
+    #[serde(default, deserialize_with = "named_target", skip_serializing_if = "Option::is_none")]
+    pub target: Option<FaultTarget>,
+    /// When it begins on a timeline, in seconds after the undisturbed time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_s: Option<f64>,
+    /// How long a fault lasts, instead of the scenario's time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_s: Option<f64>,
+    /// The size of its own cluster, instead of the scenario's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<usize>,
+    /// How often it is repeated, instead of the scenario's number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cycles: Option<usize>,
+    /// `loss`: the share of messages that are lost, in both directions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<f64>,
+    /// `slow` and `disk_slow`: the delay that is added to each message or fsync.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extra_delay_ms: Option<f64>,
+    /// `join` and `return`: the size of the application's state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_mb: Option<u64>,
+}
+
+/// What happens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventKind {
+    /// A fault of replicas or of their links.
+    Fault(FaultKind),
+    /// A fault of their disks.
+    Disk(DiskTrouble),
+    /// A change of the members or of the leader.
+    Change(Procedure),
+    /// A new member needs a snapshot.
+    Join,
+    /// A member that was down needs a snapshot.
+    Return,
+}
+
+impl EventKind {
+    /// All kinds.
+    pub fn all() -> impl Iterator<Item = EventKind> {
+        let faults = FaultKind::ALL.into_iter().map(EventKind::Fault);
+        let disks = DiskTrouble::ALL.into_iter().chain([DiskTrouble::Control]).map(EventKind::Disk);
+        let changes = Procedure::CHANGES.into_iter().map(EventKind::Change);
+        faults.chain(disks).chain(changes).chain([EventKind::Join, EventKind::Return])
+    }
+
+    /// The name in files.
+    pub fn name(self) -> String {
+        match self {
+            EventKind::Fault(kind) => kind.name().into(),
+            EventKind::Disk(trouble) => trouble.name().into(),
+            EventKind::Change(procedure) => procedure.name(),
+            EventKind::Join => "join".into(),
+            EventKind::Return => "return".into(),
+        }
+    }
+
+    /// Whether only a simulation can do this to a replica.
+    pub fn needs_virtual_time(self) -> bool {
+        false
+    }
+
+    /// Whether a replica has to have a log on disk: it is restarted, or its disk fails.
+    pub fn needs_log(self) -> bool {
+        match self {
+            EventKind::Fault(kind) => kind == FaultKind::Crash,
+            EventKind::Disk(_) | EventKind::Change(_) | EventKind::Join | EventKind::Return => true,
+        }
+    }
+}
+
+impl Event {
+    /// An event of this kind with every default.
+    pub fn new(kind: EventKind, target: Option<FaultTarget>) -> Event {
+        Event {
+            kind,
+            target,
+            at_s: None,
+            for_s: None,
+            replicas: None,
+            cycles: None,
+            loss: None,
+            extra_delay_ms: None,
+            state_mb: None,
+        }
+    }
+
+    /// The name in tables and metrics: `crash_leader`, `add_member`, `join_10mb`.
+    pub fn name(&self) -> String {
+        match (self.procedure(), self.target) {
+            (Some(procedure), _) => procedure.name(),
+            (None, Some(target)) => format!("{}_{}", self.kind.name(), target.name()),
+            (None, None) => self.kind.name(),
+        }
+    }
+
+    /// The keys that only some kinds have: each with its value, its range, and whether this kind has it.
+    pub(super) fn own_keys(&self) -> Vec<OwnKey> {
+        let is_slow =
+            matches!(self.kind, EventKind::Fault(FaultKind::Slow) | EventKind::Disk(DiskTrouble::Slow));
+        let has_state = matches!(self.kind, EventKind::Join | EventKind::Return);
+        let loses = self.kind == EventKind::Fault(FaultKind::Loss);
+        let state_mb = self.state_mb.map(|size| size as f64);
+        let most_mb = protocol_core::MOST_STATE_BYTES as f64 / 1e6;
+        vec![
+            ("for_s", self.for_s, (0.05, 3_600.0, "0.05 to 3600"), self.procedure().is_none()),
+            ("loss", self.loss, (0.0, 1.0, "0 to 1"), loses),
+            ("extra_delay_ms", self.extra_delay_ms, (0.0, 60_000.0, "0 to 60000"), is_slow),
+            ("state_mb", state_mb, (1.0, most_mb, "1 to 2000"), has_state),
+        ]
+    }
+
+    /// What an operator does; none for faults.
+    pub fn procedure(&self) -> Option<Procedure> {
+        let megabytes = self.state_mb.unwrap_or(STATE_MB);
+        match self.kind {
+            EventKind::Change(procedure) => Some(procedure),
+            EventKind::Join => Some(Procedure::Join(megabytes)),
+            EventKind::Return => Some(Procedure::Return(megabytes)),
+            _ => None,
+        }
+    }
+
+    /// What happens to the disk; none for other events.
+    pub fn disk_trouble(&self) -> Option<DiskTrouble> {
+        if let EventKind::Disk(trouble) = self.kind { Some(trouble) } else { None }
+    }
+
+    /// The Byzantine behaviour; none for other events.
+    pub fn behaviour(&self) -> Option<Behaviour> {
+        if let EventKind::Fault(kind) = self.kind { kind.behaviour() } else { None }
+    }
+
+    /// Whether the other replicas have to do without those that it hits. Slow and lossy replicas still take part.
+    pub fn silences(&self) -> bool {
+        match self.kind {
+            EventKind::Disk(trouble) => !matches!(trouble, DiskTrouble::Control | DiskTrouble::Slow),
+            EventKind::Fault(FaultKind::Loss) => self.loss.unwrap_or(LOSS) >= 1.0,
+            EventKind::Fault(kind) => kind != FaultKind::Slow,
+            _ => false,
+        }
+    }
+
+    /// What begins and what ends it at one replica that it hits. Links are apart: see [`Event::on_links`].
+    pub fn on_replica(&self, id: ReplicaId) -> (Option<Action>, Option<Action>) {
+        let both = |begin, end| (Some(Action::Fault(begin)), Some(Action::Fault(end)));
+        match (self.kind, self.behaviour()) {
+            (_, Some(behaviour)) => {
+                both(Fault::Corrupt(id, behaviour), Fault::Corrupt(id, Behaviour::Honest))
+            }
+            (EventKind::Fault(FaultKind::Crash), _) => both(Fault::Crash(id), Fault::Restart(id)),
+            (EventKind::Fault(FaultKind::Pause), _) => both(Fault::Pause(id), Fault::Resume(id)),
+            (EventKind::Disk(trouble), _) => {
+                let fault = self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms)));
+                (Some(Action::Disk(id, fault)), Some(Action::Disk(id, DiskFault::Heal)))
+            }
+            _ => (None, None),
+        }
+    }
+
+    /// What it does to the links of a cluster of so many replicas. [`Fault::Heal`] ends all of that.
+    pub fn on_links(&self, replicas: usize, leader: Option<ReplicaId>, hit: &[ReplicaId]) -> Vec<Fault> {
+        let EventKind::Fault(kind) = self.kind else { return Vec::new() };
+        let all = || ReplicaId::all(replicas);
+        let outgoing = || hit.iter().flat_map(|&from| all().map(move |to| (from, to)));
+        let incoming = || outgoing().map(|(from, to)| (to, from));
+        let links: Vec<_> = match kind {
+            FaultKind::Cut | FaultKind::Loss | FaultKind::Slow => outgoing().chain(incoming()).collect(),
+            FaultKind::CutOutgoing => outgoing().collect(),
+            FaultKind::CutIncoming => incoming().collect(),
+            FaultKind::PartialConnectivity => {
+                let hub = all().find(|&id| Some(id) != leader);
+                let pairs = all().flat_map(|from| all().map(move |to| (from, to)));
+                pairs.filter(|&(from, to)| Some(from) != hub && Some(to) != hub).collect()
+            }
+            _ => Vec::new(),
+        };
+        let (loss, extra_delay) =
+            (self.loss.unwrap_or(LOSS), millis(self.extra_delay_ms.unwrap_or(SLOW_BY_MS)));
+        let fault = |(from, to)| match kind {
+            FaultKind::Loss => Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss },
+            FaultKind::Slow => Fault::Degrade { from, to, extra_delay, loss: 0.0 },
+            _ => Fault::Cut { from, to },
+        };
+        links.into_iter().filter(|(from, to)| from != to).map(fault).collect()
+    }
+}
+
+/// A key's name, its value, its range with the words for that, and whether the event's kind has the key.
+pub(super) type OwnKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
+
+fn millis(ms: f64) -> Duration {
+    Duration::from_secs_f64(ms / 1e3)
+}
+
+impl Serialize for EventKind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.name())
+    }
+}
+
+// Below a tagged table the parser knows no lines, so errors name their key themselves.
+impl<'de> Deserialize<'de> for EventKind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let refused = |why: String| D::Error::custom(format!("fault.kind: {why}"));
+        let name = String::deserialize(deserializer).map_err(|error| refused(error.to_string()))?;
+        EventKind::all().find(|kind| kind.name() == name).ok_or_else(|| {
+            let known: Vec<String> = EventKind::all().map(|kind| format!("`{}`", kind.name())).collect();
+            refused(format!("unknown variant `{name}`, expected one of {}", known.join(", ")))
+        })
+    }
+}
+
+fn named_target<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<FaultTarget>, D::Error> {
+    Option::deserialize(deserializer).map_err(|error| D::Error::custom(format!("fault.target: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_begins_is_what_ends() {
+        let (one, others) = (ReplicaId(1), [ReplicaId(0), ReplicaId(2)]);
+        let event = |kind| Event::new(kind, Some(FaultTarget::Leader));
+        let cut = |from, to| Fault::Cut { from, to };
+        for (kind, links) in [
+            (FaultKind::CutOutgoing, others.map(|to| cut(one, to))),
+            (FaultKind::CutIncoming, others.map(|from| cut(from, one))),
+            // Replica 0 is the hub: only the two others lose each other.
+            (FaultKind::PartialConnectivity, [cut(one, others[1]), cut(others[1], one)]),
+        ] {
+            assert_eq!(event(EventKind::Fault(kind)).on_links(3, Some(one), &[one]), links, "{kind:?}");
+        }
+        let (crash, restart) = (Action::Fault(Fault::Crash(one)), Action::Fault(Fault::Restart(one)));
+        assert_eq!(event(EventKind::Fault(FaultKind::Crash)).on_replica(one), (Some(crash), Some(restart)));
+        let slow = Event { extra_delay_ms: Some(7.0), ..event(EventKind::Disk(DiskTrouble::Slow)) };
+        let (slower, heal) = (DiskFault::Slow(Duration::from_millis(7)), DiskFault::Heal);
+        assert_eq!(slow.on_replica(one), (Some(Action::Disk(one, slower)), Some(Action::Disk(one, heal))));
+    }
+
+    #[test]
+    fn every_kind_is_read_by_its_name_and_does_something() {
+        for kind in EventKind::all() {
+            assert_eq!(serde_json::from_value::<EventKind>(kind.name().into()).unwrap(), kind);
+            let (event, one) = (Event::new(kind, None), ReplicaId(1));
+            let hits = event.on_replica(one).0.is_some() || !event.on_links(3, Some(one), &[one]).is_empty();
+            assert_ne!(hits, event.procedure().is_some(), "{kind:?}");
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The ranges of a plan's values beyond those of its scenario: events, groups and reads.
+
+use super::super::check::Checker;
+use super::super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageConfig};
+use super::episode::{Clock, Episode, EventLoad};
+use super::event::{Event, EventKind};
+use super::{Plan, Work};
+use crate::output::shown;
+
+/// Requests of one episode in real time, at most: the end of each is kept, in 24 bytes.
+const MOST_TRACED_REQUESTS: f64 = 2e8;
+/// Events of one list, at most.
+const MOST_EVENTS: usize = 1_000;
+
+type Checked = Result<(), ScenarioError>;
+
+/// Checks a plan; `file` names it in errors.
+pub(super) fn check(file: &str, plan: &Plan) -> Checked {
+    let (scenario, name) = (&plan.scenario, shown(&plan.scenario.name));
+    let checker = Checker { file, scenario: &name };
+    checker.check(scenario, plan.work == Work::Loads)?;
+    checker.within("read_percent", plan.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
+    match (&plan.work, EventLoad::of(&scenario.measure)) {
+        (Work::Loads, None) => Ok(()),
+        (Work::Groups { counts }, None) => groups(&checker, counts),
+        (Work::Events { faults, timeline }, Some(load)) => {
+            let lists = Lists { checker: &checker, scenario, load };
+            lists.check(faults, timeline)?;
+            plan.work.episodes(scenario).iter().try_for_each(|episode| lists.check_episode(episode))
+        }
+        _ => checker.require(false, "measure.kind", scenario.measure.name(), "the kind of its plan"),
+    }
+}
+
+fn groups(checker: &Checker, counts: &[u64]) -> Checked {
+    counts.iter().try_for_each(|&count| checker.within("groups", count as f64, 1.0, 1e6, "1 to 1000000"))?;
+    let ascending = !counts.is_empty() && counts.windows(2).all(|pair| pair[0] < pair[1]);
+    checker.require(ascending, "measure.groups", format!("{counts:?}"), "ascending numbers from 1")
+}
+
+struct Lists<'a> {
+    checker: &'a Checker<'a>,
+    scenario: &'a Scenario,
+    load: EventLoad,
+}
+
+impl Lists<'_> {
+    fn check(&self, faults: &[Event], timeline: &[Event]) -> Checked {
+        let checker = self.checker;
+        let count = faults.len().max(timeline.len());
+        checker.require(
+            (1..=MOST_EVENTS).contains(&count),
+            "measure: events",
+            count,
+            "1 to 1000 in a list",
+        )?;
+        let names: Vec<String> = faults.iter().map(Event::name).collect();
+        for (index, event) in faults.iter().enumerate() {
+            let key = |name: &str| format!("fault {} ({}): {name}", index + 1, names[index]);
+            let again = names[..index].contains(&names[index]);
+            checker.require(!again, &key("kind"), event.kind.name(), "each kind and target once")?;
+            let allowed = "none: events with times belong in `[[scenario.measure.event]]`";
+            checker.require(event.at_s.is_none(), &key("at_s"), event.at_s.unwrap_or_default(), allowed)?;
+            self.check_event(&key, event)?;
+        }
+        for (index, event) in timeline.iter().enumerate() {
+            let key = |name: &str| format!("event {} ({}): {name}", index + 1, event.name());
+            for (name, value) in [("replicas", event.replicas), ("cycles", event.cycles)] {
+                let allowed = "none: all events of a timeline share the scenario's";
+                checker.require(value.is_none(), &key(name), value.unwrap_or_default(), allowed)?;
+            }
+            let is_two = matches!(event.procedure(), Some(Procedure::AddWithCrash | Procedure::AddWithCut));
+            let allowed = "`add_member` and the fault as two events";
+            checker.require(!is_two, &key("kind"), event.kind.name(), allowed)?;
+            checker.within(&key("at_s"), event.at_s.unwrap_or(0.0), 0.0, 3_600.0, "0 to 3600")?;
+            self.check_event(&key, event)?;
+        }
+        Ok(())
+    }
+
+    fn check_event(&self, key: &dyn Fn(&str) -> String, event: &Event) -> Checked {
+        let (checker, kind) = (self.checker, event.kind.name());
+        let is_virtual = self.load.clock != Clock::Real;
+        let has_log = !event.kind.needs_log() || self.scenario.storage == StorageConfig::Wal;
+        let allowed = match event.disk_trouble() {
+            Some(_) => "`storage = \"wal\"`: without a log there is no disk",
+            None => "`storage = \"wal\"`: a restart needs a log",
+        };
+        checker.require(has_log, &key("kind"), &kind, allowed)?;
+        let allowed = "a scenario of the kind `virtual_fault_tolerance`: only a simulation can do this";
+        checker.require(is_virtual || !event.kind.needs_virtual_time(), &key("kind"), &kind, allowed)?;
+        self.check_target(&key("target"), event)?;
+        for (name, value, (low, high, allowed), belongs) in event.own_keys() {
+            let Some(value) = value else { continue };
+            checker.within(&key(name), value, low, high, allowed)?;
+            checker.require(belongs, &key(name), value, "none: this kind of event has no such key")?;
+        }
+        let replicas = event.replicas.unwrap_or(self.scenario.replicas);
+        let allowed = "3 to 1000: with fewer, a member that is away leaves no quorum";
+        checker.within(&key("replicas"), replicas as f64, 3.0, 1_000.0, allowed)?;
+        let cycles = event.cycles.unwrap_or(1);
+        let allowed = "none: each seed gives a fault once";
+        checker.require(!is_virtual || event.cycles.is_none(), &key("cycles"), cycles, allowed)?;
+        checker.within(&key("cycles"), cycles as f64, 1.0, 100_000.0, "1 to 100000")
+    }
+
+    fn check_target(&self, key: &str, event: &Event) -> Checked {
+        let refused = match (event.procedure(), event.target) {
+            (Some(_), None) => None,
+            (Some(_), Some(_)) => Some("none: the operator chooses the replica"),
+            (None, None) => Some("leader, follower, minority or majority"),
+            (None, Some(FaultTarget::Leader)) => None,
+            _ if event.kind == EventKind::Fault(FaultKind::PartialConnectivity) => {
+                Some("leader: the hub is another replica")
+            }
+            (None, Some(FaultTarget::Majority)) if event.behaviour().is_some() => {
+                Some("as many as are tolerated: a Byzantine majority makes every answer meaningless")
+            }
+            (None, Some(_)) => None,
+        };
+        let target = event.target.map_or("none", FaultTarget::name);
+        refused.map_or(Ok(()), |allowed| self.checker.require(false, key, target, allowed))
+    }
+
+    fn check_episode(&self, episode: &Episode) -> Checked {
+        let (checker, rate_per_s) = (self.checker, self.load.rate_per_s);
+        let requests = rate_per_s * episode.cycle_s();
+        match &self.load.clock {
+            Clock::Real => {
+                let fit = requests * episode.repeats as f64 <= MOST_TRACED_REQUESTS;
+                let allowed = "at most 200000000 requests in all cycles of a fault together";
+                checker.require(fit, "measure.cycles", episode.repeats, allowed)?;
+            }
+            Clock::Virtual { topology, .. } => {
+                let allowed = "at most 10000000 requests in the time before, during and after a fault";
+                checker.require(
+                    requests <= Checker::MOST_VIRTUAL_REQUESTS,
+                    "measure.rate_per_s",
+                    rate_per_s,
+                    allowed,
+                )?;
+                checker.check_topology("measure.topology", topology, episode.replicas())?;
+            }
+        }
+        self.check_procedures(episode)
+    }
+
+    /// The procedures of one cluster must not contradict each other.
+    fn check_procedures(&self, episode: &Episode) -> Checked {
+        let checker = self.checker;
+        let one_state = episode
+            .procedures()
+            .filter_map(Procedure::state_bytes)
+            .all(|bytes| Some(bytes) == episode.state_bytes());
+        checker.require(
+            one_state,
+            "measure.event: state_mb",
+            "several sizes",
+            "one size: a cluster has one state",
+        )?;
+        let is_down = |one: &Procedure| matches!(one, Procedure::Return(_) | Procedure::ReplaceDead);
+        let (mut members, mut down) = (episode.members, episode.procedures().filter(is_down).count());
+        for procedure in episode.procedures() {
+            let mut has_quorum = members > 2 * down;
+            match procedure {
+                Procedure::RemoveFollower | Procedure::RemoveLeader => members = members.saturating_sub(1),
+                Procedure::Return(_) | Procedure::ReplaceDead => down -= 1,
+                _ => members += usize::from(procedure.needs_spare()),
+            }
+            has_quorum &= members > 2 * down && members >= 2;
+            let allowed = "more replicas: the procedures of its timeline would leave no quorum";
+            checker.require(has_quorum, "replicas", episode.members, allowed)?;
+        }
+        Ok(())
+    }
+}

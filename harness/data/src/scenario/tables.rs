@@ -1,0 +1,316 @@
+//! The tables of a scenario file as people write them, and the plan that they state.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::legacy;
+use super::measure::{
+    default_after, default_before, default_cycles, default_fault_rate, default_for, default_seeds,
+    default_topology, default_virtual_clients, default_virtual_fault_rate, no_more_keys,
+};
+use super::plan::{Event, Plan, Where, Work};
+use super::{
+    Arrivals, ExactPlan, FaultPlan, Hooks, KneeSearch, Measure, NetworkConfig, Phase, Scenario,
+    StorageConfig, Sweep, Target, TimingConfig, VirtualFaultPlan,
+};
+use crate::output::{read_printable, shown};
+
+/// Events that the description of a timeline names, at most.
+const DESCRIBED: usize = 6;
+
+/// `[[scenario]]`. [`Scenario`] explains the keys and has their defaults.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ScenarioTable {
+    name: String,
+    #[serde(default, deserialize_with = "read_printable")]
+    about: String,
+    replicas: Option<usize>,
+    payload_bytes: Option<usize>,
+    clients: Option<usize>,
+    arrivals: Option<Arrivals>,
+    timeout_ms: Option<f64>,
+    max_in_flight: Option<usize>,
+    seed: Option<u64>,
+    read_percent: Option<f64>,
+    network: Option<NetworkConfig>,
+    storage: Option<StorageConfig>,
+    timing: Option<TimingConfig>,
+    #[serde(default)]
+    measure: MeasureTable,
+    target: Option<Target>,
+    hooks: Option<Hooks>,
+    #[serde(default)]
+    phase: Vec<Phase>,
+}
+
+/// `[scenario.measure]`.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+enum MeasureTable {
+    #[default]
+    #[serde(deserialize_with = "no_more_keys")]
+    Load,
+    Throughput(KneeSearch),
+    #[serde(deserialize_with = "no_more_keys")]
+    Latency,
+    #[serde(deserialize_with = "no_more_keys")]
+    Resources,
+    Scalability(Sweep),
+    FaultTolerance(EventsTable),
+    Disks(EventsTable),
+    Members(EventsTable),
+    Joining(EventsTable),
+    Groups(GroupsTable),
+    Exact(ExactPlan),
+    VirtualFaultTolerance(EventsTable),
+    VirtualDisks(EventsTable),
+    VirtualMembers(EventsTable),
+    VirtualJoining(EventsTable),
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct GroupsTable {
+    groups: Option<Vec<u64>>,
+}
+
+/// The keys of all kinds with events, in either clock.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct EventsTable {
+    rate_per_s: Option<f64>,
+    before_s: Option<f64>,
+    for_s: Option<f64>,
+    after_s: Option<f64>,
+    cycles: Option<usize>,
+    topology: Option<String>,
+    clients: Option<usize>,
+    seeds: Option<usize>,
+    state_mb: Option<Vec<u64>>,
+    #[serde(default)]
+    fault: Vec<Event>,
+    #[serde(default)]
+    event: Vec<Event>,
+}
+
+/// The events that a kind brings along.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BuiltIn {
+    Nothing,
+    Disks,
+    Members,
+    Joining,
+}
+
+/// A measure, and its work where the table states any.
+type Stated = (Measure, Option<Work>);
+
+impl ScenarioTable {
+    /// The plan, and a hint where it follows from the rules of released versions. An error is one line without the file.
+    pub(super) fn into_plan(self, placement: Where) -> Result<(Plan, Option<String>), String> {
+        let (measure, work) =
+            self.measure.stated().map_err(|why| format!("scenario `{}`: {why}", shown(&self.name)))?;
+        let usual = Scenario::named(&self.name);
+        let mut scenario = Scenario {
+            about: if self.about.is_empty() { describe(work.as_ref()) } else { self.about },
+            replicas: self.replicas.unwrap_or(usual.replicas),
+            payload_bytes: self.payload_bytes.unwrap_or(usual.payload_bytes),
+            clients: self.clients.unwrap_or(usual.clients),
+            arrivals: self.arrivals.unwrap_or(usual.arrivals),
+            timeout_ms: self.timeout_ms.unwrap_or(usual.timeout_ms),
+            max_in_flight: self.max_in_flight.unwrap_or(usual.max_in_flight),
+            seed: self.seed.unwrap_or(usual.seed),
+            network: self.network.unwrap_or(usual.network),
+            storage: self.storage.unwrap_or(usual.storage),
+            target: self.target.unwrap_or(usual.target),
+            hooks: self.hooks.unwrap_or(usual.hooks),
+            timing: self.timing,
+            phases: self.phase,
+            name: self.name,
+            measure,
+        };
+        scenario.phases.iter_mut().for_each(Phase::settle_duration);
+        let hint = legacy::hint_for(&scenario).filter(|_| work.is_none());
+        let work = work.unwrap_or_else(|| legacy::work_of(&scenario));
+        let plan = Plan { scenario, work: Work::Loads, read_percent: self.read_percent, placement };
+        Ok((plan.with_work(work), hint))
+    }
+}
+
+/// The events of a timeline in words, for a scenario that does not describe itself.
+fn describe(work: Option<&Work>) -> String {
+    let Some(Work::Events { timeline, .. }) = work else { return String::new() };
+    let one = |event: &Event| format!("{} at {} s", event.name(), event.at_s.unwrap_or(0.0));
+    let mut words: Vec<String> = timeline.iter().take(DESCRIBED).map(one).collect();
+    if timeline.len() > DESCRIBED {
+        words.push(format!("and {} more events", timeline.len() - DESCRIBED));
+    }
+    words.join(", ")
+}
+
+impl MeasureTable {
+    fn stated(self) -> Result<Stated, String> {
+        let loads = |measure| Ok((measure, None));
+        match self {
+            MeasureTable::Load => loads(Measure::Load),
+            MeasureTable::Throughput(search) => loads(Measure::Throughput(search)),
+            MeasureTable::Latency => loads(Measure::Latency),
+            MeasureTable::Resources => loads(Measure::Resources),
+            MeasureTable::Scalability(sweep) => loads(Measure::Scalability(sweep)),
+            MeasureTable::Exact(plan) => loads(Measure::Exact(plan)),
+            MeasureTable::Groups(GroupsTable { groups }) => {
+                Ok((Measure::Resources, Some(Work::Groups { counts: groups.unwrap_or(Work::GROUPS.into()) })))
+            }
+            MeasureTable::FaultTolerance(table) => table.in_real_time(BuiltIn::Nothing),
+            MeasureTable::Disks(table) => table.in_real_time(BuiltIn::Disks),
+            MeasureTable::Members(table) => table.in_real_time(BuiltIn::Members),
+            MeasureTable::Joining(table) => table.in_real_time(BuiltIn::Joining),
+            MeasureTable::VirtualFaultTolerance(table) => table.in_virtual_time(BuiltIn::Nothing),
+            MeasureTable::VirtualDisks(table) => table.in_virtual_time(BuiltIn::Disks),
+            MeasureTable::VirtualMembers(table) => table.in_virtual_time(BuiltIn::Members),
+            MeasureTable::VirtualJoining(table) => table.in_virtual_time(BuiltIn::Joining),
+        }
+    }
+}
+
+impl EventsTable {
+    fn in_real_time(self, built_in: BuiltIn) -> Result<Stated, String> {
+        let given = [
+            ("topology", self.topology.is_some()),
+            ("clients", self.clients.is_some()),
+            ("seeds", self.seeds.is_some()),
+        ];
+        if let Some((key, _)) = given.iter().find(|(_, is_given)| *is_given) {
+            return Err(format!(
+                "measure.{key} is a key of virtual time: remove it, or put `virtual_` before the kind"
+            ));
+        }
+        let plan = FaultPlan {
+            rate_per_s: self.rate_per_s.unwrap_or_else(default_fault_rate),
+            before_s: self.before_s.unwrap_or_else(default_before),
+            for_s: self.for_s.unwrap_or_else(default_for),
+            after_s: self.after_s.unwrap_or_else(default_after),
+            cycles: self.cycles.unwrap_or_else(default_cycles),
+            faults: Vec::new(),
+        };
+        Ok((Measure::FaultTolerance(plan), self.work(built_in)?))
+    }
+
+    fn in_virtual_time(mut self, built_in: BuiltIn) -> Result<Stated, String> {
+        if self.cycles.is_some() {
+            return Err("measure.cycles is a key of real time: write `seeds` instead".into());
+        }
+        let plan = VirtualFaultPlan {
+            topology: self.topology.take().unwrap_or_else(default_topology),
+            rate_per_s: self.rate_per_s.unwrap_or_else(default_virtual_fault_rate),
+            clients: self.clients.unwrap_or_else(default_virtual_clients),
+            before_s: self.before_s.unwrap_or_else(default_before),
+            for_s: self.for_s.unwrap_or_else(default_for),
+            after_s: self.after_s.unwrap_or_else(default_after),
+            seeds: self.seeds.unwrap_or_else(default_seeds),
+            faults: Vec::new(),
+        };
+        Ok((Measure::VirtualFaultTolerance(plan), self.work(built_in)?))
+    }
+
+    /// None where the table states no events at all.
+    fn work(self, built_in: BuiltIn) -> Result<Option<Work>, String> {
+        if self.state_mb.is_some() && built_in != BuiltIn::Joining {
+            return Err("measure.state_mb is a key of the kinds `joining` and `virtual_joining`, and of the events `join` and `return`".into());
+        }
+        let has_list = !self.fault.is_empty() || !self.event.is_empty();
+        Ok(match built_in {
+            BuiltIn::Nothing | BuiltIn::Disks if has_list => Some(Work::Events {
+                faults: self.fault.into_iter().map(legacy::without_idle_keys).collect(),
+                timeline: self.event,
+            }),
+            BuiltIn::Members | BuiltIn::Joining if has_list => {
+                return Err("this kind has its own events: list yours under the kind `fault_tolerance` or `virtual_fault_tolerance`".into());
+            }
+            BuiltIn::Nothing => None,
+            BuiltIn::Disks => Some(Work::disks()),
+            BuiltIn::Members => Some(Work::members()),
+            BuiltIn::Joining => Some(Work::joining(&self.state_mb.unwrap_or(Work::STATES_MB.into()))),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::Plans;
+
+    fn plans(name: &str, measure: &str) -> Result<Plans, String> {
+        let text = format!("[[scenario]]\nname = '{name}'\nstorage = 'wal'\nmeasure = {{ {measure} }}");
+        Plans::parse("s.toml", &text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_stated_kind_wins_over_the_name() {
+        for (name, measure, work) in [
+            ("disks_5_members", "kind = 'virtual_disks'", Work::disks()),
+            ("joining_1gb", "kind = 'members'", Work::members()),
+            ("joining_7mb", "kind = 'virtual_joining', state_mb = [5]", Work::joining(&[5])),
+            ("groups_500", "kind = 'groups', groups = [2, 3]", Work::Groups { counts: vec![2, 3] }),
+        ] {
+            let plans = plans(name, measure).unwrap();
+            assert_eq!((&plans.all[0].work, plans.hints.len()), (&work, 0), "{name}");
+        }
+    }
+
+    #[test]
+    fn an_old_file_keeps_its_meaning_and_gets_a_hint() {
+        for (name, work, keys) in [
+            ("crashes", Work::disks(), "`kind = \"virtual_disks\"`"),
+            ("joining_5MiB", Work::joining(&[10, 100]), "`kind = \"virtual_joining\", state_mb = [10, 100]`"),
+        ] {
+            let plans = plans(name, "kind = 'virtual_fault_tolerance'").unwrap();
+            assert_eq!(plans.all[0].work, work);
+            assert!(plans.hints[0].1.contains(keys), "{:?}", plans.hints);
+        }
+        assert!(
+            ["quick", "full", "servers"].iter().all(|name| Plans::of_profile(name).unwrap().hints.is_empty())
+        );
+    }
+
+    #[test]
+    fn what_a_released_scenario_cannot_hold_is_not_dropped() {
+        let text = "[[scenario]]\nname = 'disks_5_members'\nstorage = 'wal'\nmeasure.kind = 'disks'";
+        let error = crate::scenario::parse("s.toml", text).unwrap_err().to_string();
+        assert!(error.contains("its events or sizes can't be used here"), "{error}");
+    }
+
+    #[test]
+    fn events_that_mean_nothing_are_refused() {
+        let on_timeline = |events: &str| format!("kind = 'fault_tolerance', event = [{events}]");
+        for (measure, expected) in [
+            (on_timeline("{ kind = 'crash' }"), "event 1 (crash): target = none; expected leader"),
+            (on_timeline("{ kind = 'join', target = 'leader' }"), "the operator chooses"),
+            (on_timeline("{ kind = 'add_member', for_s = 1 }"), "for_s = 1; expected none"),
+            (on_timeline("{ kind = 'cut', target = 'leader', state_mb = 1 }"), "state_mb = 1; expected none"),
+            (
+                on_timeline("{ kind = 'cut', target = 'leader', at_s = nan }"),
+                "at_s = NaN; expected 0 to 3600",
+            ),
+            (on_timeline("{ kind = 'cut', target = 'leader', replicas = 5 }"), "share the scenario's"),
+            (on_timeline("{ kind = 'join', state_mb = 1 }, { kind = 'return' }"), "a cluster has one state"),
+            (
+                on_timeline("{ kind = 'remove_leader' }, { kind = 'remove_follower' }"),
+                "would leave no quorum",
+            ),
+            (on_timeline("{ kind = 'return' }, { kind = 'replace_dead' }"), "would leave no quorum"),
+            (on_timeline("{ kind = 'add_with_cut' }"), "as two events"),
+            ("kind = 'disks', fault = [{ kind = 'cut', target = 'leader', at_s = 1 }]".into(), "belong in"),
+            ("kind = 'members', fault = [{ kind = 'add_member' }]".into(), "has its own events"),
+            ("kind = 'members', seeds = 1".into(), "a key of virtual time"),
+            ("kind = 'joining', state_mb = []".into(), "events = 0; expected 1 to 1000"),
+            ("kind = 'groups', groups = []".into(), "ascending numbers from 1"),
+        ] {
+            let error = plans("a", &measure).unwrap_err();
+            assert!(error.contains(expected) && error.lines().count() == 1, "{error}");
+        }
+        let empty = Plans::parse("s.toml", "scenario = []").unwrap_err().to_string();
+        assert!(empty.contains("it has no scenario"), "{empty}");
+    }
+}

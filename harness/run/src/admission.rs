@@ -1,0 +1,89 @@
+//! From plans to the jobs that run: every protocol of a suite under every plan, checked before anything starts.
+
+use std::path::Path;
+
+use consensus_bench_data::plan::{Plan, Refused};
+
+use crate::pair::{Job, Limits};
+use crate::run::needs::Needs;
+use crate::suite::{Suite, SuiteError, checked_job};
+
+/// Every protocol under every plan, plan by plan: at the plan's place, and in each way of reading where the plan reads.
+/// Sizes, payloads and settings that a protocol can't have are errors.
+pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>, SuiteError> {
+    let mut jobs = Vec::new();
+    for plan in plans {
+        for registration in suite_for(suite, plan)?.all() {
+            jobs.push(checked_job(registration, plan, limits)?);
+        }
+    }
+    Ok(jobs)
+}
+
+/// The protocols of a suite as a plan runs them.
+pub fn suite_for(suite: &Suite, plan: &Plan) -> Result<Suite, SuiteError> {
+    let mut suite = plan.placement.place.map_or(Ok(suite.clone()), |place| suite.at(place))?;
+    if let Some(percent) = plan.read_percent {
+        suite = suite.reading(percent)?;
+    }
+    Ok(suite.on_hosts(plan.placement.hosts.as_deref()))
+}
+
+/// Jobs, sorted into those that run and those that are refused.
+#[derive(Default)]
+pub struct Admission {
+    /// The jobs that run, each with its id.
+    pub admitted: Vec<(String, Job)>,
+    /// The others, each with the reason.
+    pub refused: Vec<Refused>,
+    /// Whether a job was refused because it does not fit this machine.
+    pub exceeds_machine: bool,
+    /// The least that all admitted jobs take.
+    pub needs: Needs,
+}
+
+impl Admission {
+    /// Checks jobs with their ids, whose logs would be in `folder`.
+    pub fn of(jobs: impl IntoIterator<Item = (String, Job)>, folder: &Path) -> Admission {
+        let mut admission = Admission::default();
+        for (id, job) in jobs {
+            let refusal = job.refusal();
+            let is_possible = refusal.is_none();
+            match refusal.map_or_else(|| job.needs(folder), Err) {
+                Ok(needs) => {
+                    admission.needs = admission.needs.then(needs);
+                    admission.admitted.push((id, job));
+                }
+                Err(reason) => {
+                    admission.exceeds_machine |= is_possible;
+                    admission.refused.push(Refused {
+                        scenario: job.pair.scenario.name,
+                        protocol: job.pair.name,
+                        reason,
+                    });
+                }
+            }
+        }
+        admission
+    }
+
+    /// What is refused and why: one line for all protocols of a scenario that have the same reason.
+    pub fn refusals(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for of_scenario in self.refused.chunk_by(|a, b| a.scenario == b.scenario) {
+            for (index, first) in of_scenario.iter().enumerate() {
+                if of_scenario[..index].iter().all(|earlier| earlier.reason != first.reason) {
+                    let alike = of_scenario.iter().filter(|one| one.reason == first.reason);
+                    let names: Vec<&str> = alike.map(|one| one.protocol.as_str()).collect();
+                    lines.push(format!(
+                        "{} does not run for {}: {}",
+                        first.scenario,
+                        names.join(", "),
+                        first.reason
+                    ));
+                }
+            }
+        }
+        lines
+    }
+}

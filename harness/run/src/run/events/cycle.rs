@@ -1,0 +1,212 @@
+//! One cycle of an episode, the same in both clocks: undisturbed time, the events, recovery, observation.
+
+use std::time::Duration;
+
+use protocol_core::{Fault, Observation, ReplicaId};
+
+use super::super::RunError;
+use super::super::observed::{is_led, most_delivered, view};
+use super::error::EventError;
+use super::operator::{Operator, Step};
+use super::scene::Scene;
+use super::timeline::{Timeline, nanos};
+use super::tolerance::Tolerance;
+use crate::measure::{ChangeCycle, DiskCycle, FaultMarks, Succession};
+
+/// Requests count as due during a procedure for at least so long: most are over before the next request.
+const DURING_NS: u64 = 100_000_000;
+
+/// What differs between cycles and clocks.
+#[derive(Clone, Copy)]
+pub(super) struct Cycle {
+    /// Which repetition it is.
+    pub(super) index: usize,
+    /// Added to the undisturbed time, so that events meet another moment between two heartbeats.
+    pub(super) offset: Duration,
+    /// Bytes per second of a link, where that has a limit.
+    pub(super) bandwidth: Option<f64>,
+}
+
+/// What was seen in one cycle.
+pub(super) struct Seen {
+    pub(super) marks: FaultMarks,
+    /// Of the first fault that hit a leader.
+    pub(super) succession: Succession,
+    pub(super) disks: Vec<DiskCycle>,
+    /// None without procedures.
+    pub(super) change: Option<ChangeCycle>,
+    /// From the end of the last event; none where that is not timed.
+    pub(super) caught_up_ns: Option<u64>,
+}
+
+impl Cycle {
+    /// Runs it. In the end the members run, and no other replica.
+    pub(super) fn run(self, scene: &mut dyn Scene, tolerance: &Tolerance) -> Result<Seen, EventError> {
+        let mut timeline = Timeline::new(scene, tolerance, self.index);
+        let seen = self.watch(&mut timeline);
+        timeline.abandon();
+        seen
+    }
+
+    fn watch(self, timeline: &mut Timeline) -> Result<Seen, EventError> {
+        let (tolerance, episode) = (timeline.tolerance, timeline.tolerance.episode);
+        let operator = Operator::new(timeline, self.bandwidth);
+        let planned = operator.prepare(timeline)?;
+        let calm_ns = timeline.scene.now_ns();
+        timeline.pass(Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
+        let limit = timeline.scene.pace().limit;
+        let before = wait(timeline, None, limit, |_, now| (tolerance.leaderless || is_led(now), 0))?;
+        let before = before.ok_or(RunError::NoLeader(limit))?;
+        let zero_ns = timeline.scene.now_ns();
+        timeline.start(before.leader);
+        let mut steps: Vec<Step> = Vec::new();
+        for one in planned {
+            timeline.pass(Duration::from_nanos(
+                (zero_ns + nanos(one.at_s)).saturating_sub(timeline.scene.now_ns()),
+            ))?;
+            steps.push(operator.carry_out(timeline, &one)?);
+        }
+        timeline.finish()?;
+        let (caught_up_ns, watched_ns, after) = recover(timeline)?;
+        operator.stop_others(timeline)?;
+        let over = &timeline.over;
+        if over.iter().any(|given| given.is_unseen()) {
+            return Err(EventError::Unseen);
+        }
+        let of_faults =
+            over.iter().map(|given| [given.began_ns, given.held_ns, given.end_ns, given.ended_ns]);
+        let of_steps = steps.iter().map(|step| {
+            [step.began_ns, step.began_ns, step.done_ns.max(step.began_ns + DURING_NS), step.done_ns]
+        });
+        let span =
+            |a: [u64; 4], b: [u64; 4]| [a[0].min(b[0]), a[1].min(b[1]), a[2].max(b[2]), a[3].max(b[3])];
+        let [fault_ns, held_ns, end_ns, ended_ns] =
+            of_faults.chain(of_steps).reduce(span).unwrap_or_default();
+        let hit =
+            over.iter().flat_map(|given| given.hit.iter()).chain(steps.iter().map(|step| &step.replica));
+        let (tolerated, views) = (tolerance.tolerated, view(&after).saturating_sub(view(&before)));
+        let replicas = hit.map(|id| id.0).collect();
+        Ok(Seen {
+            marks: FaultMarks {
+                replicas,
+                calm_ns,
+                fault_ns,
+                held_ns,
+                end_ns,
+                ended_ns,
+                watched_ns,
+                tolerated,
+                views,
+            },
+            succession: over.iter().find_map(|given| given.succession).unwrap_or_default(),
+            disks: over.iter().flat_map(|given| &given.disks).map(|(_, disk)| *disk).collect(),
+            change: steps.first().zip(steps.last()).map(|(first, last)| ChangeCycle {
+                took_ns: last.done_ns - first.began_ns,
+                sent: after.total() - before.total(),
+                leader_cpu_ns: steps.iter().map(|step| step.leader_cpu_ns).sum(),
+            }),
+            caught_up_ns,
+        })
+    }
+}
+
+/// Waits until the cluster serves again and its members have caught up, and watches it. Returns how long catching up
+/// took, when the observation ended, and the cluster at last.
+fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), EventError> {
+    let (pace, tolerance) = (timeline.scene.pace(), timeline.tolerance);
+    let after = Duration::from_nanos(nanos(tolerance.episode.load.after_s));
+    let Some(during) = timeline.over.last().map(|last| last.during.clone()) else {
+        timeline.pass(after)?;
+        return Ok((None, timeline.scene.now_ns(), timeline.scene.observe()?));
+    };
+    // Where nothing is written, only answers show that the cluster serves.
+    let served = |scene: &dyn Scene, now: &Observation| match tolerance.writes {
+        true => scene.writes_served(now),
+        false => scene.acknowledged(),
+    };
+    let served_before = served(timeline.scene, &during);
+    let mut caught_up_ns = None;
+    if pace.catch_up_look.is_some() {
+        let end_ns = timeline.scene.now_ns();
+        catch_up(timeline, &during)?;
+        caught_up_ns = Some(timeline.scene.now_ns() - end_ns);
+    }
+    // A cluster without a leader may take another election to come back; it is watched from then on.
+    let serves = |scene: &dyn Scene, now: &Observation| (served(scene, now) > served_before, 0);
+    wait_or_restart(timeline, None, serves)?.ok_or(RunError::NotServed(pace.limit))?;
+    timeline.pass(after)?;
+    let (watched_ns, now) = (timeline.scene.now_ns(), timeline.scene.observe()?);
+    if caught_up_ns.is_some() {
+        return Ok((caught_up_ns, watched_ns, now));
+    }
+    let now = catch_up(timeline, &now)?;
+    // The restart of a replica that its disk left stuck is not part of the outage.
+    let has_disks = timeline.over.iter().any(|given| !given.disks.is_empty());
+    Ok((None, if has_disks { watched_ns } else { timeline.scene.now_ns() }, now))
+}
+
+/// Waits until all members run and have what any replica had then. Where a replica may miss a write, they only have to run.
+fn catch_up(timeline: &mut Timeline, then: &Observation) -> Result<Observation, EventError> {
+    let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
+    let owed = if timeline.tolerance.leaderless { 0 } else { most_delivered(then) };
+    let have_all = |_: &dyn Scene, now: &Observation| {
+        let members = || members.iter().map(|id| &now.replicas[id.index()]);
+        let progress = members().map(|member| member.delivered.min(owed)).sum();
+        (members().all(|member| member.live && member.delivered >= owed), progress)
+    };
+    Ok(wait_or_restart(timeline, pace.catch_up_look, have_all)?.ok_or(RunError::NotCaughtUp(pace.limit))?)
+}
+
+/// As [`wait`], but replicas whose disks had a fault are restarted once if they keep the cluster from it.
+fn wait_or_restart(
+    timeline: &mut Timeline,
+    look: Option<Duration>,
+    state: impl Fn(&dyn Scene, &Observation) -> (bool, u64),
+) -> Result<Option<Observation>, EventError> {
+    let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
+    let may_be_stuck = |(id, disk): &(ReplicaId, DiskCycle)| !disk.restart_needed && members.contains(id);
+    let disks = timeline.over.iter().flat_map(|given| &given.disks);
+    let suspects: Vec<ReplicaId> = disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id).collect();
+    if !suspects.is_empty() {
+        if let Some(now) = wait(timeline, look, pace.patience, &state)? {
+            return Ok(Some(now));
+        }
+        timeline
+            .over
+            .iter_mut()
+            .flat_map(|given| &mut given.disks)
+            .for_each(|(_, disk)| disk.restart_needed = true);
+        for id in suspects {
+            if timeline.scene.observe()?.replicas[id.index()].live {
+                timeline.inject(Fault::Crash(id))?;
+            }
+            timeline.inject(Fault::Restart(id))?;
+        }
+    }
+    wait(timeline, look, pace.limit, state)
+}
+
+/// Goes on under load until `state` says that it is done; none after `limit` in which its count of progress did not rise.
+fn wait(
+    timeline: &mut Timeline,
+    look: Option<Duration>,
+    limit: Duration,
+    state: impl Fn(&dyn Scene, &Observation) -> (bool, u64),
+) -> Result<Option<Observation>, EventError> {
+    let (pace, began_ns) = (timeline.scene.pace(), timeline.scene.now_ns());
+    let (mut most, mut moved_ns) = (0, began_ns);
+    loop {
+        let now = timeline.scene.observe()?;
+        let ((is_done, progress), now_ns) = (state(timeline.scene, &now), timeline.scene.now_ns());
+        if is_done {
+            return Ok(Some(now));
+        }
+        if progress > most {
+            (most, moved_ns) = (progress, now_ns);
+        }
+        if now_ns - moved_ns >= limit.as_nanos() as u64 {
+            return Ok(None);
+        }
+        timeline.pass(look.unwrap_or_else(|| pace.next_look(Duration::from_nanos(now_ns - began_ns))))?;
+    }
+}

@@ -1,0 +1,93 @@
+//! From what was seen on the clusters of an episode to its cycles and metrics.
+
+use consensus_bench_data::plan::{Clock, EventKind};
+use consensus_bench_data::results::{FaultCycle, Metric, Safety};
+use consensus_bench_data::scenario::FaultKind;
+use consensus_bench_load::load::{Ended, Trace};
+
+use super::cycle::Seen;
+use super::tolerance::Tolerance;
+use crate::measure::{
+    change_metrics, disk_metrics, fault_cycle, fault_metrics, read_metrics, restart_metric,
+    succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
+};
+
+/// The cycles of one cluster, or of all clusters of an episode.
+#[derive(Default)]
+pub(super) struct Judged {
+    pub(super) seen: Vec<Seen>,
+    /// Of writes where reads are apart, and else of all requests.
+    pub(super) cycles: Vec<FaultCycle>,
+    /// The same cycles of reads alone; empty where reads are not apart.
+    of_reads: Vec<FaultCycle>,
+}
+
+/// What one cluster gave.
+pub(super) struct ClusterRun {
+    pub(super) judged: Judged,
+    pub(super) safety: Safety,
+}
+
+impl Judged {
+    /// A leader may answer reads alone when it can't write any more. So writes are what counts there, with reads beside them.
+    pub(super) fn of(tolerance: &Tolerance, seen: Vec<Seen>, trace: Trace, seed: Option<u64>) -> Judged {
+        let cycles_of = |ends: &[Ended]| {
+            let cycle = |one: &Seen| FaultCycle {
+                seed,
+                caught_up_ns: one.caught_up_ns,
+                ..fault_cycle(ends, &one.marks)
+            };
+            seen.iter().map(cycle).collect()
+        };
+        let (cycles, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
+            (cycles_of(&trace.writes), cycles_of(&trace.reads))
+        } else {
+            (cycles_of(&trace.together()), Vec::new())
+        };
+        Judged { seen, cycles, of_reads }
+    }
+
+    /// Takes in the cycles of another cluster.
+    pub(super) fn include(&mut self, other: Judged) {
+        self.seen.extend(other.seen);
+        self.cycles.extend(other.cycles);
+        self.of_reads.extend(other.of_reads);
+    }
+
+    /// Medians over the cycles: with intervals in real time, and exact in virtual time.
+    pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
+        let (episode, seen) = (tolerance.episode, &self.seen);
+        let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
+        let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
+        let mut others = change_metrics(episode.state_bytes().is_some(), &changes, seed);
+        others.extend(transfer_floor(episode.state_bytes(), bandwidth));
+        if !self.of_reads.is_empty() {
+            others.extend(read_metrics(&self.of_reads, seed));
+        }
+        if episode.load.clock == Clock::Real {
+            let mut metrics = fault_metrics(&self.cycles, tolerance.tolerated, seed);
+            metrics.extend(others);
+            metrics.extend(succession_metrics(&Vec::from_iter(seen.iter().map(|one| one.succession)), seed));
+            if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
+                metrics
+                    .extend(restart_metric(&Vec::from_iter(seen.iter().map(|one| one.marks.clone())), seed));
+            }
+            metrics.extend(disk_metrics(&disks, seed));
+            return metrics;
+        }
+        let mut metrics = virtual_fault_metrics(&self.cycles, tolerance.tolerated);
+        if episode.faults().next().is_none() {
+            // A procedure has no end that the cluster waits for.
+            metrics.retain(|metric| {
+                !metric.name.starts_with("recovered") && !metric.name.starts_with("first_commit")
+            });
+        }
+        metrics.extend(
+            others.iter().map(|metric| Metric { n: metric.n, ..Metric::exact(&metric.name, metric.value) }),
+        );
+        let calm = self.cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
+        metrics.extend(calm.map(|ns| Metric::exact("response_ns_p99_before", ns as f64)));
+        metrics.extend(virtual_disk_metrics(&disks));
+        metrics
+    }
+}

@@ -1,0 +1,179 @@
+//! The event runner: faults of replicas, links and disks, and an operator's procedures, under a constant load in either
+//! clock. A [`cycle`] runs on a [`scene`], which [`real_time`] or [`virtual_time`] provides.
+
+mod cycle;
+mod error;
+mod failover;
+mod judged;
+mod operator;
+mod real_load;
+mod real_time;
+mod scene;
+mod timeline;
+mod tolerance;
+mod virtual_load;
+mod virtual_time;
+
+use std::path::Path;
+
+use consensus_bench_data::plan::{Clock, Episode};
+use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, ScenarioResult};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+
+pub use tolerance::bears_faults;
+
+use super::{Pair, RunError};
+use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
+use crate::place::{Place, no_fault_of};
+use error::EventError;
+use judged::{ClusterRun, Judged};
+use tolerance::Tolerance;
+use virtual_time::Simulated;
+
+/// Why a protocol can't run an episode, or why its numbers would say nothing; none when it runs.
+pub(super) fn refusal(
+    pair: &Pair,
+    place: Option<Place>,
+    episode: &Episode,
+) -> Result<Option<String>, RunError> {
+    if !episode.procedures().all(|procedure| operator::is_supported(procedure, &*pair.protocol)) {
+        return Ok(Some("unsupported by its adapter".into()));
+    }
+    let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
+    let out_of_reach =
+        || episode.faults().find_map(|event| no_fault_of(&*pair.protocol, place, event.disk_trouble()?));
+    match (tolerance.means_nothing().or_else(out_of_reach), &episode.load.clock) {
+        (None, Clock::Virtual { topology, clients }) => {
+            Simulated::new(pair, &tolerance, (topology, *clients))?.refusal()
+        }
+        (why, _) => Ok(why.map(String::from)),
+    }
+}
+
+/// Runs every episode that the protocol can, and fills the result with what was measured.
+pub(super) fn run(
+    pair: &Pair,
+    place: Option<Place>,
+    episodes: &[Episode],
+    folder: &Path,
+    progress: &Progress,
+    result: &mut ScenarioResult,
+) -> Result<(), RunError> {
+    let mut failed = Vec::new();
+    result.exact = pair.scenario.measure.is_virtual().then(ExactResult::default);
+    for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
+        let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
+        let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerated);
+        found.not_measured = refusal(pair, place, episode)?;
+        if found.not_measured.is_none() {
+            let mut run = EpisodeRun {
+                pair,
+                tolerance: &tolerance,
+                folder,
+                progress,
+                found: &mut found,
+                result,
+                judged: Judged::default(),
+                is_safe: true,
+            };
+            let ended = run.measure();
+            found.cycles = run.judged.cycles;
+            keep_one_timeline(&mut found.cycles);
+            match ended {
+                // What was cut off has not failed.
+                _ if interrupt::requested() && (ended.is_err() || found.cycles.is_empty()) => break,
+                Ok(()) => {}
+                // What a cluster can't be given is said; what it does not survive fails the pair.
+                Err(error) => {
+                    failed.extend(
+                        matches!(error, EventError::Run(_)).then(|| format!("{}: {error}", found.fault)),
+                    );
+                    found.not_measured = Some(error.to_string());
+                }
+            }
+        }
+        result.faults.push(found);
+    }
+    conclude(failed, result);
+    Ok(())
+}
+
+fn conclude(mut failed: Vec<String>, result: &mut ScenarioResult) {
+    result.metrics = fault_metrics_of_scenario(&result.faults);
+    let has = |ending: &str| result.metrics.iter().any(|metric| metric.name.ends_with(ending));
+    if result.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
+        let why = "replicas share a thread, so all wait while one copies a state: add `--place processes`";
+        result.disturbed.push(why.into());
+    }
+    let reasons: Option<Vec<&String>> =
+        result.faults.iter().map(|fault| fault.not_measured.as_ref()).collect();
+    if let Some([why, ..]) = reasons.as_deref().filter(|_| failed.is_empty() && !interrupt::requested()) {
+        failed.push(format!("nothing was measured: {why}"));
+    }
+    if !failed.is_empty() {
+        result.outcome = Outcome::Failed { reason: failed.join("; ") };
+    } else if interrupt::requested() {
+        result.outcome = Outcome::Interrupted;
+    }
+}
+
+/// One episode while its clusters run.
+struct EpisodeRun<'a> {
+    pair: &'a Pair,
+    tolerance: &'a Tolerance<'a>,
+    folder: &'a Path,
+    progress: &'a Progress,
+    found: &'a mut FaultResult,
+    result: &'a mut ScenarioResult,
+    judged: Judged,
+    is_safe: bool,
+}
+
+impl EpisodeRun<'_> {
+    /// Runs all cycles, until one does not come to its end. Then there are no metrics: those of the first cycles would
+    /// pass for those of all.
+    fn measure(&mut self) -> Result<(), EventError> {
+        let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
+        let (bandwidth, costs) = match &episode.load.clock {
+            Clock::Real => {
+                // Faults leave a cluster as it was, so their cycles share one. Procedures don't.
+                let per_cluster = if episode.procedures().next().is_some() { 1 } else { episode.repeats };
+                for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested())
+                {
+                    let (cycles, fsync) = (first..first + per_cluster, &mut self.result.fsync);
+                    let run = real_time::run(pair, tolerance, cycles, (self.folder, self.progress), fsync)?;
+                    let judged = self.check(run);
+                    self.judged.include(judged);
+                }
+                (pair.scenario.network.bandwidth_bytes_per_s, Vec::new())
+            }
+            Clock::Virtual { topology, clients } => {
+                let mut simulated = Simulated::new(pair, tolerance, (topology, *clients))?;
+                for index in 0..episode.repeats {
+                    let seed = pair.scenario.seed.wrapping_add(index as u64);
+                    self.progress.step(&format!("{}, seed {seed}", episode.name));
+                    let judged = self.check(simulated.run(index, true).map_err(|error| error.of_seed(seed))?);
+                    self.judged.include(judged);
+                }
+                let costs = simulated.costs_of_change()?.map(|(run, costs)| (self.check(run), costs));
+                self.result.exact.get_or_insert_default().events += simulated.events;
+                (simulated.bandwidth, costs.map(|(_, costs)| costs).unwrap_or_default())
+            }
+        };
+        if self.is_safe {
+            self.found.metrics = self.judged.metrics(tolerance, pair.scenario.seed, bandwidth);
+            self.found.metrics.extend(costs);
+        }
+        Ok(())
+    }
+
+    /// Enters the check of a cluster at once, so that a later cycle that fails does not hide what this one lost.
+    fn check(&mut self, ClusterRun { judged, mut safety }: ClusterRun) -> Judged {
+        safety.violations.extend(self.tolerance.false_acknowledgements(&judged.cycles));
+        self.is_safe &= safety.violations.is_empty();
+        self.found.note_check(&mut safety);
+        self.result.safety.include(safety);
+        judged
+    }
+}

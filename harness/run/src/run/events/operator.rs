@@ -1,0 +1,295 @@
+//! An operator who carries out [`Procedure`]s on a cluster under load, while the faults of its timeline come and go.
+
+use std::time::Duration;
+
+use consensus_bench_data::plan::Event;
+use consensus_bench_data::scenario::Procedure;
+use protocol_core::{Change, ChangeError, Fault, Members, Observation, Protocol, ReplicaId, Standing};
+
+use super::super::RunError;
+use super::super::observed::{is_led, most_delivered};
+use super::error::{EventError, failed};
+use super::timeline::Timeline;
+
+/// A change that does not show by then is asked for again.
+const ASK_AGAIN_NS: u64 = 50_000_000;
+/// A fault meets a change after one to four times this, in turn, and so at different steps.
+const MEETS_AFTER: Duration = Duration::from_micros(400);
+/// Looks at the cluster while something is awaited, at least: a time is right to within this part of it.
+const LOOKS: u32 = 500;
+/// Slower than this no state is expected to be saved or sent.
+const SLOWEST_BYTES_PER_S: f64 = 5e6;
+
+/// Whether a protocol can make all changes that a procedure takes.
+pub(super) fn is_supported(procedure: Procedure, protocol: &dyn Protocol) -> bool {
+    let compacts =
+        procedure.state_bytes().is_none_or(|state_bytes| protocol.supports(&Change::Compact { state_bytes }));
+    compacts
+        && match procedure {
+            Procedure::Return(_) => true,
+            Procedure::MoveLeader => protocol.supports(&Change::Leader(ReplicaId(0))),
+            _ => protocol.supports(&Change::Members(Members::new())),
+        }
+}
+
+/// How much longer a step may take because a state is saved, or sent over a link of so many bytes per second.
+pub(super) fn time_for_state(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Duration {
+    let rate = bandwidth.map_or(SLOWEST_BYTES_PER_S, |rate| SLOWEST_BYTES_PER_S.min(rate / 4.0));
+    Duration::from_secs_f64(state_bytes.unwrap_or(0) as f64 / rate)
+}
+
+/// A procedure for which the cluster is ready.
+pub(super) struct Planned {
+    procedure: Procedure,
+    /// When it is due, in seconds on the timeline.
+    pub(super) at_s: f64,
+    /// The replica that is down and will be started.
+    away: Option<ReplicaId>,
+    /// The member that is down and will be replaced.
+    dead: Option<ReplicaId>,
+}
+
+/// A procedure that was carried out.
+pub(super) struct Step {
+    /// The replica that joined, left or took the lead.
+    pub(super) replica: ReplicaId,
+    pub(super) began_ns: u64,
+    pub(super) done_ns: u64,
+    /// None where the leader has no process of its own.
+    pub(super) leader_cpu_ns: Option<u64>,
+}
+
+pub(super) struct Operator {
+    /// For each step, once no fault is in its way.
+    limit: Duration,
+}
+
+impl Operator {
+    pub(super) fn new(timeline: &Timeline, bandwidth: Option<f64>) -> Operator {
+        let for_state = time_for_state(timeline.tolerance.episode.state_bytes(), bandwidth);
+        Operator { limit: timeline.scene.pace().limit + for_state }
+    }
+
+    /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
+    pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<Planned>, EventError> {
+        let episode = timeline.tolerance.episode;
+        let plan = |event| {
+            let procedure = Event::procedure(event)?;
+            Some(Planned { procedure, at_s: episode.span_s(event).0, away: None, dead: None })
+        };
+        let mut planned: Vec<Planned> = episode.events.iter().filter_map(plan).collect();
+        if !planned.is_empty() {
+            self.catch_up(timeline)?;
+        }
+        for one in planned.iter_mut().filter(|one| one.procedure.needs_spare()) {
+            let (_, spare) = self.roles(timeline)?;
+            timeline.members.remove(&spare);
+            self.set_members(timeline)?;
+            timeline.inject(Fault::Crash(spare))?;
+            one.away = Some(spare);
+        }
+        for one in &mut planned {
+            let down = match one.procedure {
+                Procedure::ReplaceDead => &mut one.dead,
+                Procedure::Return(_) => &mut one.away,
+                _ => continue,
+            };
+            let (_, follower) = self.roles(timeline)?;
+            timeline.inject(Fault::Crash(*down.insert(follower)))?;
+        }
+        if let Some(state_bytes) = episode.state_bytes() {
+            timeline.pass(Duration::from_secs_f64(episode.load.before_s))?;
+            for id in running_members(timeline)? {
+                self.compact(timeline, id, state_bytes)?;
+            }
+        }
+        Ok(planned)
+    }
+
+    pub(super) fn carry_out(&self, timeline: &mut Timeline, planned: &Planned) -> Result<Step, EventError> {
+        let Planned { procedure, away, dead, .. } = *planned;
+        let (leader, follower) = self.roles(timeline)?;
+        let cpu_before = timeline.scene.cpu_ns(leader);
+        // How long a process takes to start says nothing of the protocol.
+        away.map_or(Ok(()), |id| timeline.inject(Fault::Restart(id)))?;
+        let began_ns = timeline.scene.now_ns();
+        let replica = away.unwrap_or(if procedure == Procedure::RemoveLeader { leader } else { follower });
+        match procedure {
+            Procedure::MoveLeader => {
+                let has_moved = |leader, _: &Standing| leader == replica;
+                self.ask_leader(timeline, "the leader did not move", Change::Leader(replica), has_moved)?;
+            }
+            Procedure::RemoveFollower | Procedure::RemoveLeader => {
+                timeline.members.remove(&replica);
+                self.set_members(timeline)?;
+            }
+            Procedure::Return(_) => {}
+            _ => {
+                timeline.members.retain(|&id| Some(id) != dead);
+                timeline.members.insert(replica);
+                self.meet_fault(timeline, procedure, leader)?;
+                self.set_members(timeline)?;
+            }
+        }
+        if let Some(state_bytes) = procedure.state_bytes() {
+            self.wait(timeline, "no snapshot arrived", |timeline, _| {
+                Ok(timeline.scene.standing(replica)?.state_bytes == state_bytes)
+            })?;
+            self.catch_up(timeline)?;
+        }
+        let (done_ns, cpu_after) = (timeline.scene.now_ns(), timeline.scene.cpu_ns(leader));
+        match procedure {
+            Procedure::AddWithCrash => timeline.inject(Fault::Restart(leader))?,
+            Procedure::AddWithCut => timeline.inject(Fault::Heal)?,
+            _ => {}
+        }
+        let leader_cpu_ns = cpu_after.zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
+        Ok(Step { replica, began_ns, done_ns, leader_cpu_ns })
+    }
+
+    /// Replicas that were removed hear of no more commands, and so are not asked for them.
+    pub(super) fn stop_others(&self, timeline: &mut Timeline) -> Result<(), EventError> {
+        let (now, members) = (timeline.scene.observe()?, timeline.members.clone());
+        let mut others = ReplicaId::all(now.replicas.len())
+            .filter(|id| !members.contains(id) && now.replicas[id.index()].live);
+        others.try_for_each(|id| timeline.inject(Fault::Crash(id)))
+    }
+
+    /// Begins the change and hits the leader, in the procedures that do so.
+    fn meet_fault(
+        &self,
+        timeline: &mut Timeline,
+        procedure: Procedure,
+        leader: ReplicaId,
+    ) -> Result<(), EventError> {
+        let others = ReplicaId::all(timeline.tolerance.episode.replicas()).filter(|&id| id != leader);
+        let faults = match procedure {
+            Procedure::AddWithCrash => vec![Fault::Crash(leader)],
+            Procedure::AddWithCut => others
+                .flat_map(|id| [Fault::Cut { from: leader, to: id }, Fault::Cut { from: id, to: leader }])
+                .collect(),
+            _ => return Ok(()),
+        };
+        timeline.scene.change(leader, Change::Members(timeline.members.clone()))?.map_err(failed)?;
+        timeline.pass(MEETS_AFTER * (1 + timeline.cycle as u32 % 4))?;
+        faults.into_iter().try_for_each(|fault| timeline.inject(fault))?;
+        self.wait(timeline, "no other replica led", |_, now| Ok(is_led(now) && now.leader != Some(leader)))
+            .map(drop)
+    }
+
+    /// The leader, and the running follower whose turn it is.
+    fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
+        let mut roles = None;
+        self.wait(timeline, "no replica led", |timeline, now| {
+            let leader = now.leader.filter(|leader| is_led(now) && timeline.members.contains(leader));
+            let follows = |&&id: &&ReplicaId| Some(id) != leader && now.replicas[id.index()].live;
+            roles = leader
+                .zip(timeline.members.iter().rev().filter(follows).cycle().nth(timeline.cycle).copied());
+            Ok(roles.is_some())
+        })?;
+        Ok(roles.ok_or(RunError::NoLeader(self.limit))?)
+    }
+
+    /// Until one of the wanted members leads and has applied that they are.
+    fn set_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
+        let (wanted, replicas) = (timeline.members.clone(), timeline.tolerance.episode.replicas());
+        self.ask_leader(
+            timeline,
+            "the members did not change",
+            Change::Members(wanted.clone()),
+            |leader, standing| wanted.contains(&leader) && standing.has_members(&wanted, replicas),
+        )
+    }
+
+    /// Asks each new leader at once, and the same one from time to time, until it is done.
+    fn ask_leader(
+        &self,
+        timeline: &mut Timeline,
+        failure: &str,
+        change: Change,
+        is_done: impl Fn(ReplicaId, &Standing) -> bool,
+    ) -> Result<(), EventError> {
+        let mut asked = None;
+        let asking = |timeline: &mut Timeline, now: &Observation| {
+            let Some(leader) = now.leader.filter(|_| is_led(now)) else { return Ok(false) };
+            if is_done(leader, &timeline.scene.standing(leader)?) {
+                return Ok(true);
+            }
+            let now_ns = timeline.scene.now_ns();
+            if asked.is_none_or(|(id, at_ns)| id != leader || now_ns >= at_ns + ASK_AGAIN_NS) {
+                asked = Some((leader, now_ns));
+                match timeline.scene.change(leader, change.clone())? {
+                    // The replicas that it needs are back when the faults are over.
+                    Err(ChangeError::Down(_) | ChangeError::NoQuorum { .. }) if timeline.is_busy() => {}
+                    answer => answer.map_err(failed)?,
+                }
+            }
+            Ok(false)
+        };
+        self.wait(timeline, failure, asking).map(drop)
+    }
+
+    /// Gives a replica its state, and waits until saving that holds nothing up any more.
+    fn compact(&self, timeline: &mut Timeline, id: ReplicaId, state_bytes: u64) -> Result<(), EventError> {
+        // It may be saving a snapshot of the one before.
+        self.keep_up(timeline, id)?;
+        timeline.scene.change(id, Change::Compact { state_bytes })?.map_err(failed)?;
+        self.wait(timeline, "no snapshot was taken", |timeline, _| {
+            Ok(timeline.scene.standing(id)?.compactions > 0)
+        })?;
+        self.keep_up(timeline, id)
+    }
+
+    /// Until a replica has applied new commands several times: the first may have been flushed long ago.
+    fn keep_up(&self, timeline: &mut Timeline, id: ReplicaId) -> Result<(), EventError> {
+        (0..3).try_for_each(|_| {
+            let most = most_delivered(&timeline.scene.observe()?);
+            let has_more =
+                |_: &mut Timeline, now: &Observation| Ok(now.replicas[id.index()].delivered > most);
+            self.wait(timeline, "a member applied nothing new", has_more).map(drop)
+        })
+    }
+
+    /// Until every member that runs and has no fault has applied what any of them has now.
+    fn catch_up(&self, timeline: &mut Timeline) -> Result<(), EventError> {
+        let (most, members) = (most_delivered(&timeline.scene.observe()?), running_members(timeline)?);
+        let all_have = |timeline: &mut Timeline, now: &Observation| {
+            Ok(members.iter().all(|&id| now.replicas[id.index()].delivered >= most || timeline.is_hit(id)))
+        };
+        self.wait(timeline, "members did not catch up", all_have).map(drop)
+    }
+
+    fn wait(
+        &self,
+        timeline: &mut Timeline,
+        failure: &str,
+        mut holds: impl FnMut(&mut Timeline, &Observation) -> Result<bool, EventError>,
+    ) -> Result<Observation, EventError> {
+        let (began_ns, limit) = (timeline.scene.now_ns(), self.limit);
+        let mut calm_ns = began_ns;
+        loop {
+            let now = timeline.scene.observe()?;
+            if holds(timeline, &now)? {
+                return Ok(now);
+            }
+            let now_ns = timeline.scene.now_ns();
+            // A fault may stop a replica, and hold a step up for as long as it lasts.
+            if timeline.is_busy() {
+                calm_ns = now_ns;
+            } else if let Some(why) = crate::safety::stopped(&now) {
+                return Err(RunError::ReplicaStopped(why).into());
+            }
+            if Duration::from_nanos(now_ns - calm_ns) >= limit {
+                return Err(failed(format!("{failure} within {limit:.0?}")));
+            }
+            timeline.pass(
+                timeline.scene.pace().operator_look.max(Duration::from_nanos(now_ns - began_ns) / LOOKS),
+            )?;
+        }
+    }
+}
+
+fn running_members(timeline: &Timeline) -> Result<Vec<ReplicaId>, RunError> {
+    let now = timeline.scene.observe()?;
+    Ok(timeline.members.iter().copied().filter(|id| now.replicas[id.index()].live).collect())
+}

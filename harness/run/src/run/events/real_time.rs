@@ -1,0 +1,228 @@
+//! Episodes on the machine's own clock.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::files::{file_name, write_atomically};
+use consensus_bench_data::results::FsyncCalibration;
+use consensus_bench_data::scenario::{DiskTrouble, Scenario};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Book, Ended};
+use consensus_bench_load::progress::Progress;
+use protocol_core::{
+    Action, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing, patient,
+};
+
+use super::super::observed::is_led;
+use super::super::{Pair, RunError, Stage};
+use super::cycle::{Cycle, Seen};
+use super::error::{EventError, failed};
+use super::failover::{Failover, Sights};
+use super::judged::{ClusterRun, Judged};
+use super::operator::time_for_state;
+use super::real_load::under_load;
+use super::scene::{Pace, Scene};
+use super::tolerance::Tolerance;
+
+/// How often a sleep looks for an interrupt.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Runs cycles on one new cluster, with its logs below `folder`, and checks it.
+pub(super) fn run(
+    pair: &Pair,
+    tolerance: &Tolerance,
+    cycles: Range<usize>,
+    (folder, progress): (&Path, &Progress),
+    fsync: &mut Option<FsyncCalibration>,
+) -> Result<ClusterRun, EventError> {
+    let (episode, bandwidth) = (tolerance.episode, pair.scenario.network.bandwidth_bytes_per_s);
+    let pace = Pace {
+        look: Duration::from_millis(2),
+        operator_look: Duration::from_micros(500),
+        catch_up_look: None,
+        is_real: true,
+        limit: pair.limits.settle,
+        patience: patient(Duration::from_secs(10)),
+    };
+    // Replicas answer nothing while they copy a state.
+    let limits = episode.state_bytes().map_or(pair.limits, |bytes| {
+        pair.limits.for_start_of(pace.limit + time_for_state(Some(bytes), bandwidth))
+    });
+    let pair = &Pair { limits, ..pair.clone() };
+    let stage =
+        Stage::launch(pair, &Scenario { replicas: episode.replicas(), ..pair.scenario.clone() }, folder)?;
+    *fsync = stage.fsync();
+    let sights = Sights::default();
+    let (seen, load) = under_load(pair, episode.load.rate_per_s, &stage, progress, |epoch, book| {
+        let mut scene = RealScene { stage: &stage, epoch, book, sights: &sights, pace };
+        scene.cycles(tolerance, cycles, bandwidth, progress)
+    })?;
+    let seen = seen?;
+    let mut safety = stage.check(load.claims.clone())?;
+    let may_forget = episode.faults().any(|event| event.disk_trouble().is_some_and(DiskTrouble::forgets));
+    if may_forget && safety.violations.is_empty() && !interrupt::requested() {
+        progress.step(&format!("{}, restart of all", episode.name));
+        restart_all(&stage, pace)?;
+        // The same commands again: what is missing now was in memory only.
+        safety = stage.check(load.claims)?;
+    }
+    if let Some(registers) = load.registers {
+        registers.judge(&mut safety);
+    }
+    let requests = load.trace.clone().together();
+    let judged = Judged::of(tolerance, seen, load.trace, None);
+    if safety.violations.is_empty() {
+        stage.replica_stopped().map_or(Ok(()), Err)?;
+        write_failover(pair, &episode.name, folder, (&judged, &sights, &requests))?;
+    }
+    Ok(ClusterRun { judged, safety })
+}
+
+/// Restarts all running replicas at once: what only their memory held is gone then.
+fn restart_all(stage: &Stage, pace: Pace) -> Result<(), EventError> {
+    let now = stage.observe()?;
+    let running: Vec<ReplicaId> =
+        ReplicaId::all(now.replicas.len()).filter(|id| now.replicas[id.index()].live).collect();
+    for fault in [Fault::Crash, Fault::Restart] {
+        running.iter().try_for_each(|&id| act(stage, Action::Fault(fault(id))))?;
+    }
+    let began = Instant::now();
+    let are_back = |now: &Observation| is_led(now) && running.iter().all(|id| now.replicas[id.index()].live);
+    while !are_back(&stage.observe()?) && began.elapsed() < pace.limit {
+        sleep(pace.next_look(began.elapsed()))?;
+    }
+    Ok(())
+}
+
+/// Writes the cycle with the median outage as a trace, if another replica took over in it.
+fn write_failover(
+    pair: &Pair,
+    name: &str,
+    folder: &Path,
+    (judged, sights, requests): (&Judged, &Sights, &[Ended]),
+) -> Result<(), EventError> {
+    let mut cycles: Vec<_> = judged.cycles.iter().zip(&judged.seen).collect();
+    cycles.sort_by_key(|(cycle, _)| cycle.unavailability_ns);
+    let median = cycles.get(cycles.len().saturating_sub(1) / 2);
+    let Some((cycle, Seen { marks, succession, .. })) =
+        median.filter(|(_, seen)| seen.succession.new_leader_ns.is_some())
+    else {
+        return Ok(());
+    };
+    let trace =
+        Failover { title: format!("{}: {name}", pair.name), marks, succession, cycle, sights, requests }
+            .trace();
+    let path = folder.join(file_name(&format!("{}.{}.{name}.trace", pair.scenario.name, pair.name), "json"));
+    write_atomically(&path, trace.to_string().as_bytes()).map_err(failed)
+}
+
+struct RealScene<'a> {
+    stage: &'a Stage,
+    epoch: Instant,
+    /// What clients know.
+    book: Arc<Book>,
+    sights: &'a Sights,
+    pace: Pace,
+}
+
+impl RealScene<'_> {
+    fn cycles(
+        &mut self,
+        tolerance: &Tolerance,
+        cycles: Range<usize>,
+        bandwidth: Option<f64>,
+        progress: &Progress,
+    ) -> Result<Vec<Seen>, EventError> {
+        let (episode, mut seen) = (tolerance.episode, Vec::new());
+        for index in cycles {
+            progress.step(&format!("{}, cycle {} of {}", episode.name, index + 1, episode.repeats));
+            match (Cycle { index, offset: Duration::ZERO, bandwidth }).run(self, tolerance) {
+                // A cycle that was cut short says nothing, and takes nothing from those before it.
+                _ if interrupt::requested() => break,
+                // Seldom nothing is flushed for so long. A system that never flushes need not be tried again.
+                Err(EventError::Unseen) if !seen.is_empty() => {}
+                cycle => seen.push(cycle?),
+            }
+        }
+        Ok(seen)
+    }
+}
+
+impl Scene for RealScene<'_> {
+    fn pace(&self) -> Pace {
+        self.pace
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.epoch.elapsed().as_nanos() as u64
+    }
+
+    fn pass(&mut self, time: Duration) -> Result<(), RunError> {
+        sleep(time)
+    }
+
+    fn observe(&self) -> Result<Observation, RunError> {
+        let now = self.stage.observe()?;
+        self.sights.note(self.now_ns(), &now);
+        Ok(now)
+    }
+
+    fn act(&mut self, action: Action) -> Result<(), EventError> {
+        act(self.stage, action)
+    }
+
+    fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError> {
+        self.stage.ask("change", move |cluster| cluster.change(at, change))
+    }
+
+    fn standing(&self, id: ReplicaId) -> Result<Standing, RunError> {
+        self.stage.ask("standing", move |cluster| cluster.standing(id))
+    }
+
+    fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError> {
+        self.stage.ask("disk_seen", move |cluster| cluster.disk_seen(id))
+    }
+
+    fn acknowledged(&self) -> u64 {
+        self.book.acknowledged().len()
+    }
+
+    // What replicas hold does not tell, as writes to registers replace each other.
+    fn writes_served(&self, _: &Observation) -> u64 {
+        self.book.writes_acknowledged()
+    }
+
+    fn answers_reads(&self, id: ReplicaId) -> Result<Option<bool>, RunError> {
+        let cluster = self.stage.cluster().clone();
+        self.stage.call(
+            "answers_reads",
+            self.stage.limits().grace,
+            async move { cluster.answers_reads(id).await },
+        )
+    }
+
+    fn cpu_ns(&self, id: ReplicaId) -> Option<u64> {
+        let all = self.stage.ask("processes", |cluster| cluster.processes()).ok()?;
+        all.iter().find(|process| process.replica == id).map(|process| process.cpu_ns)
+    }
+}
+
+fn act(stage: &Stage, action: Action) -> Result<(), EventError> {
+    let cluster = stage.cluster().clone();
+    Ok(stage.call("inject", stage.limits().grace, async move { action.on(&*cluster).await })??)
+}
+
+/// Fails on an interrupt.
+fn sleep(time: Duration) -> Result<(), RunError> {
+    let until = Instant::now() + time;
+    while !interrupt::requested() {
+        let left = until.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Ok(());
+        }
+        std::thread::sleep(left.min(LOOK_EVERY));
+    }
+    Err(RunError::Failed("interrupted".into()))
+}

@@ -1,0 +1,168 @@
+//! Episodes in virtual time: each cycle has its own seed and cluster, and nothing is sampled.
+
+use std::time::Duration;
+
+use consensus_bench_data::plan::Episode;
+use consensus_bench_data::results::Metric;
+use protocol_core::{
+    Action, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec, Standing,
+};
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::super::observed::most_delivered;
+use super::super::{Pair, RunError};
+use super::cycle::Cycle;
+use super::error::EventError;
+use super::judged::{ClusterRun, Judged};
+use super::scene::{Pace, Scene};
+use super::tolerance::Tolerance;
+use super::virtual_load::VirtualLoad;
+use crate::measure::change_floor;
+use crate::run::virtual_time::simulate;
+use crate::run::virtual_time::simulated::{spec, uniform_delay};
+
+const PACE: Pace = Pace {
+    look: Duration::from_millis(1),
+    operator_look: Duration::from_micros(50),
+    catch_up_look: Some(Duration::from_micros(100)),
+    is_real: false,
+    limit: Duration::from_secs(60),
+    patience: Duration::from_secs(10),
+};
+/// After the first answer: what waited for the first leader is answered by then.
+const STARTED: Duration = Duration::from_millis(100);
+/// Of links whose topology names none, where a state travels: 1 Gbit/s.
+const BANDWIDTH: f64 = 125e6;
+
+/// An episode on a topology.
+pub(super) struct Simulated<'a> {
+    pair: &'a Pair,
+    tolerance: &'a Tolerance<'a>,
+    spec: SimulationSpec,
+    clients: usize,
+    /// Of the links on which a state travels.
+    pub(super) bandwidth: Option<f64>,
+    /// Events of all simulations so far.
+    pub(super) events: u64,
+}
+
+impl<'a> Simulated<'a> {
+    pub(super) fn new(
+        pair: &'a Pair,
+        tolerance: &'a Tolerance<'a>,
+        (topology, clients): (&str, usize),
+    ) -> Result<Self, RunError> {
+        let episode = tolerance.episode;
+        let mut spec = spec(pair, topology, episode.replicas(), pair.scenario.seed)?;
+        let links = spec.links.iter_mut().flatten().filter(|_| episode.state_bytes().is_some());
+        let bandwidth = links.map(|link| *link.bandwidth.get_or_insert(BANDWIDTH)).max_by(f64::total_cmp);
+        Ok(Simulated { pair, tolerance, spec, clients, bandwidth, events: 0 })
+    }
+
+    /// Why its simulation can't be given one of the faults; none when it takes all.
+    pub(super) fn refusal(&self) -> Result<Option<String>, RunError> {
+        for action in self.tolerance.episode.faults().filter_map(|event| event.on_replica(ReplicaId(0)).0) {
+            if let Err(error) = simulate(&*self.pair.protocol, &self.spec)?.act(action) {
+                return Ok(Some(error.to_string()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Runs one cycle. Its seed decides elections, losses, when each client sends, and which moment between two heartbeats
+    /// a fault meets.
+    pub(super) fn run(&mut self, index: usize, is_loaded: bool) -> Result<ClusterRun, EventError> {
+        let (pair, episode) = (self.pair, self.tolerance.episode);
+        let seed = self.spec.seed.wrapping_add(index as u64);
+        let (spec, mut random) =
+            (SimulationSpec { seed, ..self.spec.clone() }, ChaCha8Rng::seed_from_u64(seed));
+        let has_operator = episode.procedures().next().is_some();
+        let heartbeat_ns = (spec.timing.heartbeat.as_nanos() as u64).max(1);
+        let offset =
+            Duration::from_nanos(if has_operator { 0 } else { random.random_range(0..heartbeat_ns) });
+        let rate = (self.clients, episode.load.rate_per_s);
+        let mut load = VirtualLoad::start(&*pair.protocol, &spec, &pair.scenario, rate, &mut random)?;
+        if has_operator { load.pass(spec.timing.election_max) } else { await_service(&mut load) }?;
+        if !is_loaded {
+            load.stop_sending();
+        }
+        let seen = Cycle { index, offset, bandwidth: self.bandwidth }.run(&mut load, self.tolerance)?;
+        let safety = load.end()?;
+        self.events += load.clients.simulation.events();
+        Ok(ClusterRun { judged: Judged::of(self.tolerance, vec![seen], load.trace(), Some(seed)), safety })
+    }
+
+    /// The messages of a single change and their floors, from a further cycle without load; none for other episodes.
+    pub(super) fn costs_of_change(&mut self) -> Result<Option<(ClusterRun, Vec<Metric>)>, EventError> {
+        let Episode { events, members, .. } = self.tolerance.episode;
+        let procedure = if let [event] = &events[..] { event.procedure() } else { None };
+        let Some((messages, delays)) = procedure.and_then(|one| change_floor(one, *members as u64)) else {
+            return Ok(None);
+        };
+        let run = self.run(0, false)?;
+        let changes = run.judged.seen.iter().filter_map(|seen| seen.change);
+        let sent: u64 = changes.map(|change| change.sent.of(MessageKind::Protocol).messages).sum();
+        let mut metrics = vec![
+            Metric::exact("messages_per_change", sent as f64),
+            Metric::exact("messages_per_change_floor", messages as f64),
+        ];
+        metrics.extend(
+            uniform_delay(&self.spec).map(|ns| Metric::exact("changed_ns_floor", (delays * ns) as f64)),
+        );
+        Ok(Some((run, metrics)))
+    }
+}
+
+fn await_service(load: &mut VirtualLoad) -> Result<(), RunError> {
+    while load.acknowledged() == 0 {
+        if Duration::from_nanos(load.now_ns()) >= PACE.limit {
+            return Err(RunError::NoFirstCommit(PACE.limit));
+        }
+        load.pass(PACE.look)?;
+    }
+    load.pass(STARTED)
+}
+
+impl Scene for VirtualLoad {
+    fn pace(&self) -> Pace {
+        PACE
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.clients.now().0
+    }
+
+    fn pass(&mut self, time: Duration) -> Result<(), RunError> {
+        self.advance(time.as_nanos() as u64);
+        Ok(())
+    }
+
+    fn observe(&self) -> Result<Observation, RunError> {
+        Ok(self.clients.simulation.observe())
+    }
+
+    fn act(&mut self, action: Action) -> Result<(), EventError> {
+        Ok(self.clients.simulation.act(action)?)
+    }
+
+    fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError> {
+        Ok(self.clients.simulation.change(at, change))
+    }
+
+    fn standing(&self, id: ReplicaId) -> Result<Standing, RunError> {
+        Ok(self.clients.simulation.standing(id))
+    }
+
+    fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError> {
+        Ok(self.clients.simulation.disk_seen(id))
+    }
+
+    fn acknowledged(&self) -> u64 {
+        VirtualLoad::acknowledged(self)
+    }
+
+    fn writes_served(&self, now: &Observation) -> u64 {
+        most_delivered(now)
+    }
+}

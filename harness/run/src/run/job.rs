@@ -1,0 +1,206 @@
+//! A job runs, or it is refused before the start.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::Path;
+use std::time::Duration;
+
+use consensus_bench_data::machine::file_system::in_memory;
+use consensus_bench_data::plan::{Episode, Work};
+use consensus_bench_data::results::{ClusterQuorums, ExactResult, FaultResult, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{Measure, StorageConfig};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::Turns;
+use consensus_bench_load::progress::Progress;
+use protocol_core::{LaunchError, SimulationSpec, check_size};
+
+use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
+use crate::measure::fault_metrics_of_scenario;
+use crate::pair::Job;
+use crate::place::{is_server, runs_already};
+
+impl Job {
+    /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
+    /// and the cluster is stopped in every case.
+    pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
+        let pair = &self.pair;
+        self.guarded(folder, |result| match (&self.work, &pair.scenario.measure) {
+            (Work::Groups { counts }, _) => groups::run(pair, counts, progress, result),
+            (Work::Events { .. }, _) => {
+                events::run(pair, self.placement.place, &self.episodes(), folder, progress, result)
+            }
+            (_, Measure::Scalability(sweep)) => real_time::sweep::run(pair, sweep, folder, progress, result),
+            (_, Measure::Exact(plan)) => virtual_time::exact::run(pair, plan, progress, result),
+            _ => real_time::phases::run(pair, &self.placement, folder, progress, None, result),
+        })
+    }
+
+    /// The same for phases of load that take turns with others.
+    pub fn run_in_turns(
+        &self,
+        folder: &Path,
+        turns: Box<dyn Turns + Send>,
+        progress: &Progress,
+    ) -> ScenarioResult {
+        self.guarded(folder, |result| {
+            real_time::phases::run(&self.pair, &self.placement, folder, progress, Some(turns), result)
+        })
+    }
+
+    /// Its episodes; none for work without events.
+    pub fn episodes(&self) -> Vec<Episode> {
+        self.work.episodes(&self.pair.scenario)
+    }
+
+    /// Why it can't run, or why its numbers would say nothing; none when it runs.
+    pub fn refusal(&self) -> Option<String> {
+        // An adapter that fails or panics when it is asked does so again in the run, which reports it.
+        match catch_unwind(AssertUnwindSafe(|| self.find_refusal())) {
+            Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => Some(error.to_string()),
+            Ok(Ok(why)) => why,
+            Ok(Err(_)) | Err(_) => None,
+        }
+    }
+
+    fn find_refusal(&self) -> Result<Option<String>, RunError> {
+        let (pair, protocol) = (&self.pair, &*self.pair.protocol);
+        if pair.scenario.measure.is_virtual() {
+            let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
+            match protocol.simulate(&smallest) {
+                Err(_) if self.placement.place.is_some() && !is_server(protocol) => {
+                    return Ok(Some("virtual time runs in this process: leave out the place".into()));
+                }
+                Err(error @ LaunchError::NotSimulated { .. }) => return Err(error.into()),
+                _ => {}
+            }
+        }
+        if let Some(why) = self.generators_refusal()? {
+            return Ok(Some(why.into()));
+        }
+        match &self.work {
+            Work::Loads => Ok(None),
+            Work::Groups { .. } => Ok(groups::refusal(pair).map(String::from)),
+            Work::Events { .. } if runs_already(protocol) => Ok(Some(
+                "others run this cluster, so nothing is broken in it; scenarios without faults measure it, such as \
+                 low_load, high_load and throughput"
+                    .into(),
+            )),
+            Work::Events { .. } => self.events_refusal(),
+        }
+    }
+
+    fn generators_refusal(&self) -> Result<Option<&'static str>, RunError> {
+        Ok(if self.placement.generators.is_none() {
+            None
+        } else if self.placement.place.is_none() && !is_server(&*self.pair.protocol) {
+            Some("several generators need replicas in processes of their own: add `--place processes`")
+        } else if self.pair.scenario.phases.is_empty() {
+            // Only the load of phases has generators.
+            None
+        } else {
+            let why = "several generators can't send reads, whose check needs one clock: leave them out";
+            self.pair.registers()?.map(|_| why)
+        })
+    }
+
+    /// One episode that runs is enough; the results name the others.
+    fn events_refusal(&self) -> Result<Option<String>, RunError> {
+        let (mut first, mut runs) = (None, false);
+        for episode in self.episodes() {
+            let why = events::refusal(&self.pair, self.placement.place, &episode)?;
+            let size = check_size(&self.pair.protocol.descriptor(), episode.replicas());
+            if let (None, Err(error)) = (&why, size) {
+                let (name, members) = (&episode.name, episode.members);
+                return Ok(Some(format!("{name} takes replicas beside the {members} members: {error}")));
+            }
+            runs |= why.is_none();
+            first = first.or(why);
+        }
+        Ok(first.filter(|_| !runs))
+    }
+
+    /// The result before anything ran.
+    pub fn blank(&self) -> ScenarioResult {
+        let Pair { protocol, settings, scenario, .. } = &self.pair;
+        let quorums = ClusterQuorums::of(&protocol.descriptor(), settings, self.work.sizes(scenario));
+        ScenarioResult { quorums, ..self.pair.blank() }
+    }
+
+    /// The result for a program that asks for the run although it is refused.
+    fn refused(&self, why: String) -> ScenarioResult {
+        let not_run = |episode: Episode| FaultResult {
+            not_measured: Some(why.clone()),
+            ..FaultResult::empty(episode.name, true)
+        };
+        let exact = ExactResult { not_simulated: Some(why.clone()), ..ExactResult::default() };
+        ScenarioResult {
+            faults: self.episodes().into_iter().map(not_run).collect(),
+            exact: self.pair.scenario.measure.is_virtual().then_some(exact),
+            outcome: Outcome::Failed { reason: format!("not run: {why}") },
+            ..self.blank()
+        }
+    }
+
+    fn guarded(
+        &self,
+        folder: &Path,
+        measure: impl FnOnce(&mut ScenarioResult) -> Result<(), RunError>,
+    ) -> ScenarioResult {
+        if let Some(why) = self.refusal() {
+            return self.refused(why);
+        }
+        let mut result = self.blank();
+        match catch_unwind(AssertUnwindSafe(|| measure(&mut result))) {
+            Ok(Ok(())) => {}
+            // What was cut off has not failed.
+            Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
+            Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => {
+                return self.refused(error.to_string());
+            }
+            Ok(Err(error)) => result.outcome = Outcome::Failed { reason: error.to_string() },
+            Err(panic) => match Stopped::of(&*panic) {
+                Some(Stopped::Interrupted) => result.outcome = Outcome::Interrupted,
+                // Its meaning is known where the limit was set.
+                Some(Stopped::OutOfTime) => resume_unwind(panic),
+                None => result.outcome = Outcome::Failed { reason: panic_message(&*panic) },
+            },
+        }
+        if !result.safety.violations.is_empty() {
+            result.outcome = Outcome::Unsafe;
+        }
+        match result.outcome {
+            Outcome::Unsafe | Outcome::Failed { .. } => withhold_all_but_faults(&mut result),
+            Outcome::Completed | Outcome::Interrupted => {}
+        }
+        result.disturbed.extend(self.free_flushes(folder));
+        if result.outcome == Outcome::Completed && !self.pair.scenario.measure.is_virtual() {
+            result.metrics.extend(self.pair.own_election_window());
+        }
+        result
+    }
+
+    /// What is wrong with the costs of logs that no disk keeps.
+    fn free_flushes(&self, folder: &Path) -> Option<String> {
+        let scenario = &self.pair.scenario;
+        let writes = scenario.storage == StorageConfig::Wal && !scenario.measure.is_virtual();
+        let kind = in_memory(folder).filter(|_| writes)?;
+        Some(format!(
+            "logs are on {kind}, in memory, where a flush costs nothing: set CONSENSUS_BENCH_HOME to a folder on a disk"
+        ))
+    }
+}
+
+/// Takes back the numbers of a run that was unsafe or did not finish. Each fault had its own cluster, though, with its own
+/// check: what was measured of one says nothing less because another one failed.
+fn withhold_all_but_faults(result: &mut ScenarioResult) {
+    let faults = std::mem::take(&mut result.faults);
+    result.withhold();
+    result.metrics = fault_metrics_of_scenario(&faults);
+    result.faults = faults;
+}
+
+fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(ToString::to_string);
+    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
+    format!("panicked: {}", text.unwrap_or_else(|| "its message is on standard error".into()))
+}

@@ -1,0 +1,155 @@
+//! What a job needs of this machine, estimated before it starts. Estimates are lower bounds: a job that is refused would
+//! not have fitted, and one that is admitted may still take more.
+
+use std::path::Path;
+
+use consensus_bench_data::machine::{file_system, free_memory_bytes};
+use consensus_bench_data::plan::{Clock, Episode, Work};
+use consensus_bench_data::scenario::{Measure, Phase, Scenario};
+use consensus_bench_load::quantity::in_unit;
+
+use super::groups;
+use crate::pair::Job;
+
+/// No cluster on one machine commits more than this per second; requests beyond it pile up.
+const MOST_COMMITS_PER_S: f64 = 5e6;
+const MOST_BYTES_PER_S: f64 = 2e9;
+/// What is kept of a request under way beside its payload, on each replica that has it.
+const BYTES_PER_REQUEST: f64 = 200.0;
+/// What is kept of each request around an event.
+const BYTES_PER_TRACED: f64 = 24.0;
+/// The fastest library takes this long to simulate one commit on one replica.
+const SIMULATED_S: f64 = 1e-7;
+/// Copies of a state in memory beside one for each replica: in messages, and on the way to logs.
+const COPIES_UNDER_WAY: f64 = 6.0;
+/// Copies on the disk of each replica, while its log is rewritten.
+const COPIES_ON_DISK: f64 = 2.0;
+
+/// The least that a job, or a run of several, takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Needs {
+    /// Real time.
+    pub seconds: f64,
+    /// Memory at one time.
+    pub memory_bytes: f64,
+    /// Room for logs at one time.
+    pub disk_bytes: f64,
+}
+
+impl Needs {
+    /// The needs of this and then that.
+    pub fn then(self, next: Needs) -> Needs {
+        Needs {
+            seconds: self.seconds + next.seconds,
+            memory_bytes: self.memory_bytes.max(next.memory_bytes),
+            disk_bytes: self.disk_bytes.max(next.disk_bytes),
+        }
+    }
+
+    fn of(seconds: f64, memory_bytes: f64) -> Needs {
+        Needs { seconds, memory_bytes, disk_bytes: 0.0 }
+    }
+}
+
+impl Job {
+    /// What it needs; an error says what of that this process does not have, with logs in `folder`. To know what many
+    /// groups take, a few are started.
+    pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
+        let scenario = &self.pair.scenario;
+        let parts: Vec<Needs> = match (&self.work, &scenario.measure) {
+            (Work::Groups { counts }, _) => {
+                let memory_bytes = groups::memory_of(&self.pair, counts.first().copied().unwrap_or(1))?;
+                vec![Needs::of(groups::IDLE.as_secs_f64() * counts.len() as f64, memory_bytes)]
+            }
+            (Work::Events { .. }, _) => {
+                self.episodes().iter().map(|episode| of_episode(scenario, episode)).collect()
+            }
+            (_, Measure::Scalability(sweep)) => {
+                let seconds = sweep.rounds as f64 * sweep.round_s;
+                cells(&sweep.replicas, &sweep.clients)
+                    .map(|cell| Needs::of(seconds, under_way(scenario, cell)))
+                    .collect()
+            }
+            (_, Measure::Exact(plan)) => {
+                let commits = (plan.warm_up_commits + plan.commits) as f64 * plan.topologies.len() as f64;
+                let of_cell =
+                    |cell: (f64, f64)| Needs::of(commits * cell.0 * SIMULATED_S, under_way(scenario, cell));
+                cells(&plan.replicas, &plan.clients).map(of_cell).collect()
+            }
+            _ => scenario.phases.iter().map(|phase| of_phase(scenario, phase)).collect(),
+        };
+        let needs = parts.into_iter().fold(Needs::default(), Needs::then);
+        fits("memory", needs.memory_bytes, Some(free_memory_bytes()))?;
+        fits("disk", needs.disk_bytes, folder.ancestors().find_map(file_system::free_bytes))?;
+        Ok(needs)
+    }
+}
+
+fn cells<'a>(replicas: &'a [usize], clients: &'a [usize]) -> impl Iterator<Item = (f64, f64)> + 'a {
+    replicas.iter().flat_map(|&size| clients.iter().map(move |&count| (size as f64, count as f64)))
+}
+
+/// Memory of so many requests under way in a cluster. Replicas in one process may share a payload.
+fn under_way(scenario: &Scenario, (replicas, requests): (f64, f64)) -> f64 {
+    requests * (scenario.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
+}
+
+/// Memory of the requests that pile up until they time out.
+fn backlog(scenario: &Scenario, rate_per_s: f64, seconds: f64) -> f64 {
+    let most_per_s = MOST_COMMITS_PER_S.min(MOST_BYTES_PER_S / scenario.payload_bytes as f64);
+    let piled_up = (rate_per_s - most_per_s) * seconds.min(scenario.timeout().as_secs_f64());
+    under_way(scenario, (1.0, piled_up.clamp(1.0, scenario.max_in_flight.max(1) as f64)))
+}
+
+fn of_phase(scenario: &Scenario, phase: &Phase) -> Needs {
+    // The safety check keeps a bit for each command on each replica.
+    let ids = phase.rate_per_s.min(MOST_COMMITS_PER_S) * phase.duration_s * scenario.replicas as f64 / 8.0;
+    Needs::of(phase.duration_s, backlog(scenario, phase.rate_per_s, phase.duration_s) + ids)
+}
+
+fn of_episode(scenario: &Scenario, episode: &Episode) -> Needs {
+    let (replicas, rate_per_s) = (episode.replicas() as f64, episode.load.rate_per_s);
+    let (state, seconds) =
+        (episode.state_bytes().unwrap_or(0) as f64, episode.cycle_s() * episode.repeats as f64);
+    let copies = state * (replicas + COPIES_UNDER_WAY);
+    match episode.load.clock {
+        Clock::Real => Needs {
+            seconds,
+            memory_bytes: copies
+                + backlog(scenario, rate_per_s, seconds)
+                + rate_per_s * seconds * BYTES_PER_TRACED,
+            disk_bytes: state * replicas * COPIES_ON_DISK,
+        },
+        Clock::Virtual { .. } => {
+            let requests = under_way(scenario, (1.0, rate_per_s * episode.load.before_s));
+            Needs::of(rate_per_s * seconds * replicas * SIMULATED_S, copies + requests)
+        }
+    }
+}
+
+fn fits(what: &str, needed: f64, free: Option<u64>) -> Result<(), String> {
+    let Some(free) = free.filter(|&free| (free as f64) < needed) else { return Ok(()) };
+    let [needed, free] = [needed, free as f64].map(|bytes| in_unit(bytes, "bytes"));
+    Err(format!(
+        "it needs {needed} of {what}, and this process can have {free}: take a smaller size, payload or rate"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_does_not_fit_is_refused() {
+        assert!(fits("disk", 5.0, Some(5)).is_ok() && fits("disk", 5.0, None).is_ok());
+        let refused = fits("disk", 8e9, Some(2_000_000_000)).unwrap_err();
+        assert!(refused.contains("8.00 GB of disk, and this process can have 2.00 GB"), "{refused}");
+    }
+
+    #[test]
+    fn only_a_load_that_no_machine_carries_piles_up() {
+        let scenario = Scenario { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Scenario::named("a") };
+        assert_eq!(backlog(&scenario, 1_000.0, 60.0), 1_000_200.0);
+        assert_eq!(backlog(&scenario, 3_000.0, 60.0), 10_000.0 * 1_000_200.0);
+    }
+}

@@ -1,0 +1,54 @@
+//! What a command says before its jobs start: that none can run, or how much time and memory they take.
+
+use consensus_bench_data::plan::Plan;
+use consensus_bench_load::quantity::in_unit;
+use consensus_bench_run::job::{Admission, Job, jobs_of};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+
+use super::failure::Failure;
+use super::store;
+
+/// Checks jobs before anything starts. It is an error when none of them can run.
+pub(super) fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
+    let admission = Admission::of(jobs.into_iter().map(|job| (job.pair.id(), job)), &store().home);
+    match &admission.refusals()[..] {
+        _ if !admission.admitted.is_empty() => Ok(admission),
+        [] => Err(Failure::usage("there is no protocol to run")),
+        [only] => Err(Failure::usage(only)),
+        [first, ..] => {
+            Err(Failure::usage(format!("{first}; the other scenarios and protocols are refused too")))
+        }
+    }
+}
+
+/// The least time and memory that the admitted jobs take, in words.
+pub(super) fn estimate(admission: &Admission) -> String {
+    let (time, bytes) = (time_of(admission), admission.needs.memory_bytes);
+    let memory =
+        if bytes < 1e6 { "little".into() } else { format!("at least {} of", in_unit(bytes, "bytes")) };
+    format!("this takes at least {} and {memory} memory", humantime::format_duration(time))
+}
+
+/// The least time that they take, in whole seconds.
+pub(super) fn time_of(admission: &Admission) -> std::time::Duration {
+    std::time::Duration::from_secs(admission.needs.seconds.ceil() as u64)
+}
+
+/// The one job of a command that studies one protocol under one plan.
+pub(super) fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
+    plan.check("command line")?;
+    if plan.placement.generators.is_some() {
+        return Err(Failure::usage(
+            "this command has one generator of load: remove `generators` from the file",
+        ));
+    }
+    let mut admitted = admit(jobs_of(suite, &[plan], Limits::default())?)?.admitted;
+    if let [(_, first), _, ..] = &admitted[..] {
+        return Err(Failure::usage(format!(
+            "the scenario has reads: name one way of reading, as in `{}`",
+            first.pair.name
+        )));
+    }
+    Ok(admitted.remove(0).1)
+}
