@@ -1,5 +1,7 @@
 //! What can be done to a running cluster, in either clock.
 
+use std::time::Duration;
+
 use thiserror::Error;
 
 use crate::cluster::{Cluster, Fault, FaultError};
@@ -14,6 +16,8 @@ pub enum Action {
     Fault(Fault),
     /// A fault of a replica's disk begins or ends.
     Disk(ReplicaId, DiskFault),
+    /// A replica's clock jumps ahead, and its timers run out sooner by as much. In virtual time only.
+    JumpClock(ReplicaId, Duration),
 }
 
 /// Why an action was not taken.
@@ -37,6 +41,7 @@ impl Action {
         match self {
             Action::Fault(fault) => Ok(cluster.inject(fault).await?),
             Action::Disk(id, fault) => Ok(cluster.break_disk(id, fault).await?),
+            Action::JumpClock(..) => Err(ActionError::Unsupported),
         }
     }
 }

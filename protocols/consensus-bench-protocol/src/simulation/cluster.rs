@@ -14,6 +14,7 @@ use super::events::Events;
 use super::links::Links;
 use super::node::{Item, Node};
 use super::{Answered, Costs, Simulation, SimulationSpec};
+use crate::action::{Action, ActionError};
 use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
 use crate::change::{ChangeError, Standing};
@@ -324,6 +325,16 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
 
     fn break_disk(&mut self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
         SimulatedCluster::break_disk(self, id, fault)
+    }
+
+    fn act(&mut self, action: Action) -> Result<(), ActionError> {
+        let Action::JumpClock(id, by) = action else { return action.as_fault_of(self) };
+        let node = self.nodes.get_mut(id.index()).ok_or(ActionError::Unsupported)?;
+        node.jump_clock(self.now, u64::try_from(by.as_nanos()).unwrap_or(u64::MAX));
+        for set in &node.timers {
+            self.events.push(set.due, Event::Timer(id, node.life, set.timer, set.setting));
+        }
+        Ok(())
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {

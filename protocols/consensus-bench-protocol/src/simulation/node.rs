@@ -104,6 +104,8 @@ pub(super) struct Node<R: Replica> {
     accusations: Accusations,
     pub(super) failure: Option<String>,
     skew_ppm: i64,
+    /// How far its clock has jumped ahead.
+    jumped_ns: u64,
 }
 
 impl<R: Replica> Node<R> {
@@ -135,6 +137,7 @@ impl<R: Replica> Node<R> {
             accusations: Accusations::default(),
             failure: None,
             skew_ppm,
+            jumped_ns: 0,
         }
     }
 
@@ -179,7 +182,15 @@ impl<R: Replica> Node<R> {
 
     /// What the replica's own clock says at a true time.
     pub(super) fn clock(&self, true_ns: u64) -> u64 {
-        skewed(true_ns, self.skew_ppm)
+        skewed(true_ns, self.skew_ppm).saturating_add(self.jumped_ns)
+    }
+
+    /// Moves its clock ahead at a true time, and sets all timers anew for when they run out now.
+    pub(super) fn jump_clock(&mut self, now: u64, by_ns: u64) {
+        self.jumped_ns = self.jumped_ns.saturating_add(by_ns);
+        for SetTimer { timer, due, .. } in std::mem::take(&mut self.timers) {
+            self.set_timer(timer, due.saturating_sub(self.true_duration(by_ns)).max(now));
+        }
     }
 
     /// How long something takes in truth that takes so long by the replica's own clock.

@@ -12,6 +12,8 @@ use super::super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
 
 /// The state of a replica that joins or returns, unless the event has its own.
 const STATE_MB: u64 = 10;
+/// How far a clock jumps, unless the event has its own time.
+const JUMP_MS: f64 = 10_000.0;
 
 /// One thing that happens to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -44,6 +46,9 @@ pub struct Event {
     /// `join` and `return`: the size of the application's state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_mb: Option<u64>,
+    /// `clock_jump`: how far the clock jumps ahead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jump_ms: Option<f64>,
 }
 
 /// What happens.
@@ -59,6 +64,8 @@ pub enum EventKind {
     Join,
     /// A member that was down needs a snapshot.
     Return,
+    /// The clocks of replicas jump ahead.
+    ClockJump,
 }
 
 impl EventKind {
@@ -67,7 +74,7 @@ impl EventKind {
         let faults = FaultKind::ALL.into_iter().map(EventKind::Fault);
         let disks = DiskTrouble::ALL.into_iter().chain([DiskTrouble::Control]).map(EventKind::Disk);
         let changes = Procedure::CHANGES.into_iter().map(EventKind::Change);
-        faults.chain(disks).chain(changes).chain([EventKind::Join, EventKind::Return])
+        faults.chain(disks).chain(changes).chain([EventKind::Join, EventKind::Return, EventKind::ClockJump])
     }
 
     /// The name in files.
@@ -78,12 +85,13 @@ impl EventKind {
             EventKind::Change(procedure) => procedure.name(),
             EventKind::Join => "join".into(),
             EventKind::Return => "return".into(),
+            EventKind::ClockJump => "clock_jump".into(),
         }
     }
 
     /// Whether only a simulation can do this to a replica.
     pub fn needs_virtual_time(self) -> bool {
-        false
+        self == EventKind::ClockJump
     }
 
     /// Whether a replica has to have a log on disk: it is restarted, or its disk fails.
@@ -91,6 +99,7 @@ impl EventKind {
         match self {
             EventKind::Fault(kind) => kind == FaultKind::Crash,
             EventKind::Disk(_) | EventKind::Change(_) | EventKind::Join | EventKind::Return => true,
+            EventKind::ClockJump => false,
         }
     }
 }
@@ -108,6 +117,7 @@ impl Event {
             loss: None,
             extra_delay_ms: None,
             state_mb: None,
+            jump_ms: None,
         }
     }
 
@@ -133,6 +143,7 @@ impl Event {
             ("loss", self.loss, (0.0, 1.0, "0 to 1"), loses),
             ("extra_delay_ms", self.extra_delay_ms, (0.0, 60_000.0, "0 to 60000"), is_slow),
             ("state_mb", state_mb, (1.0, most_mb, "1 to 2000"), has_state),
+            ("jump_ms", self.jump_ms, (1.0, 8.64e7, "1 to 86400000"), self.kind == EventKind::ClockJump),
         ]
     }
 
@@ -179,6 +190,9 @@ impl Event {
             (EventKind::Disk(trouble), _) => {
                 let fault = self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms)));
                 (Some(Action::Disk(id, fault)), Some(Action::Disk(id, DiskFault::Heal)))
+            }
+            (EventKind::ClockJump, _) => {
+                (Some(Action::JumpClock(id, millis(self.jump_ms.unwrap_or(JUMP_MS)))), None)
             }
             _ => (None, None),
         }
