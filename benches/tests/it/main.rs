@@ -6,6 +6,7 @@
 mod advice;
 mod calibration;
 mod cli;
+mod combinations;
 mod exact;
 mod explore_command;
 mod gate;
@@ -16,6 +17,7 @@ mod model;
 mod outputs;
 mod own_numbers;
 mod place;
+mod plans;
 mod planted_changes;
 mod processes;
 mod profile;
