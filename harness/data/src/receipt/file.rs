@@ -22,7 +22,9 @@ impl Receipt {
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         let mut content =
             serde_json::to_value(self).map_err(|error| RECEIPT.wrong(path, error.to_string()))?;
-        content["schema_version"] = RECEIPT.version.into();
+        // A program that knows no plans would run the scenario without its events, and has to refuse.
+        let has_plans = self.rows.iter().any(|row| row.plan.is_some());
+        content["schema_version"] = if has_plans { RECEIPT.version } else { 1 }.into();
         content[DIGEST] = digest_of(content.clone()).into();
         write_atomically(path, format!("{content}\n").as_bytes())
     }

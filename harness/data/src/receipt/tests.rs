@@ -94,7 +94,7 @@ fn files_of_other_kinds_are_not_taken_for_later_versions() {
         assert!(error.contains("the results of a run") && error.contains("receipt FILE`"), "{error}");
     }
     assert!(said(r#"{"schema_version": 3, "costs": []}"#).contains("it has no digest"));
-    assert!(said(&text.replace("\"schema_version\":1", "\"schema_version\":2")).contains("later version"));
+    assert!(said(&text.replace("\"schema_version\":1", "\"schema_version\":3")).contains("later version"));
     let error = files::parse_results(Path::new("r.json"), text.as_bytes()).unwrap_err().to_string();
     assert!(error.contains("it is a receipt") && error.contains("reproduce FILE`"), "{error}");
 }
