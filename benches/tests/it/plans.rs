@@ -108,6 +108,8 @@ fn baselines_and_receipts_keep_the_events() {
     rows(&place, "--protocol raft-rs --baseline first --fail-on-regression");
     place.says("receipt latest --output receipt.json");
     assert!(place.says("reproduce receipt.json").contains("\nreproduced"));
+    let receipt = std::fs::read_to_string(place.path().join("receipt.json")).unwrap();
+    assert!(receipt.contains("\"schema_version\":2"), "programs that know no plans have to refuse it");
     std::fs::write(place.path().join("s.toml"), timeline(&WHILE_JOINING.replace("0.6", "0.9"))).unwrap();
     for command in ["run --file s.toml --protocol raft-rs --baseline first", "compare first latest"] {
         let output = place.run(command);
@@ -159,6 +161,17 @@ fn reads_by_a_lease_are_no_false_acknowledgements_in_either_clock() {
             assert!(row.outcome == Outcome::Completed && value(row, "cut_majority_unavailability_ns") > 0.0);
         }
     }
+}
+
+#[test]
+fn replicas_that_replay_reads_after_a_restart_have_lost_nothing() {
+    let fault = "{ kind = 'flush_error_once', target = 'leader' }";
+    let measure = format!(
+        "kind = 'fault_tolerance', cycles = 1, rate_per_s = 200, for_s = 0.5, after_s = 0.2, fault = [{fault}]"
+    );
+    let place = Place::with("s.toml", scenario("timeout_ms = 20000\nread_percent = 40", &measure));
+    let row = &rows(&place, "--protocol pbft:log")[0];
+    assert_eq!((&row.outcome, row.faults[0].lost), (&Outcome::Completed, 0));
 }
 
 #[test]

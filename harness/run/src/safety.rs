@@ -41,10 +41,10 @@ pub struct Claims {
 /// that are behind have `limit`, and more for as long as they make progress.
 pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Safety {
     loop {
-        match settle(cluster.clone(), claims.clone(), limit).await {
+        match settle(cluster.clone(), claims.clone(), 0, limit).await {
             Settling::Progresses => {}
             Settling::Interrupted => return Safety::default(),
-            Settling::Over => {
+            Settling::Level | Settling::Over => {
                 let observation = cluster.observe();
                 return check(&cluster.audit(), &observation, &claims);
             }
@@ -54,7 +54,9 @@ pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: 
 
 /// How a wait for replicas that are behind ended.
 pub(crate) enum Settling {
-    /// They caught up, or they stand still.
+    /// They stand at the same point, and delivered enough.
+    Level,
+    /// They stand still, or there is nothing to wait for.
     Over,
     /// They are still catching up.
     Progresses,
@@ -62,8 +64,13 @@ pub(crate) enum Settling {
     Interrupted,
 }
 
-/// Waits until all live replicas stand at the same point, at most `limit`.
-pub(crate) async fn settle(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Settling {
+/// Waits at most `limit` until all live replicas stand at the same point, which is at least so many deliveries.
+pub(crate) async fn settle(
+    cluster: Arc<dyn Cluster>,
+    claims: Claims,
+    deliveries: u64,
+    limit: Duration,
+) -> Settling {
     // What was acknowledged of a set was everywhere then, and what was not may never be; where logs show
     // nothing there is nothing to wait for.
     if cluster.order() != Order::Total {
@@ -78,8 +85,8 @@ pub(crate) async fn settle(cluster: Arc<dyn Cluster>, claims: Claims, limit: Dur
     let (began, mut halfway) = (tokio::time::Instant::now(), None);
     loop {
         let now = cluster.observe();
-        if settled(&now, entries) {
-            return Settling::Over;
+        if settled(&now, entries.max(deliveries)) {
+            return Settling::Level;
         }
         if interrupt::is_overdue(GRACE) {
             return Settling::Interrupted;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of, work_of};
+use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of};
 use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, Sweep, TransportKind};
 use protocol_core::{
     Descriptor, LaunchError, Operation, Protocol, Settings, SimulationSpec, check_payload, check_size,
@@ -307,14 +307,17 @@ impl Suite {
 
     /// Which sizes of scenarios are left out because they are too large for a protocol, a line each.
     pub fn sizes_left_out(&self, scenarios: &[Scenario]) -> Vec<String> {
+        scenarios.iter().flat_map(|scenario| self.sizes_left_out_of(&scenario.clone().into())).collect()
+    }
+
+    /// The same of a plan.
+    #[doc(hidden)]
+    pub fn sizes_left_out_of(&self, Plan { scenario, work, .. }: &Plan) -> Vec<String> {
         let mut lines = Vec::new();
-        for (scenario, one) in scenarios.iter().flat_map(|one| self.registered.iter().map(move |r| (one, r)))
-        {
+        for one in &self.registered {
             let protocol = one.protocol.descriptor();
-            let (fit, too_large): (Vec<usize>, Vec<usize>) = work_of(scenario)
-                .sizes(scenario)
-                .into_iter()
-                .partition(|&size| protocol.fits(protocol.size_for(size)));
+            let (fit, too_large): (Vec<usize>, Vec<usize>) =
+                work.sizes(scenario).into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
             let too_large: Vec<String> = too_large.iter().map(usize::to_string).collect();
             if !fit.is_empty() && !too_large.is_empty() {
                 let (name, most) = (&one.name, protocol.cluster_sizes.1);

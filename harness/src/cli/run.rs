@@ -132,10 +132,7 @@ impl Run {
                 let sizes = suite.all().iter().map(|one| check_size(&one.protocol.descriptor(), *replicas));
                 sizes.collect::<Result<(), _>>().map_err(SuiteError::from)?;
             }
-            suite
-                .sizes_left_out(std::slice::from_ref(&plan.scenario))
-                .iter()
-                .for_each(|which| eprintln!("{which}"));
+            suite.sizes_left_out_of(plan).iter().for_each(|which| eprintln!("{which}"));
         }
         let jobs = jobs_of(suite, plans, Limits::default())?;
         let takes_hosts = |job: &Job| matches!(job.placement.place, Some(Place::Ssh | Place::Kubernetes));

@@ -4,7 +4,8 @@ use std::fs::{Permissions, write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-/// Exit code and output of the program, in a folder where `./etcd` is a stand-in that only knows its version.
+/// Exit code and output of the program, in a folder where `./etcd` is a stand-in that only knows its version. No
+/// other program is on the path.
 fn said(arguments: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("etcd");
@@ -13,6 +14,7 @@ fn said(arguments: &str) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_consensus-bench-servers"))
         .args(arguments.split(' '))
         .current_dir(folder.path())
+        .env("PATH", "")
         .env("CONSENSUS_BENCH_HOME", folder.path())
         .output()
         .unwrap();
@@ -42,4 +44,10 @@ fn they_count_before_and_after_the_subcommand_but_not_after_two_dashes() {
     assert!(code == Some(0) && listed.contains("etcd-one") && listed.contains("etcd-two"), "{listed}");
     let (_, error) = said("import -- --program");
     assert!(error.contains("--program: No such file"), "{error}");
+}
+
+#[test]
+fn faults_of_a_disk_are_refused_before_the_start_without_strace() {
+    let (code, error) = said("--program etcd-one=./etcd run disks --protocol etcd-one");
+    assert!(code == Some(2) && error.contains("need strace") && error.lines().count() == 1, "{error}");
 }

@@ -103,7 +103,7 @@ fn they_are_measured_and_left_as_they_were() {
             suite.pairs(&scenario::parse("test", LEADER_KILLED).unwrap(), Limits::default()).unwrap();
         let refused = faults[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
         let Outcome::Failed { reason } = &refused.outcome else { panic!("{name}: {:?}", refused.outcome) };
-        assert!(reason.starts_with("others run this cluster"), "{name}: {reason}");
+        assert!(reason.starts_with("not run: others run this cluster"), "{name}: {reason}");
         // Redis counts what it holds.
         if name == "redis" {
             let deadline = Instant::now() + Duration::from_secs(10);

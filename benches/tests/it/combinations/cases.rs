@@ -138,7 +138,7 @@ impl Dimensions {
         let is_one_load = case.happening == Happening::Nothing;
         let applies = match case.command {
             Subcommand::Tune => is_one_load && !is_gossip,
-            Subcommand::Profile => is_one_load && !case.is_virtual && !case.in_processes,
+            Subcommand::Profile => is_one_load && !is_gossip && !case.is_virtual && !case.in_processes,
             _ => true,
         };
         reads && happens && applies && (is_plain || !case.is_virtual)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
-use consensus_bench_data::results::FsyncCalibration;
+use consensus_bench_data::results::{FsyncCalibration, Safety};
 use consensus_bench_data::scenario::{DiskTrouble, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Ended};
@@ -60,7 +60,11 @@ pub(super) fn run(
         scene.cycles(tolerance, cycles, bandwidth, progress)
     })?;
     let seen = seen?;
-    let mut safety = stage.check(load.claims.clone())?;
+    let mut safety = if seen.is_empty() { Safety::default() } else { stage.check(load.claims.clone())? };
+    // An interrupt left no whole cycle, or no time for the check. Earlier clusters keep their numbers.
+    if !safety.checked {
+        return Err(failed("interrupted"));
+    }
     let may_forget = episode.faults().any(|event| event.disk_trouble().is_some_and(DiskTrouble::forgets));
     if may_forget && safety.violations.is_empty() && !interrupt::requested() {
         progress.step(&format!("{}, restart of all", episode.name));

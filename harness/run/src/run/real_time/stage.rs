@@ -120,22 +120,31 @@ impl Stage {
     /// The same when other generators sent commands again, this many times.
     pub(crate) fn check_of_generators(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
         let limit = self.limits.settle + self.limits.grace;
+        let mut deliveries = 0;
         loop {
-            let settling = settle(self.cluster().clone(), claims.clone(), self.limits.settle);
-            match self.call("safety check", limit, settling)? {
-                Settling::Progresses => {}
+            let settling = settle(self.cluster().clone(), claims.clone(), deliveries, self.limits.settle);
+            let may_go_on = match self.call("safety check", limit, settling)? {
+                Settling::Progresses => continue,
                 Settling::Interrupted => return Ok(Safety::default()),
-                Settling::Over => break,
+                Settling::Level => !self.is_server,
+                Settling::Over => false,
+            };
+            let cluster = self.cluster().clone();
+            let (mut observation, logs) =
+                self.call("safety check", limit, async move { (cluster.observe(), cluster.audit()) })?;
+            observation.resubmissions += sent_again;
+            let safety = check(&logs, &observation, &claims);
+            // Reads and unanswered commands count as deliveries, so replicas can be level in the middle of a replay.
+            let most = logs.iter().map(|(_, log)| log.delivered()).max().unwrap_or(0);
+            if may_go_on && safety.lost > 0 && (deliveries..claims.submitted).contains(&most) {
+                deliveries = most + 1;
+                continue;
             }
-        }
-        let cluster = self.cluster().clone();
-        let (mut observation, logs) =
-            self.call("safety check", limit, async move { (cluster.observe(), cluster.audit()) })?;
-        observation.resubmissions += sent_again;
-        // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
-        match self.is_server {
-            true => Ok(check(&logs, &observation, &claims)),
-            false => check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed),
+            // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
+            return match self.is_server || safety.violations.is_empty() {
+                true => Ok(safety),
+                false => check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed),
+            };
         }
     }
 
