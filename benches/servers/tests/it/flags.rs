@@ -48,6 +48,8 @@ fn they_count_before_and_after_the_subcommand_but_not_after_two_dashes() {
 
 #[test]
 fn faults_of_a_disk_are_refused_before_the_start_without_strace() {
-    let (code, error) = said("--program etcd-one=./etcd run disks --protocol etcd-one");
-    assert!(code == Some(2) && error.contains("need strace") && error.lines().count() == 1, "{error}");
+    let (code, error) = said("--program etcd-one=./etcd run --scenario disks --protocol etcd-one");
+    let is_refusal =
+        |line: &str| line.starts_with("error: disks does not run") && line.contains("need strace");
+    assert!(code == Some(2) && error.lines().last().is_some_and(is_refusal), "{error}");
 }
