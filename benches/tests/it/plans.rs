@@ -106,6 +106,11 @@ fn baselines_and_receipts_keep_the_events() {
     let place = Place::with("s.toml", timeline(WHILE_JOINING));
     rows(&place, "--protocol raft-rs --save first");
     rows(&place, "--protocol raft-rs --baseline first --fail-on-regression");
+    let said = place.says("report latest");
+    let page =
+        said.lines().find_map(|line| line.strip_prefix("report: ")).unwrap_or_else(|| panic!("{said}"));
+    let page = std::fs::read_to_string(place.path().join(page)).unwrap();
+    assert!(page.contains("The timeline of s: disk_stall_leader at 0 s, join_1mb at 0.1 s"));
     place.says("receipt latest --output receipt.json");
     assert!(place.says("reproduce receipt.json").contains("\nreproduced"));
     let receipt = std::fs::read_to_string(place.path().join("receipt.json")).unwrap();

@@ -1,9 +1,11 @@
 //! What one sees first: what ran, who won, what it costs, what a dead leader does, and every number in one
 //! table.
 
+use std::collections::BTreeSet;
 use std::iter::once;
 
 use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::threshold::Kept;
 use consensus_bench_history::timestamp;
@@ -355,8 +357,13 @@ fn manifest_of(run: &RunResults) -> Markup {
         ("clients", manifest.client_placement.clone()),
     ];
     let table = Table::new(&[]).with_rows(facts.map(|(name, value)| [name.to_string(), value]));
+    let with_timeline =
+        run.results.iter().filter(|result| result.faults.iter().any(|one| one.fault == TIMELINE));
+    let timelines: BTreeSet<_> =
+        with_timeline.map(|result| (&result.scenario.name, &result.scenario.about)).collect();
     html! {
         (table.of_class("facts-table").scrolling(format!("Manifest of {}", run.run_id)).html())
+        @for (name, about) in timelines { p { "The timeline of " (name) ": " (about) } }
         @if run.results.iter().any(|result| !result.settings.is_empty()) {
             p { "Settings that differ from the defaults:" }
             ul {
