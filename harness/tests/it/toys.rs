@@ -74,6 +74,8 @@ struct ToyCluster {
     stopped: Arc<AtomicU64>,
     conduct: Conduct,
     slots: AtomicU64,
+    /// Held from taking a slot until it is applied: clients submit from several threads.
+    turn: Mutex<()>,
     logs: Vec<Mutex<AppliedLog>>,
     held_back: Mutex<Option<protocol_core::Command>>,
 }
@@ -96,6 +98,7 @@ impl Protocol for Toy {
                 conduct,
                 stopped: self.stopped.clone(),
                 slots: AtomicU64::new(0),
+                turn: Mutex::default(),
                 logs: (0..spec.replicas).map(|_| Mutex::default()).collect(),
                 held_back: Mutex::new(None),
             })),
@@ -153,6 +156,7 @@ impl ToyCluster {
 #[async_trait]
 impl Cluster for ToyCluster {
     fn submit(&self, request: Request) {
+        let turn = self.turn.lock().unwrap();
         let slot = Slot(self.slots.fetch_add(1, SeqCst));
         match self.conduct {
             // Kept, not dropped: a dropped reply would answer.
@@ -165,6 +169,7 @@ impl Cluster for ToyCluster {
         for replica in 0..self.logs.len() {
             self.apply_on(replica, slot, &request);
         }
+        drop(turn);
         let done = Ok(Committed { slot, output: 0, phases: Phases::default() });
         if matches!(self.conduct, Conduct::Late | Conduct::InProcess) {
             std::thread::spawn(move || {
