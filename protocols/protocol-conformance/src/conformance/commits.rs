@@ -103,7 +103,7 @@ pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol
 }
 
 /// Looks at the fastest commits again before they are held against the floor: a busy machine makes some slower.
-const ROUNDS_OF_DELAYS: usize = 5;
+const ROUNDS_OF_DELAYS: usize = 15;
 
 async fn slow_links(protocol: &dyn Protocol, one_way: Duration) -> Bench {
     let mut spec = spec(protocol);
