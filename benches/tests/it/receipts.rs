@@ -52,8 +52,8 @@ fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
         2,
         "with `consensus-bench-servers`, which",
     );
-    expect(|one| one.rows[0].protocol = "x`: run `sh evil".into(), 2, "is no name of a protocol");
-    expect(|one| one.rows[0].settings = [("x`: run `sh evil".into(), 1.0)].into(), 2, "is no name of a");
+    expect(|one| one.rows[0].protocol = "x`: run `sh evil".into(), 2, "not a valid protocol");
+    expect(|one| one.rows[0].settings = [("x`: run `sh evil".into(), 1.0)].into(), 2, "or setting name");
     expect(|one| one.manifest.topologies.clear(), 2, "lacks the topology");
     expect(|one| one.rows[1].scenario.hooks.pre.push("touch ran".into()), 2, "it has hooks");
     assert!(!here.path().join("ran").exists());

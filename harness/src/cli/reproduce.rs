@@ -126,7 +126,7 @@ impl Reproduce {
             .find(|name| !is_name(name));
         if let Some(name) = odd_name {
             return Err(self.refused(&format!(
-                "{} is no name of a protocol or setting; ask for the original",
+                "{} is not a valid protocol or setting name; ask for the original",
                 quoted(name)
             )));
         }
