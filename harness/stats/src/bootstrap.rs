@@ -1,12 +1,15 @@
-//! The percentile bootstrap (Efron 1979): an interval for any statistic, from the sample alone.
+//! The bootstrap (Efron 1979): an interval for any statistic, from the sample alone.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::student::{Z, t_quantile};
+
 /// Share of repetitions in which the interval holds the true value, if blocks are independent.
 pub const INTERVAL_LEVEL: f64 = 0.95;
 
-/// The percentile interval of `statistic` over resamples of `blocks`, drawn with replacement.
+/// The 95 % interval of `statistic` from resamples of `blocks`, drawn with replacement: the percentile interval, widened
+/// for the small number of blocks as Student's t widens a normal interval (Hesterberg 2015).
 ///
 /// Give it blocks of time (an interval's histogram, an interval's count) and not single requests:
 /// neighbouring requests share their queue, so resampling them would promise too much. None with
@@ -28,16 +31,33 @@ pub fn bootstrap_interval<T>(
             statistic(&drawn)
         })
         .collect();
-    percentile_interval(estimates)
+    widened_interval(estimates, blocks.len())
 }
 
-/// The middle [`INTERVAL_LEVEL`] of the estimates from all resamples; none without any.
-pub(super) fn percentile_interval(mut estimates: Vec<f64>) -> Option<(f64, f64)> {
+/// The interval from the estimates of all resamples of so many blocks; none without any. Estimates that are all positive
+/// are widened as logarithms, so that no end is negative.
+pub(super) fn widened_interval(mut estimates: Vec<f64>, blocks: usize) -> Option<(f64, f64)> {
     let last = estimates.len().checked_sub(1)?;
     estimates.sort_by(f64::total_cmp);
     let tail = (1.0 - INTERVAL_LEVEL) / 2.0;
-    let at = |share: f64| estimates[(share * last as f64).round() as usize];
-    Some((at(tail), at(1.0 - tail)))
+    let [lower, middle, upper] =
+        [tail, 0.5, 1.0 - tail].map(|share| estimates[(share * last as f64).round() as usize]);
+    if !middle.is_finite() || estimates[0] == estimates[last] {
+        return Some((lower, upper));
+    }
+    let is_positive = estimates[0] > 0.0;
+    let distance = |estimate: f64| if is_positive { (estimate / middle).ln() } else { estimate - middle };
+    let finite = estimates.iter().map(|&estimate| distance(estimate)).filter(|distance| distance.is_finite());
+    let normal =
+        Z * (finite.map(|distance| distance * distance).sum::<f64>() / estimates.len() as f64).sqrt();
+    // Resamples vary less than samples do, and their spread is itself an estimate.
+    let factor = t_quantile(blocks) / Z * (blocks as f64 / (blocks - 1) as f64).sqrt();
+    let [below, above] = [lower, upper].map(|end| factor * distance(end).abs().max(normal));
+    Some(match is_positive {
+        true => (middle / below.exp(), middle * above.exp()),
+        false if estimates[0] == 0.0 => ((middle - below).max(0.0), middle + above),
+        false => (middle - below, middle + above),
+    })
 }
 
 #[cfg(test)]
@@ -60,8 +80,7 @@ mod tests {
                 (low..=high).contains(&0.0)
             })
             .count();
-        // The percentile bootstrap is a little too narrow at n = 40: about 93 of 100.
-        assert!((360..=392).contains(&covered), "{covered} of 400");
+        assert!((372..=394).contains(&covered), "{covered} of 400");
     }
 
     #[test]

@@ -1,11 +1,10 @@
 //! The jackknife: what leaving out one observation after the other says of a law that was fitted to all.
 
 use super::Interval;
+use super::student::t_quantile;
 
 /// Two-sided share of the intervals that does not hold the truth.
 const MISSED: f64 = 0.05;
-/// Quantile of the normal distribution that leaves half of [`MISSED`] above it.
-const NORMAL_QUANTILE: f64 = 1.959_964;
 
 /// The jackknife+ interval of a prediction (Barber, Candès, Ramdas and Tibshirani, *Predictive inference with
 /// the jackknife+*, Annals of Statistics 2021).
@@ -27,8 +26,8 @@ pub fn jackknife_plus(without_each: &[(f64, f64)]) -> Option<Interval> {
     Some((ends(-1.0)[rank], ends(1.0)[last - rank]))
 }
 
-/// The 95 % interval of a parameter from its values without each observation: its value ± 1.96 standard
-/// errors of the jackknife (Tukey 1958). None with less than two.
+/// The 95 % interval of a parameter from its values without each observation: its value ± Student's t times the
+/// standard error of the jackknife (Tukey 1958). None with less than two.
 pub fn jackknife_interval(value: f64, without_each: &[f64]) -> Option<Interval> {
     let count = without_each.len() as f64;
     if count < 2.0 {
@@ -36,7 +35,7 @@ pub fn jackknife_interval(value: f64, without_each: &[f64]) -> Option<Interval> 
     }
     let mean = without_each.iter().sum::<f64>() / count;
     let squares: f64 = without_each.iter().map(|without| (without - mean).powi(2)).sum();
-    let half = NORMAL_QUANTILE * ((count - 1.0) / count * squares).sqrt();
+    let half = t_quantile(without_each.len()) * ((count - 1.0) / count * squares).sqrt();
     Some((value - half, value + half))
 }
 
@@ -59,7 +58,7 @@ mod tests {
         let without: Vec<f64> = sample.iter().map(|value| (sum - value) / 5.0).collect();
         let s = (sample.iter().map(|value| (value - sum / 6.0f64).powi(2)).sum::<f64>() / 5.0).sqrt();
         let (low, high) = jackknife_interval(sum / 6.0, &without).unwrap();
-        let half = NORMAL_QUANTILE * s / 6f64.sqrt();
+        let half = t_quantile(6) * s / 6f64.sqrt();
         assert!((low - (5.5 - half)).abs() < 1e-12 && (high - (5.5 + half)).abs() < 1e-12);
         assert_eq!(jackknife_interval(1.0, &[1.0]), None);
     }

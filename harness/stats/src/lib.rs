@@ -2,6 +2,8 @@
 
 mod bootstrap;
 mod change_points;
+#[cfg(test)]
+mod coverage;
 mod harmonic;
 mod hodges_lehmann;
 mod holm;
@@ -15,6 +17,7 @@ mod power_law;
 mod quantiles;
 mod queueing;
 mod ratio;
+mod student;
 mod theil_sen;
 mod usl;
 mod wilson;
@@ -26,7 +29,7 @@ pub use harmonic::harmonic_mean;
 pub use hodges_lehmann::{hodges_lehmann, hodges_lehmann_interval};
 pub use holm::holm;
 pub use jackknife::{jackknife_interval, jackknife_plus};
-pub use median::median;
+pub use median::{FEWEST_FOR_MEDIAN, median, median_interval};
 pub use non_negative::{MOST_COLUMNS, NonNegativeFit, fit_non_negative};
 pub use order::order;
 pub use paired::{FEWEST_PAIRS, PairedRatio, log_ratios, paired_ratio, signed_rank_p};

@@ -14,9 +14,35 @@ pub fn median(values: &mut [f64]) -> Option<f64> {
     below.iter().copied().max_by(f64::total_cmp).map(|lower| f64::midpoint(lower, upper))
 }
 
+/// With fewer values even their whole range holds the true median in less than 95 of 100 cases.
+pub const FEWEST_FOR_MEDIAN: usize = 6;
+
+/// The 95 % interval of the median from order statistics, which holds for any distribution; none with fewer than
+/// [`FEWEST_FOR_MEDIAN`] values. Sorts them.
+pub fn median_interval(values: &mut [f64]) -> Option<(f64, f64)> {
+    values.sort_by(f64::total_cmp);
+    let count = values.len();
+    // The binomial probabilities that 0, 1, 2, … values lie below the median, as logarithms: 2^-count underflows.
+    let (mut log_exactly, mut at_most) = (-(count as f64) * std::f64::consts::LN_2, 0.0);
+    let too_rare = (0..count).take_while(|&below| {
+        at_most += log_exactly.exp();
+        log_exactly += ((count - below) as f64 / (below + 1) as f64).ln();
+        at_most <= (1.0 - super::INTERVAL_LEVEL) / 2.0
+    });
+    let from_the_end = too_rare.count().checked_sub(1)?;
+    Some((values[from_the_end], values[count - 1 - from_the_end]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn intervals_have_the_ranks_of_the_sign_test() {
+        let ranks = |count: u32| median_interval(&mut Vec::from_iter((1..=count).map(f64::from)));
+        let expected = [None, Some((1.0, 6.0)), Some((2.0, 9.0)), Some((40.0, 61.0))];
+        assert_eq!([5, 6, 10, 100].map(ranks), expected);
+    }
 
     #[test]
     fn the_middle_is_found_in_any_order() {

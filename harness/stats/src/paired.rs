@@ -29,12 +29,11 @@ pub struct PairedRatio {
 }
 
 /// The ratio of the second value to the first over pairs of positive values, as
-/// exp(mean of ln ratios), with the percentile bootstrap interval over the pairs.
+/// exp(mean of ln ratios), with the bootstrap interval over the pairs.
 ///
 /// Blocks of a pair share what the conditions do to both, so it cancels; that is why pairs and not
 /// the two series are resampled. Pairs without two positive finite values are left out. None with
-/// fewer than [`FEWEST_PAIRS`]. With few pairs the percentile interval is too narrow: with normal
-/// logarithms it holds the truth in 83 of 100 cases with 5 pairs, and in 92 with 20.
+/// fewer than [`FEWEST_PAIRS`].
 pub fn paired_ratio(pairs: &[(f64, f64)], resamples: usize, seed: u64) -> Option<PairedRatio> {
     let logs = log_ratios(pairs);
     if logs.len() < FEWEST_PAIRS {

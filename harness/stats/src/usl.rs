@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 
-use super::bootstrap::percentile_interval;
+use super::bootstrap::widened_interval;
 use super::harmonic::harmonic_mean;
 
 /// How far beyond the data the law is believed: a peak at more than this many times the largest
@@ -207,10 +207,11 @@ fn intervals(
             (law, infinite(resampled.peak(&law)), infinite(resampled.highest(&law)))
         }));
     }
-    let over = |of: fn(&(Usl, f64, f64)) -> f64| percentile_interval(fits.iter().map(of).collect());
+    let rounds = points.iter().map(|point| point.rates.len()).min()?;
+    let over = |of: fn(&(Usl, f64, f64)) -> f64| widened_interval(fits.iter().map(of).collect(), rounds);
     Some(UslIntervals {
         lambda: over(|fit| fit.0.lambda)?,
-        sigma: over(|fit| fit.0.sigma)?,
+        sigma: over(|fit| fit.0.sigma).map(|(lower, upper)| (lower, upper.min(1.0)))?,
         kappa: over(|fit| fit.0.kappa)?,
         peak_clients: over(|fit| fit.1)?,
         highest: over(|fit| fit.2)?,

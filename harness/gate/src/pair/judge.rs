@@ -9,8 +9,6 @@ use crate::report::{FindingVerdict, Shift};
 
 /// Resamples of an interval.
 const RESAMPLES: usize = 400;
-/// With more pairs an interval comes from the signed-rank test: resampling takes seconds then, and finds the same.
-const MOST_TO_RESAMPLE: usize = 50;
 /// Quantiles of the normal distribution: what a shift has to exceed to have a p below 0.01, and how far above
 /// that the true shift has to be for 80 of 100 estimates to exceed it.
 const Z_SIGNIFICANT: f64 = 2.576;
@@ -59,10 +57,9 @@ pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
         let drawn: Vec<f64> = drawn.iter().copied().copied().collect();
         hodges_lehmann(&drawn).unwrap_or(estimate)
     };
-    let (lower, upper) = match logs.len() {
-        0..=MOST_TO_RESAMPLE => bootstrap_interval(&logs, RESAMPLES, seed, of_drawn)?,
-        _ => hodges_lehmann_interval(&logs)?,
-    };
+    // The signed-rank test gives no interval for fewer than six pairs.
+    let (lower, upper) =
+        hodges_lehmann_interval(&logs).or_else(|| bootstrap_interval(&logs, RESAMPLES, seed, of_drawn))?;
     let relative = |log: f64| log.exp_m1();
     Some(Shift {
         relative: relative(estimate),
