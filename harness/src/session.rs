@@ -3,6 +3,7 @@
 
 mod baseline;
 mod compared;
+mod doubled;
 mod ending;
 pub(crate) mod other_work;
 mod pace;
@@ -16,7 +17,7 @@ use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, pr
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::plan::{PlannedRun, RunPlans};
-use consensus_bench_data::results::{Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
+use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
 use consensus_bench_data::store::{
     Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
@@ -101,6 +102,8 @@ pub struct Session {
     details: bool,
     /// A regression against the baseline has its own exit code.
     fails_on_regression: bool,
+    /// Every row is run again with each of these doubled.
+    knobs: Vec<Knob>,
     stopped: bool,
     worst: u8,
 }
@@ -149,6 +152,7 @@ impl Session {
             descriptors: BTreeMap::new(),
             details: false,
             fails_on_regression: false,
+            knobs: Vec::new(),
             stopped: false,
             worst: EXIT_OK,
         })
@@ -215,8 +219,9 @@ impl Session {
     }
 
     /// Takes in what a pair came to.
-    fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, result: ScenarioResult) {
+    fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, mut result: ScenarioResult) {
         let pair = &job.pair;
+        self.double(id, job, folder, &mut result);
         self.plans.enter(&result, job.work.clone());
         match &result.outcome {
             Outcome::Unsafe => {

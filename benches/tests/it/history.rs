@@ -168,7 +168,7 @@ fn entries_are_listed_shown_and_queried() {
         assert_eq!(points[0][field], metric[field], "{field}");
     }
     assert_eq!(points[0]["run_id"], run["run_id"]);
-    assert!(place.says("query --metric response_ns_p99").contains("95 % interval"));
+    assert!(place.says("query --metric response_ns_p99").contains("interval or range"));
     assert!(place.says("query --metric response_ns_p99 --scenario x").starts_with("no entry matches"));
 }
 

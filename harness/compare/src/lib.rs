@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_data::results::{Better, Class, Metric, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Better, Class, Metric, NumberKind, RunResults, ScenarioResult};
 use consensus_bench_data::store::Recorded;
 use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
@@ -226,11 +226,30 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
         Served::OnlyB => notes.push("A served nothing".into()),
     }
     let mut metrics = Vec::new();
-    let of =
-        |row: Row<'_>, name: &str| row.result.sound_metrics().find(|metric| metric.name == name).cloned();
+    let of = |row: Row<'_>, name: &str| {
+        row.result
+            .sound_metrics()
+            .find(|metric| metric.name == name)
+            .map(|metric| row.result.number_of(metric))
+    };
+    let mut bounds = Vec::new();
     for metric in a.result.sound_metrics().filter(comparable) {
-        match &of(b, &metric.name) {
-            Some(other) if same_kind(metric, other) => metrics.push(compare_metrics(metric, other, served)),
+        match of(b, &metric.name) {
+            Some(other) if same_kind(metric, &other.metric) => {
+                let numbers = [a.result.number_of(metric), other];
+                if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
+                    continue;
+                }
+                if !numbers.iter().all(|number| number.kind.is_value()) {
+                    bounds.push(metric.name.as_str());
+                }
+                // Counts are compared as they were counted, and a range is no 95 % interval.
+                let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(row, number)| {
+                    let (lower, upper) = number.interval().unzip();
+                    Metric { lower, upper, ..row.result.metric(&metric.name).unwrap_or(metric).clone() }
+                });
+                metrics.push(compare_metrics(&ours, &theirs, served));
+            }
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.name)),
             None => notes.push(format!("{}: {ONLY_IN_A}", metric.name)),
         }
@@ -239,6 +258,9 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
         if of(a, &metric.name).is_none() {
             notes.push(format!("{}: only B has it", metric.name));
         }
+    }
+    if !bounds.is_empty() {
+        notes.push(format!("limited by the benchmark, on one side or both: {}", bounds.join(", ")));
     }
     if metrics.is_empty() && !same_machine {
         let [a, b] = machines;

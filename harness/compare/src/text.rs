@@ -252,8 +252,10 @@ fn of_reading(reading: Reading, metric: &ComparedMetric) -> String {
         _ => quantity::of_metric(&metric.name, reading.value, &metric.unit),
     };
     let interval = reading.lower.zip(reading.upper);
-    match interval.and_then(|(lower, upper)| quantity::spread(reading.value, lower, upper)) {
-        Some(spread) => format!("{value} {spread}"),
+    match interval
+        .and_then(|(lower, upper)| quantity::ends(&metric.name, reading.value, [lower, upper], &metric.unit))
+    {
+        Some([lower, upper]) => format!("{value} [{lower}, {upper}]"),
         None => value,
     }
 }

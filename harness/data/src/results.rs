@@ -7,7 +7,9 @@ mod conduct;
 mod exact;
 mod faults;
 mod headline;
+mod knob;
 mod metrics;
+mod number;
 mod quorums;
 mod ranking;
 mod resources;
@@ -34,7 +36,9 @@ pub use exact::{ExactCell, ExactResult, GrowthFit};
 pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
 pub use headline::{guarantee_in_words, outside_or_all, shown_as};
+pub use knob::Knob;
 pub use metrics::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES, head_of};
+pub use number::{FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{
     Analysis, Basis, Cost, Costs, Crossing, CurveComparison, CurveOutcome, NotRanked, Place, Ranking, Ratio,
@@ -49,6 +53,8 @@ use crate::topology::Topology;
 
 /// Between a metric's name and whose it is: a generator, or a host.
 pub const OF: char = '@';
+/// The name of the protocol that does nothing, whose row is the instrument's floor.
+pub const NO_OP: &str = "no-op";
 /// Version of the schema of [`RunResults`]. Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 3;
 
@@ -275,9 +281,9 @@ pub struct Metric {
     pub name: String,
     /// The estimate.
     pub value: f64,
-    /// Lower end of the 95 % interval; none when there is no basis for one.
+    /// Lower end of the 95 % interval or of the range, as its [`Number`] says; none when there is no basis for one.
     pub lower: Option<f64>,
-    /// Upper end of the 95 % interval.
+    /// Upper end.
     pub upper: Option<f64>,
     /// Unit, in words of the field: `ns`, `1/s`, `bytes`.
     pub unit: String,

@@ -1,6 +1,6 @@
 //! Whether a measured value keeps a threshold, as far as its interval shows.
 
-use crate::results::{Metric, ScenarioResult};
+use crate::results::{Metric, Number, NumberKind, ScenarioResult};
 
 /// Wall-clock numbers are not to be trusted when a generator sent less than this share of the offered load,
 pub const ACHIEVED_AT_LEAST: f64 = 0.995;
@@ -19,9 +19,12 @@ pub enum Kept {
 }
 
 /// Whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval stands for
-/// itself.
+/// itself, and a bound can only break a threshold on its own side.
 pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Kept {
-    let (lower, upper) = (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value));
+    let number = result.number_of(metric);
+    // A rate that was only offered is judged as it is: the scenario asks for no more.
+    let is_offered = number.kind == NumberKind::AtLeast && metric.name == "throughput_per_s";
+    let (lower, upper) = if is_offered { Number::of(metric).ends() } else { number.ends() };
     if !result.disturbed.is_empty() {
         Kept::Unknown
     } else if upper <= most && lower >= least {
@@ -44,7 +47,8 @@ mod tests {
     fn an_interval_with_the_threshold_in_it_is_inconclusive_and_so_is_what_was_disturbed() {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         result.disturbed.clear();
-        let metric = |lower, value, upper| Metric { lower, value, upper, ..result.metrics[0].clone() };
+        let like = result.metric("cpu_ns_per_commit").unwrap();
+        let metric = |lower, value, upper| Metric { lower, value, upper, ..like.clone() };
         let whole = metric(Some(9.0), 10.0, Some(11.0));
         let of = |least, most| kept(&result, &whole, least, most);
         assert_eq!([of(0.0, 11.0), of(0.0, 10.5), of(0.0, 8.9)], [Kept::Yes, Kept::Unknown, Kept::No]);

@@ -18,6 +18,7 @@ use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{Listed, Progress};
+use consensus_bench_load::spin::{SPIN_VARIABLE, spins};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::HOSTS;
 use consensus_bench_run::run::{Limits, Pair};
@@ -167,6 +168,7 @@ impl Running {
         let question = serde_json::to_string(&part).map_err(|error| error.to_string())?;
         let mut child = Command::new(program)
             .env(child::VARIABLE, "1")
+            .env(SPIN_VARIABLE, u8::from(spins()).to_string())
             .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

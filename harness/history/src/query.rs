@@ -80,9 +80,9 @@ pub struct Point {
     pub metric: String,
     /// The estimate.
     pub value: f64,
-    /// Lower end of the 95 % interval; none when there is no basis for one.
+    /// Lower end of the 95 % interval or of the range; none when there is no basis for one.
     pub lower: Option<f64>,
-    /// Upper end of the 95 % interval.
+    /// Upper end.
     pub upper: Option<f64>,
     /// Unit.
     pub unit: String,

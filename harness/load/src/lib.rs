@@ -13,3 +13,4 @@ pub mod quantity;
 mod recorder;
 pub mod resources;
 pub mod safety;
+pub mod spin;

@@ -1,5 +1,5 @@
-//! Numbers as people read them: three significant digits, a unit that fits, and the interval in
-//! per cent of the value.
+//! Numbers as people read them: three significant digits, a unit that fits, and the ends of an
+//! interval in the same unit.
 
 /// Factors of a time in nanoseconds, smallest first.
 const TIMES: [(f64, &str); 4] = [(1.0, " ns"), (1e3, " µs"), (1e6, " ms"), (1e9, " s")];
@@ -58,6 +58,29 @@ pub fn share(value: f64) -> String {
     } else {
         format!("{:.2} %", hundredths / 100.0)
     }
+}
+
+/// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. An end has a unit of its own only
+/// where it differs from the value's. None when both round to the value.
+pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
+    let is_digit = |letter: char| letter.is_ascii_digit() || ".-<".contains(letter);
+    let value = of_metric(name, value, unit);
+    let ends = ends.map(|end| if end == f64::INFINITY { "∞".into() } else { of_metric(name, end, unit) });
+    if ends.iter().all(|end| *end == value) {
+        return None;
+    }
+    let unit = value.trim_start_matches(is_digit);
+    // A factor such as k is part of the number.
+    let unit = unit.trim_start_matches(['k', 'M', 'G']);
+    Some(ends.map(|end| match end.strip_suffix(unit) {
+        Some(number) if !number.contains(' ') => number.into(),
+        _ => end,
+    }))
+}
+
+/// A 95 % interval, to stand behind its value: `[356, 546]`. None when both ends round to the value.
+pub fn interval(value: f64, lower: f64, upper: f64, unit: &str) -> Option<String> {
+    ends("", value, [lower, upper], unit).map(|[lower, upper]| format!("[{lower}, {upper}]"))
 }
 
 /// An interval in per cent of its value: `±4.0 %`, or `-8 +41 %` when one side is more than twice
@@ -165,6 +188,20 @@ mod tests {
         assert_eq!(of_metric("lan_replicas_5_clients_1_completeness_ratio", 0.999_99, "1"), "99.99 %");
         assert_eq!(of_metric("io_pressure_share", 0.125, "1"), "12.50 %");
         assert_eq!(of_metric("messages_per_commit", 0.5, "1"), "0.500");
+    }
+
+    #[test]
+    fn ends_have_a_unit_only_where_it_differs() {
+        for (value, lower, upper, unit, expected) in [
+            (451e6, 356e6, 546e6, "ns", Some("[356, 546]")),
+            (951e6, 856e6, 1.2e9, "ns", Some("[856, 1.20 s]")),
+            (1.2e9, 856e6, f64::INFINITY, "ns", Some("[856 ms, ∞]")),
+            (1_100.0, 950.0, 1_200.0, "1/s", Some("[950, 1.20k]")),
+            (8.08, 8.0, 8.2, "1", Some("[8.00, 8.20]")),
+            (451e6, 450.9e6, 451.1e6, "ns", None),
+        ] {
+            assert_eq!(interval(value, lower, upper, unit).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -127,7 +127,7 @@ fn facts(attribution: &Attribution) -> String {
     }
     if let Some(cpu) = attribution.cpu_ns_per_commit {
         line += &format!("\nCPU per commit {}", quantity::in_unit(cpu.value, "ns"));
-        line += &quantity::spread(cpu.value, cpu.lower, cpu.upper)
+        line += &quantity::interval(cpu.value, cpu.lower, cpu.upper, "ns")
             .map_or(String::new(), |spread| format!(" {spread}"));
     }
     line

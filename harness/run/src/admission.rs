@@ -2,11 +2,14 @@
 
 use std::path::Path;
 
-use consensus_bench_data::plan::{Plan, Refused};
+use consensus_bench_data::plan::{Plan, Refused, placement_of};
+use consensus_bench_data::results::NO_OP;
 
+use crate::no_op::has_floor;
 use crate::pair::{Job, Limits};
+use crate::place::is_server;
 use crate::run::needs::Needs;
-use crate::suite::{Suite, SuiteError, checked_job};
+use crate::suite::{Registration, Suite, SuiteError, checked_job, job_of};
 
 /// Every protocol under every plan, plan by plan: at the plan's place, and in each way of reading where the plan reads.
 /// Sizes, payloads and settings that a protocol can't have are errors.
@@ -18,6 +21,13 @@ pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>
         }
     }
     Ok(jobs)
+}
+
+/// The job that shows the instrument's floor beside the protocols of a suite; none where the plan has no such row.
+pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
+    let is_here = |one: &Registration| !is_server(&*one.protocol) && placement_of(&one.name).place.is_none();
+    let is_wanted = has_floor(plan) && suite.all().iter().any(is_here);
+    suite.get(NO_OP).ok().filter(|_| is_wanted).map(|no_op| job_of(no_op, plan, limits))
 }
 
 /// The protocols of a suite as a plan runs them.

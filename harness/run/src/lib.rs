@@ -13,12 +13,13 @@ pub mod hooks;
 pub mod host;
 /// Jobs: protocols under plans. They are for the crates of the harness, and not exported to programs.
 pub mod job {
-    pub use crate::admission::{Admission, jobs_of, suite_for};
+    pub use crate::admission::{Admission, floor_of, jobs_of, suite_for};
     pub use crate::pair::Job;
     pub use crate::run::needs::Needs;
     pub use crate::suite::job_of;
 }
 pub mod measure;
+mod no_op;
 pub mod pair;
 pub mod place;
 pub mod reading;

@@ -6,15 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of};
+use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, Sweep, TransportKind};
 use protocol_core::{
-    Descriptor, LaunchError, Operation, Protocol, Settings, SimulationSpec, check_payload, check_size,
+    Descriptor, LaunchError, Operation, Order, Protocol, Settings, SimulationSpec, check_payload, check_size,
 };
 use thiserror::Error;
 
+use crate::no_op::NoOp;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};
+use crate::run::suit_gossip;
 
 /// A protocol as it is registered.
 #[derive(Clone)]
@@ -75,11 +78,18 @@ pub enum SuiteError {
 const HALF: f64 = 50.0;
 
 /// Protocols by name, in the order of tables.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Suite {
     registered: Vec<Registration>,
     /// The same protocols at other places, and in each way of reading; found by name only.
     variants: Vec<Variant>,
+}
+
+impl Default for Suite {
+    /// No protocols. The one that does nothing is found by its name in every suite.
+    fn default() -> Suite {
+        Suite { registered: Vec::new(), variants: Vec::new() }.knowing(NO_OP, NoOp)
+    }
 }
 
 /// A protocol in one way of reading, at one place, or both.
@@ -357,7 +367,11 @@ impl Registration {
 /// A protocol under a plan, whose clusters grow to the sizes that the protocol can have.
 #[doc(hidden)]
 pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
-    let Plan { mut scenario, work, placement, .. } = with_sizes_for(&one.protocol.descriptor(), plan.clone());
+    let mut plan = with_sizes_for(&one.protocol.descriptor(), plan.clone());
+    if one.protocol.descriptor().order == Order::Set {
+        suit_gossip(&mut plan);
+    }
+    let Plan { mut scenario, work, placement, .. } = plan;
     let own = placement_of(&one.name);
     let placement = Where {
         place: own.place,

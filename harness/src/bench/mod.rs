@@ -30,7 +30,7 @@ use consensus_bench_gate::answer::take_over;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
-use consensus_bench_run::job::{Admission, job_of, suite_for};
+use consensus_bench_run::job::{Admission, Job, floor_of, job_of, suite_for};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_table::fit_terminal;
@@ -283,13 +283,15 @@ fn open(session: &mut Session, args: &BenchArgs, suite: &Suite, plan: &Plan) {
         return;
     }
     let plan = if args.test { plan.brief() } else { plan.clone() };
-    let of_protocol = |protocol: &Registration| {
-        let job = job_of(protocol, &plan, Limits::default());
-        (format!("{}/{}", job.pair.id(), plan.scenario.measure.id()), job)
-    };
-    let wanted = suite.all().iter().map(of_protocol).filter(|(id, _)| args.wants(id));
+    let with_id = |job: Job| (format!("{}/{}", job.pair.id(), plan.scenario.measure.id()), job);
+    let jobs = suite.all().iter().map(|protocol| with_id(job_of(protocol, &plan, Limits::default())));
+    let mut wanted = Vec::from_iter(jobs.filter(|(id, _)| args.wants(id)));
+    // The floor belongs to the table, whichever protocols it has. Tools that run single benchmarks do not get it.
+    if !(wanted.is_empty() || args.list || args.test || args.exact.is_some()) {
+        wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
+    }
     if args.list {
-        wanted.for_each(|(id, _)| println!("{id}: benchmark"));
+        wanted.iter().for_each(|(id, _)| println!("{id}: benchmark"));
     } else {
         session.run_compared(&Admission::of(wanted, session.home()));
     }

@@ -63,7 +63,8 @@ fn in_words(clients: usize) -> String {
 pub(super) fn shown(timed: &Timed) -> String {
     let time = |time: &Time| quantity::in_unit(time.ns, "ns");
     let Time { ns, lower, upper } = timed.time;
-    let spread = quantity::spread(ns, lower, upper).map(|spread| format!(" {spread}")).unwrap_or_default();
+    let spread =
+        quantity::interval(ns, lower, upper, "ns").map(|spread| format!(" {spread}")).unwrap_or_default();
     let stored = timed.stored.as_ref().map(|stored| format!(" ({})", time(stored))).unwrap_or_default();
     format!("{}{spread}{stored}", time(&timed.time))
 }

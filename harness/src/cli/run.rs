@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::plan::{Plan, Where};
+use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
-use consensus_bench_run::job::{Job, jobs_of, suite_for};
+use consensus_bench_run::job::{Job, floor_of, jobs_of, suite_for};
 use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_study::calibration::check_costs;
@@ -52,6 +53,9 @@ pub(super) struct Run {
     /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
     #[arg(long = "settings", value_name = "TOML")]
     settings_file: Option<PathBuf>,
+    /// Runs every row again with each of the benchmark's knobs doubled, or with these, and marks the numbers that follow
+    #[arg(long, value_enum, value_name = "KNOBS", value_delimiter = ',', num_args = 0..)]
+    double: Option<Vec<Knob>>,
     /// Saves the results as a baseline with this name
     #[arg(long, value_name = "NAME")]
     save: Option<String>,
@@ -108,7 +112,9 @@ impl Run {
             }
         }
         let session = Session::start("run", options)?.with_details(self.verbose);
-        let mut session = session.failing_on_regression(self.fail_on_regression);
+        let knobs = self.double.as_deref().map(|knobs| if knobs.is_empty() { &Knob::ALL } else { knobs });
+        let knobs = Knob::ALL.into_iter().filter(|knob| knobs.is_some_and(|knobs| knobs.contains(knob)));
+        let mut session = session.failing_on_regression(self.fail_on_regression).doubling(knobs.collect());
         for plan in
             plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.scenario.phases.is_empty())
         {
@@ -134,7 +140,13 @@ impl Run {
             }
             suite.sizes_left_out_of(plan).iter().for_each(|which| eprintln!("{which}"));
         }
-        let jobs = jobs_of(suite, plans, Limits::default())?;
+        let mut jobs = Vec::new();
+        for plan in plans {
+            jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
+            // Who names protocols can name the floor too.
+            let is_all = unless_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
+            jobs.extend(floor_of(suite, plan, Limits::default()).filter(|_| is_all));
+        }
         let takes_hosts = |job: &Job| matches!(job.placement.place, Some(Place::Ssh | Place::Kubernetes));
         if plans.iter().any(|plan| plan.placement.hosts.is_some()) && !jobs.iter().any(takes_hosts) {
             return Err(Failure::usage(

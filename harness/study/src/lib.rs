@@ -1,6 +1,7 @@
 //! Trials, tuning, predictions and random schedules of faults of consensus-bench. Programs use it through `consensus_bench`.
 
 pub mod calibration;
+pub mod doubling;
 pub mod explore;
 pub mod interleave;
 pub mod model;

@@ -3,6 +3,7 @@
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
 
 use super::Table;
+use super::numbers::{of_cycles, of_fault, two_lines, value_only};
 use super::quantity::{self, NOTHING};
 
 const HEADS: [&str; 10] = [
@@ -40,9 +41,8 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
     let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
     let lost: Vec<String> = rows.iter().filter(measured).map(|result| verdict(result)).collect();
     let legend = format!(
-        "Medians of up to {cycles} cycles, from the fault on (of a majority: from its end on). For a fault \
-         that affects\nno needed replica, unavailable is the time between two commits. (1/3): cycles in \
-         which it was reached. New leader:\nuntil replicas named another one. Without a leader, replica 0 counts as one."
+        "Medians of up to {cycles} cycles, from the fault on (of a majority: from its end on). (1/3): cycles in \
+         which it was reached.\nNew leader: until replicas named another one. Without a leader, replica 0 counts as one."
     );
     let mut parts = vec![table.terminal(), legend];
     parts.extend(notes);
@@ -62,33 +62,23 @@ pub(super) fn names_of<'a>(rows: &[&'a ScenarioResult]) -> Vec<&'a str> {
 }
 
 fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
-    let measured = fault.not_measured.is_none();
-    let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
-    let time = |name: &str| match metric(name) {
-        Some(metric) => {
-            let shown = quantity::in_unit(metric.value, "ns");
-            // A number that some cycles did not come to is not the median of all.
-            let all = metric.n as usize == fault.cycles.len();
-            if all { shown } else { format!("{shown} ({}/{})", metric.n, fault.cycles.len()) }
-        }
+    let number = |name: &str| of_fault(result, fault, name);
+    let time = |name: &str| match number(name) {
+        Some(number) => of_cycles(number.value_text(), &number, fault),
         None => NOTHING.into(),
     };
-    let unavailable = metric("unavailability_ns").and_then(|metric| {
-        let spread = quantity::spread(metric.value, metric.lower?, metric.upper?)?;
-        Some(format!("{} {spread}", quantity::in_unit(metric.value, "ns")))
-    });
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![
         name,
         result.protocol.clone(),
-        unavailable.unwrap_or_else(|| time("unavailability_ns")),
+        two_lines(number("unavailability_ns")),
         time("new_leader_ns"),
         time("first_commit_ns"),
         time("recovered_ns"),
         time("backlog_drain_ns"),
         time("response_ns_p99_before"),
         time("response_ns_p99_during"),
-        metric("failed_requests").map_or_else(|| NOTHING.into(), |one| quantity::count(one.value)),
+        value_only(number("failed_requests")),
     ]
 }
 
@@ -120,9 +110,8 @@ fn restart(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
 
 /// How bad it can get, where a fault was given often.
 fn worst(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
-    let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(metric);
-    let [most, longest] = [most?, longest?].map(|metric| quantity::in_unit(metric.value, "ns"));
+    let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(|name| fault.number(name));
+    let [most, longest] = [most?, longest?].map(|number| number.value_text());
     let count = fault.cycles.len();
     Some(format!(
         "{}, {}: nine of ten outages took at most {most}, the longest of {count} {longest}",

@@ -3,8 +3,9 @@
 use consensus_bench_data::results::{ScenarioResult, head_of};
 use consensus_bench_load::load::Part;
 
+use super::numbers::two_lines;
 use super::quantity::{self, NOTHING};
-use super::{Table, shown_rows, with_spread};
+use super::{Table, shown_rows};
 
 const PERCENTILES: [&str; 9] = [
     "response_ns_mean",
@@ -39,10 +40,7 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
     let mut percentiles = Table::new(&heads).ruled(true);
     let mut parts = Table::new(&PART_HEADS);
     for result in &rows {
-        let shown = |name: &str| match result.metric(name) {
-            Some(metric) => with_spread(quantity::in_unit(metric.value, "ns"), metric),
-            None => NOTHING.into(),
-        };
+        let shown = |name: &str| two_lines(result.metric(name).map(|metric| result.number_of(metric)));
         let cells = PERCENTILES.map(shown);
         percentiles.add_row(std::iter::once(result.row_name()).chain(cells));
         parts.add_row(part_row(result));

@@ -4,7 +4,7 @@
 //! changed a row stands below its table, so that no number is seen without it.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{Metric, Outcome, ScenarioResult, head_of};
+use consensus_bench_data::results::{Outcome, ScenarioResult, head_of};
 use consensus_bench_data::scenario::{Arrivals, Measure, Scenario};
 
 pub mod advice;
@@ -15,6 +15,7 @@ mod faults;
 mod latency;
 mod model;
 mod notes;
+mod numbers;
 mod parts;
 mod phases;
 mod ranking;
@@ -29,6 +30,7 @@ mod width;
 pub use disks::DiskSights;
 pub use faults::faults_not_measured;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
+pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;
 pub use series::{sheet_of, sheet_of_rows, sheet_table, sheets_of_rows};
@@ -41,7 +43,7 @@ use notes::notes;
 use quantity::NOTHING;
 
 pub use consensus_bench_run::quantity;
-pub use notes::held_back;
+pub use notes::{election_time_out, held_back};
 pub use resources::resources_table;
 
 /// The columns behind the protocol's.
@@ -63,7 +65,7 @@ const LONG_HEAD: usize = 9;
 /// Results as tables: one for each scenario, in the order in which scenarios first appear.
 ///
 /// Times are response times, from the moment a request was due. Below each value is its 95 %
-/// interval, in per cent of it.
+/// interval or its range.
 pub fn scenario_table(results: &[ScenarioResult]) -> String {
     // The heading says what was run, and so rows under one heading ran the same.
     let mut tables: Vec<(String, Vec<&ScenarioResult>)> = Vec::new();
@@ -235,6 +237,9 @@ fn row(result: &ScenarioResult) -> Vec<String> {
     if result.outcome == Outcome::Interrupted {
         name += " ~";
     }
+    if result.queueing_share().is_some() {
+        name += &format!(" {QUEUEING_MARK}");
+    }
     let word = match no_numbers(result) {
         Some(NoNumbers::Withheld(_)) => "withheld",
         Some(NoNumbers::Failed(_)) => "failed",
@@ -247,31 +252,18 @@ fn row(result: &ScenarioResult) -> Vec<String> {
 }
 
 fn numbers(name: String, result: &ScenarioResult) -> Vec<String> {
-    let shown = |column: &str| {
-        let Some(metric) = result.headline(column) else { return NOTHING.to_string() };
-        match (column, metric.unit.as_str()) {
+    let shown =
+        |column: &str| match (column, result.number(column), result.metric("messages_per_commit_over_floor"))
+        {
             // Its interval is below what two digits show.
-            ("success_ratio", _) => quantity::share(metric.value),
-            (_, "ns") => with_spread(quantity::in_unit(metric.value, "ns"), metric),
-            (MESSAGES, _) => match result.metric("messages_per_commit_over_floor") {
-                Some(over) => {
-                    let both = format!("{} ({})", quantity::count(metric.value), quantity::count(over.value));
-                    with_spread(both, metric)
-                }
-                None => with_spread(quantity::count(metric.value), metric),
-            },
-            _ => with_spread(quantity::count(metric.value), metric),
-        }
-    };
+            ("success_ratio", number, _) => numbers::value_only(number),
+            (MESSAGES, Some(number), Some(over)) => {
+                let bounds = number.bounds_text().map_or(String::new(), |bounds| format!("\n{bounds}"));
+                format!("{} ({}){bounds}", number.value_text(), quantity::count(over.value))
+            }
+            (_, number, _) => numbers::two_lines(number),
+        };
     std::iter::once(name).chain(COLUMNS.map(shown)).collect()
-}
-
-fn with_spread(shown: String, metric: &Metric) -> String {
-    let interval = metric.lower.zip(metric.upper);
-    match interval.and_then(|(lower, upper)| quantity::spread(metric.value, lower, upper)) {
-        Some(spread) => format!("{shown}\n{spread}"),
-        None => shown,
-    }
 }
 
 #[cfg(test)]
@@ -279,7 +271,7 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW};
+    use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW, Metric};
     use consensus_bench_data::scenario::StorageConfig;
 
     use super::*;

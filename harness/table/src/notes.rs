@@ -5,15 +5,19 @@ use consensus_bench_data::results::{
 };
 
 use super::quantity::{self, NOTHING};
-use super::{missing_numbers, no_numbers};
+use super::{legend, missing_numbers, no_numbers, response_notes, shown_rows};
 
 /// What a reader must know about the rows above.
 pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
     let loads = rows[0].scenario.measure.needs_phases() && !rows[0].scenario.phases.is_empty();
-    if loads && rows.iter().any(|result| no_numbers(result).is_none()) {
-        note("Response times; below a value its 95 % interval (± its wider side); - is not measured.".into());
+    let shown = Vec::from_iter(shown_rows(rows));
+    let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
+    legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
+    if loads && !shown.is_empty() {
+        note("Times are response times; - is not measured.".into());
+        response_notes(&shown).into_iter().for_each(&mut note);
         let batches: Vec<String> = rows.iter().filter_map(|result| batches(result)).collect();
         if !batches.is_empty() {
             note(format!("Commands per proposal, messages per wake-up: {}", batches.join("; ")));
@@ -71,6 +75,15 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
         }
     }
     notes
+}
+
+/// For how long a row's replicas wait for a silent leader, which decides most outages; none where nobody is elected.
+pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
+    let [own_min, own_max] = ELECTION_WINDOW.map(|name| result.metric(name).map(|metric| metric.value / 1e6));
+    let ends =
+        [own_min.unwrap_or(result.timing.election_min_ms), own_max.unwrap_or(result.timing.election_max_ms)];
+    let elects = result.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
+    (ends[1] > 0.0 && elects && result.family != "gossip").then(|| span(ends))
 }
 
 /// What a CPU quota did to a run that used it up in this share of its periods.

@@ -5,6 +5,7 @@ use consensus_bench_data::results::{Interval, PhaseResult, ScenarioResult};
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_run::measure::generator_kept_up;
 
+use super::numbers::value_only;
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
@@ -31,9 +32,7 @@ pub fn phases_table(rows: &[&ScenarioResult]) -> String {
 fn row(result: &ScenarioResult, phase: &PhaseResult) -> Vec<String> {
     let metric = |name: &str| phase.metrics.iter().find(|metric| metric.name == name);
     let count = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
-    let time = |name: &str| {
-        phase.headline(name).map_or_else(|| NOTHING.into(), |one| quantity::in_unit(one.value, "ns"))
-    };
+    let time = |name: &str| value_only(phase.headline(name).map(|metric| result.number_of(metric)));
     let offered = phase.intervals.iter().map(|interval| interval.offered_per_s);
     let (low, high) =
         offered.fold((f64::INFINITY, 0.0), |(low, high): (f64, f64), rate| (low.min(rate), high.max(rate)));

@@ -12,9 +12,8 @@ use super::quantity::{self, NOTHING};
 const PLACES_ON_ONE_LINE: usize = 3;
 
 const LEGEND: &str = "\
-×: ratio to the first row [95 % interval]. = same place; ≈ no significant difference from the row before, \
-but one
-from the first row of that place. Judged by blocks (ratio of the same requests), by the rows' intervals, or by values.";
+×: ratio to the first row [what the intervals or ranges of both allow]. = same place: the order is not certain.
+Judged by blocks (ratio of the same requests, with its 95 % interval), by the rows' intervals or ranges, or by values.";
 
 /// The rankings as tables, one for each scenario, network and storage, in the order in which these
 /// first appear; nothing when nothing was compared.
@@ -95,13 +94,7 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
 /// How a row stands to the one before.
 fn mark(ranking: &Ranking, index: usize, place: &Place) -> &'static str {
     let before = index.checked_sub(1).and_then(|before| ranking.places.get(before));
-    if before.is_some_and(|before| before.place == place.place) {
-        "= "
-    } else if place.tied_with_previous {
-        "≈ "
-    } else {
-        ""
-    }
+    if before.is_some_and(|before| before.place == place.place) { "= " } else { "" }
 }
 
 fn judged_by(ranking: &Ranking) -> &'static str {

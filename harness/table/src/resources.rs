@@ -1,8 +1,9 @@
 //! What runs took from their machine, per second and per commit, and what held them back.
 
-use consensus_bench_data::results::{Bottleneck, MemoryLevel, Metric, ScenarioResult};
+use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 
-use super::{NoNumbers, Table, no_numbers, quantity, with_spread};
+use super::numbers::two_lines;
+use super::{NoNumbers, Table, no_numbers, quantity};
 
 /// Heads of the first table: what is taken while time passes.
 const PER_SECOND: [&str; 10] = [
@@ -30,9 +31,7 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     let mut text = table(&PER_SECOND, rows, per_second) + "\n\n" + &table(&PER_COMMIT, rows, per_commit);
     let mut note = |line: &str| text += &format!("\n{line}");
     if rows.iter().any(|result| no_numbers(result).is_none()) {
-        note(
-            "Means of the measured phase; below a value its 95 % interval (± its wider side); - is not measured.",
-        );
+        note("Means of the measured phase; - is not measured.");
         note(
             "Cores are CPU time over time: of this process, of the one thread that runs all replicas, of the",
         );
@@ -70,7 +69,7 @@ fn per_second(result: &ScenarioResult) -> Vec<String> {
         shown(result, "generator_thread_cores"),
         shown(result, "rss_bytes_max"),
         shown(result, "heap_live_bytes_max"),
-        result.metric("memory_growth_bytes_per_s").map_or_else(nothing, growth),
+        shown(result, "memory_growth_bytes_per_s"),
         shown(result, "transport_bytes_per_s"),
         shown(result, "log_bytes_per_s"),
         shown(result, "syncs_per_s"),
@@ -78,9 +77,8 @@ fn per_second(result: &ScenarioResult) -> Vec<String> {
 }
 
 fn per_commit(result: &ScenarioResult) -> Vec<String> {
-    let cpu = |metric: &Metric| with_spread(quantity::in_unit(metric.value, "ns"), metric);
     vec![
-        result.metric("cpu_ns_per_commit").map_or_else(nothing, cpu),
+        two_lines(result.number("cpu_ns_per_commit")),
         shown(result, "allocations_per_commit"),
         shown(result, "allocated_bytes_per_commit"),
         shown(result, "bytes_per_commit"),
@@ -89,23 +87,11 @@ fn per_commit(result: &ScenarioResult) -> Vec<String> {
     ]
 }
 
+/// A number without its unit, which the head has.
 fn shown(result: &ScenarioResult, name: &str) -> String {
-    let number = |metric: &Metric| with_spread(quantity::count(metric.value), metric);
-    result.metric(name).map_or_else(nothing, number)
-}
-
-/// A slope with the ends of its interval themselves: it may be near 0, and then per cent of it say
-/// nothing.
-fn growth(metric: &Metric) -> String {
-    let value = quantity::count(metric.value);
-    match metric.lower.zip(metric.upper) {
-        Some((lower, upper)) => format!("{value}\n{} to {}", quantity::count(lower), quantity::count(upper)),
-        None => value,
-    }
-}
-
-fn nothing() -> String {
-    quantity::NOTHING.into()
+    let mut number = result.number(name);
+    number.iter_mut().for_each(|number| number.metric.unit.clear());
+    two_lines(number)
 }
 
 /// What a reader must know about a row, its bottlenecks first.

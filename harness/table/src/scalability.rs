@@ -57,7 +57,7 @@ fn grid(found: &Scalability) -> String {
 
 fn of_cell(cell: &ScalabilityCell) -> String {
     let ends = cell.lower.zip(cell.upper);
-    let spread = ends.and_then(|(lower, upper)| quantity::spread(cell.throughput_per_s, lower, upper));
+    let spread = ends.and_then(|(lower, upper)| quantity::interval(cell.throughput_per_s, lower, upper, "1"));
     let efficiency = cell.efficiency.map(|efficiency| format!("eff. {:.0} %", efficiency * 100.0));
     let mut lines = vec![quantity::count(cell.throughput_per_s)];
     lines.extend(spread);

@@ -1,9 +1,9 @@
 //! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
 
 use consensus_bench_data::plan::Topic;
-use consensus_bench_data::results::{FaultResult, Metric, ScenarioResult};
+use consensus_bench_data::results::{FaultResult, Metric, Number, ScenarioResult};
 
-use super::quantity::{self, NOTHING};
+use super::quantity::NOTHING;
 
 /// A line of one result: what was done, and its cells.
 pub(super) type Line = (String, Vec<Option<String>>);
@@ -64,12 +64,7 @@ pub(super) fn by_fault(
 
 /// A value, with its interval where it has one.
 pub(super) fn with_interval(metric: &Metric) -> String {
-    let value = quantity::in_unit(metric.value, &metric.unit);
-    let spread = metric
-        .lower
-        .zip(metric.upper)
-        .and_then(|(lower, upper)| quantity::spread(metric.value, lower, upper));
-    spread.map_or(value.clone(), |spread| format!("{value} {spread}"))
+    Number::of(metric).to_string()
 }
 
 /// What the safety check found wrong after a fault.

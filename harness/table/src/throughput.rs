@@ -1,6 +1,6 @@
 //! The throughput measurement: how fast at most, and how fast sustainably; then latency against rate.
 
-use consensus_bench_data::results::{CurvePoint, KneeLimit, ScenarioResult, ThroughputSummary};
+use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ScenarioResult, ThroughputSummary};
 use consensus_bench_data::scenario::Measure;
 
 use super::quantity::{self, NOTHING};
@@ -39,8 +39,8 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point)));
     }
     format!(
-        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, by bisection, confirmed; the knee \
-         lies\nbetween it and the next rate tried. Optimal: the best interval of the ramp with that success.\n\n\
+        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, as the median of searches on \
+         fresh clusters;\nthe knee lies within their range. Optimal: the best interval of the ramp with that success.\n\n\
          Latency against throughput\n{}",
         summary.terminal(),
         first.knee.target_p99_ms,
@@ -51,8 +51,11 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
 
 fn summary_row(result: &ScenarioResult, found: &ThroughputSummary) -> Vec<String> {
     let knee = &found.knee;
-    let sustainable = knee.sustainable_per_s.map_or_else(|| NOTHING.into(), quantity::count);
-    let at_least = knee.limit != KneeLimit::Target;
+    let rate = |name: &str, value: Option<f64>| {
+        let metric =
+            result.metric(name).cloned().or(value.map(|value| Metric::measured(name, value, None, 1)));
+        metric.map_or_else(|| NOTHING.into(), |metric| result.number_of(&metric).to_string())
+    };
     let broke = |rate| format!("{}: target broke", quantity::count(rate));
     let why_not = match search_ended_by(result) {
         Some(why) => why.into(),
@@ -61,9 +64,9 @@ fn summary_row(result: &ScenarioResult, found: &ThroughputSummary) -> Vec<String
     vec![
         result.row_name(),
         quantity::count(found.average_per_s),
-        quantity::count(found.maximum_per_s),
-        found.optimal_per_s.map_or_else(|| NOTHING.into(), quantity::count),
-        if at_least { format!("≥ {sustainable}") } else { sustainable },
+        rate("maximum_per_s", Some(found.maximum_per_s)),
+        rate("optimal_per_s", found.optimal_per_s),
+        rate("sustainable_per_s", knee.sustainable_per_s),
         why_not,
     ]
 }

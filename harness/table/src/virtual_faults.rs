@@ -5,7 +5,8 @@ use consensus_bench_data::scenario::{Measure, Scenario};
 
 use super::Table;
 use super::faults::{faults_not_measured, names_of, note, verdict};
-use super::quantity::{self, NOTHING};
+use super::numbers::{of_cycles, of_fault};
+use super::quantity::NOTHING;
 
 const HEADS: [&str; 11] = [
     "fault",
@@ -52,8 +53,7 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
     format!(
         "Virtual time, all costs zero: the same numbers on every machine. Every fault once under each of \
          {seeds} seeds; times\nare the median over seeds, from the fault on (!: first commit from its end \
-         on). Outage: the longest time\nwithout a commit; for a fault that affects no needed replica, the \
-         time between two. First commit: of a request\nthat was due after the fault. In time: seeds in \
+         on). Outage: the longest time\nwithout a commit. First commit: of a request\nthat was due after the fault. In time: seeds in \
          which commits were back at 95 % of the rate before the fault ended.\nCaught up: from the fault's \
          end until every replica had applied what any of them had then, to 0.1 ms. Commits: of\nrequests \
          due and answered during the fault, all seeds together; failed: not answered within {timeout_ms} \
@@ -76,12 +76,8 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
     let measured = fault.not_measured.is_none();
     let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
     let seeds = fault.cycles.len();
-    let time = |name: &str| match metric(name) {
-        Some(metric) => {
-            let shown = quantity::in_unit(metric.value, "ns");
-            // A number that some seeds did not come to is not the middle of all.
-            if metric.n as usize == seeds { shown } else { format!("{shown} ({}/{seeds})", metric.n) }
-        }
+    let time = |name: &str| match of_fault(result, fault, name) {
+        Some(number) => of_cycles(number.value_text(), &number, fault),
         None => NOTHING.into(),
     };
     // Whole numbers, so without digits behind the point.

@@ -60,28 +60,23 @@ fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
     if is_too_wide(&table) { in_parts(&table, columns) } else { vec![table] }
 }
 
-/// A cell without what [`spread`](crate::quantity::spread) wrote behind its values.
+/// A cell without the intervals and ranges behind its values: `[356, 546]` and `(356 to 546, n=3)`.
 fn without_intervals(text: &str) -> String {
-    let words = |line: &str| -> String {
-        let mut left: Vec<&str> = Vec::new();
-        let mut words = line.split(' ').peekable();
-        while let Some(word) = words.next() {
-            let signed =
-                |word: &str, sign| word.strip_prefix(sign).is_some_and(|rest| rest.parse::<f64>().is_ok());
-            let is_pair = (signed(word, '-') || signed(word, '+'))
-                && words.peek().is_some_and(|next| signed(next, '+') || signed(next, '-'));
-            if is_pair {
-                words.next();
-            }
-            if is_pair || word.starts_with('±') {
-                words.next_if_eq(&"%");
-            } else {
-                left.push(word);
+    let without = |line: &str| {
+        let mut line = line.to_string();
+        for (open, inside, close) in [('[', ", ", ']'), ('(', " to ", ')')] {
+            let begins_number =
+                |at: &usize| line[at + 1..].starts_with(|c: char| c.is_ascii_digit() || c == '-');
+            let start = line.match_indices(open).map(|(at, _)| at).find(begins_number);
+            let span = start.and_then(|start| Some(start..=start + line[start..].find(close)?));
+            if let Some(span) = span.filter(|span| line[span.clone()].contains(inside)) {
+                let from = line[..*span.start()].trim_end().len();
+                line.replace_range(from..=*span.end(), "");
             }
         }
-        left.join(" ")
+        line
     };
-    text.lines().map(words).collect::<Vec<String>>().join("\n")
+    text.lines().map(without).filter(|line| !line.is_empty()).collect::<Vec<String>>().join("\n")
 }
 
 #[cfg(test)]
@@ -92,16 +87,17 @@ mod tests {
     #[test]
     fn intervals_go_and_changes_stay() {
         for (cell, expected) in [
-            ("84.8 µs -7 +19 %", "84.8 µs"),
-            ("17.50 % ±50 %", "17.50 %"),
-            ("1.00 s ±<0.1 %\n2.00 s", "1.00 s\n2.00 s"),
+            ("84.8 µs [78.9, 101]", "84.8 µs"),
+            ("451 ms (356 to 546, n=3), stops", "451 ms, stops"),
+            ("1.00 s\n[998 ms, 1.01]\n2.00 s", "1.00 s\n2.00 s"),
+            ("raft-rs [tcp, wal] (1/3)", "raft-rs [tcp, wal] (1/3)"),
             ("-0.4 %", "-0.4 %"),
             ("raft-rs", "raft-rs"),
         ] {
             assert_eq!(without_intervals(cell), expected);
         }
         for (lower, upper) in [(90.0, 110.0), (99.0, 150.0), (101.0, 120.0)] {
-            let cell = format!("100 {}", quantity::spread(100.0, lower, upper).unwrap());
+            let cell = format!("100 {}", quantity::interval(100.0, lower, upper, "1").unwrap());
             assert_eq!(without_intervals(&cell), "100", "{cell}");
         }
     }
@@ -124,12 +120,12 @@ mod tests {
     #[test]
     fn a_table_is_no_wider_than_its_terminal() {
         let mut table = empty_table(&["protocol", "p50", "p99"], false);
-        table.add_row(["raft-rs", "37.7 µs ±5.6 %", "84.8 µs -7 +19 %"]);
+        table.add_row(["raft-rs", "37.7 µs [35.6, 39.8]", "84.8 µs [78.9, 101]"]);
         let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap();
         let whole = width(&table);
         assert_eq!(width(&narrowed(&table, whole)[0]), whole);
         let short = &narrowed(&table, whole - 1)[0];
-        assert!(short.to_string().contains(" 84.8 µs\n") && !short.to_string().contains('±'), "{short}");
+        assert!(short.to_string().contains(" 84.8 µs\n") && !short.to_string().contains('['), "{short}");
         assert!(narrowed(&table, 20).iter().all(|part| width(part) <= 20));
     }
 }

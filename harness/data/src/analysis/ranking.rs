@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use consensus_bench_stats as stats;
 
 use super::{Group, blocks};
-use crate::results::{Basis, Better, KneeLimit, Metric, NotRanked, Place, Ranking, Ratio, ScenarioResult};
+use crate::results::{
+    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult,
+};
 
 /// What is ranked, in this order.
 const RANKED: [&str; 10] = [
@@ -22,13 +24,17 @@ const RANKED: [&str; 10] = [
     "allocations_per_commit",
 ];
 
-/// The highest rate that held a target. Its interval is the bracket of the search.
+/// The highest rate that held a target. Its bounds are the brackets of the searches.
 const SUSTAINABLE: &str = "sustainable_per_s";
 
 /// What else is ranked: of every fault, and of every size of the cluster.
-const RANKED_ENDINGS: [&str; 2] = ["_unavailability_ns", "_peak_per_s"];
+const RANKED_ENDINGS: [&str; 2] = [OUTAGE, "_peak_per_s"];
+const OUTAGE: &str = "_unavailability_ns";
 
 const RESAMPLES: usize = 1_000;
+
+/// Ranges of fewer observations are widened: two ranges of three from one distribution are apart in one case of ten.
+const ENOUGH_FOR_A_RANGE: u64 = 4;
 
 /// The rankings of one scenario.
 pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
@@ -55,12 +61,14 @@ struct Entry<'a> {
     metric: Metric,
     /// The interval is a bracket: its lower end held, its upper end did not.
     bracket: bool,
+    /// By how much its ends are moved outwards before they are compared.
+    margin: f64,
 }
 
 impl Entry<'_> {
     /// Ends of the interval; without an upper end it is open. None without a lower one.
     fn ends(&self) -> Option<(f64, f64)> {
-        Some((self.metric.lower?, self.metric.upper.unwrap_or(f64::INFINITY)))
+        Some((self.metric.lower? - self.margin, self.metric.upper.unwrap_or(f64::INFINITY) + self.margin))
     }
 }
 
@@ -78,14 +86,28 @@ fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     if knee.is_some_and(|knee| knee.sustainable_per_s.is_none()) {
         return Err("no rate held the target".into());
     }
-    let mut metric =
-        row.headline(name).filter(|metric| metric.value.is_finite()).ok_or_else(missing)?.clone();
-    if let Some(knee) = knee {
-        metric.lower = knee.sustainable_per_s;
-        // A search that something else ended leaves open how much more would have held.
-        metric.upper = knee.broke_at_per_s.filter(|_| knee.limit == KneeLimit::Target);
+    let number = row.number(name).ok_or_else(missing)?;
+    if let Some(doubt) = number.doubt() {
+        return Err(doubt);
     }
-    Ok(Entry { row, metric, bracket: knee.is_some() })
+    let (lower, upper) = number.ends();
+    let metric = number.metric;
+    let is_sampled = number.kind == NumberKind::Range && metric.class != Class::Exact && knee.is_none();
+    if is_sampled && metric.n < 2 {
+        return Err("it was observed once".into());
+    }
+    let is_narrow = is_sampled && metric.n < ENOUGH_FOR_A_RANGE && upper.is_finite();
+    Ok(Entry { row, metric, bracket: knee.is_some(), margin: if is_narrow { upper - lower } else { 0.0 } })
+}
+
+/// Takes out the outages of rows whose election time-outs are not those of most rows: the time-out decides the outage.
+fn keep_equal_time_outs(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
+    let timings = Vec::from_iter(entries.iter().map(|entry| entry.row.timing));
+    let usual = timings.iter().rev().max_by_key(|one| timings.iter().filter(|other| other == one).count());
+    for other in entries.extract_if(.., |entry| Some(&entry.row.timing) != usual) {
+        let reason = "its election time-outs differ from those of the others".into();
+        not_ranked.push(NotRanked { protocol: other.row.row_name(), reason });
+    }
 }
 
 fn ranking(group: &Group, name: &str) -> Option<Ranking> {
@@ -95,6 +117,9 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
             Ok(entry) => entries.push(entry),
             Err(reason) => not_ranked.push(NotRanked { protocol: row.row_name(), reason }),
         }
+    }
+    if name.ends_with(OUTAGE) {
+        keep_equal_time_outs(&mut entries, &mut not_ranked);
     }
     not_ranked.extend(group.not_ranked.iter().cloned());
     let (better, unit) = entries.first().map(|first| (first.metric.better, first.metric.unit.clone()))?;
@@ -117,13 +142,12 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
         promise: group.first.promise.clone(),
         places,
         not_ranked,
-        note: note(&entries, name),
+        note: note(&entries),
     })
 }
 
-/// Places of entries in their order. A row joins the place before it when it does not differ from any
-/// row that has it. So a chain of rows that each don't differ from the next doesn't end up as one
-/// place, and no row shares the first place that is known to be worse than the best.
+/// Places of entries in their order. A new place begins only where every row before differs from every row after, so
+/// no order is stated between rows that overlap.
 fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     let mut basis = Basis::Paired;
     let mut compared = |a: &Entry, b: &Entry| {
@@ -135,7 +159,8 @@ fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     let mut first_of_place = 0;
     for (index, entry) in entries.iter().enumerate() {
         let tied_with_previous = index > 0 && compared(&entries[index - 1], entry).tied;
-        if !entries[first_of_place..index].iter().all(|other| compared(other, entry).tied) {
+        let (before, after) = (&entries[first_of_place..index], &entries[index..]);
+        if before.iter().all(|better| after.iter().all(|worse| !compared(better, worse).tied)) {
             first_of_place = index;
         }
         let ratio_to_best = if index > 0 { compared(&entries[0], entry).ratio } else { None };
@@ -206,7 +231,7 @@ fn by_intervals(better: &Entry, other: &Entry) -> Option<Compared> {
     };
     // The ratio that the ends allow: its interval includes 1 just when the intervals overlap.
     let end = |of_other: f64, of_better: f64| {
-        stats::ratio(of_better, of_other).filter(|_| of_better.is_finite() && of_better > 0.0)
+        stats::ratio(of_better, of_other.max(0.0)).filter(|_| of_better.is_finite() && of_better > 0.0)
     };
     let ratio = stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
         value,
@@ -218,7 +243,7 @@ fn by_intervals(better: &Entry, other: &Entry) -> Option<Compared> {
 }
 
 /// What makes the order uncertain.
-fn note(entries: &[Entry], name: &str) -> Option<String> {
+fn note(entries: &[Entry]) -> Option<String> {
     let mut notes = Vec::new();
     // By name, so that every metric of a scenario says the same.
     let disturbed: BTreeSet<String> = entries
@@ -229,10 +254,6 @@ fn note(entries: &[Entry], name: &str) -> Option<String> {
     if !disturbed.is_empty() {
         let disturbed: Vec<String> = disturbed.into_iter().collect();
         notes.push(format!("disturbed: {}", disturbed.join(", ")));
-    }
-    let of_a_fault = name.ends_with(RANKED_ENDINGS[0]) || name.ends_with(RANKED_ENDINGS[1]);
-    if of_a_fault && entries.iter().any(|entry| entry.row.timing != entries[0].row.timing) {
-        notes.push("failure detection had other settings".into());
     }
     (!notes.is_empty()).then(|| notes.join("; "))
 }

@@ -111,6 +111,7 @@ pub const OF_PHASES: &[KnownMetric] = &[
     describes("achieved_over_offered", "1"),
     describes("lateness_ns_p99", "ns"),
     describes("generator_cpu_ns_per_request", "ns").of_cpu(),
+    describes("spin_cpu_ns_per_request", "ns").of_cpu(),
     describes("run_delay_ratio", "1"),
     describes("stalled_share", "1"),
     describes("throttled_share", "1"),
@@ -154,6 +155,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     lower("unavailability_ns", "ns"),
     lower("unavailability_ns_p90", "ns"),
     lower("unavailability_ns_max", "ns"),
+    describes("gap_before_ns", "ns"),
     lower("first_commit_ns", "ns"),
     lower("recovered_ns", "ns"),
     lower("restart_ns", "ns"),
@@ -164,6 +166,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     lower("response_ns_p99_during", "ns"),
     lower("failed_requests", "1"),
     lower("new_views", "1"),
+    lower("commands_lost", "1"),
     lower("reads_unavailability_ns", "ns"),
     lower("reads_failed_requests", "1"),
     // Faults of disks: shares of the cycles, and the witnesses.

@@ -62,8 +62,8 @@ pub enum Basis {
 /// A row's place.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Place {
-    /// From 1. Rows share a place when no two of them differ significantly; the next place
-    /// counts all before it.
+    /// From 1. A new place begins where every row before differs significantly from every row after; it counts all
+    /// rows before it.
     pub place: usize,
     /// Name of the row: protocol, network and storage.
     pub protocol: String,
@@ -75,8 +75,7 @@ pub struct Place {
     pub upper: Option<f64>,
     /// This row over the first one; none for the first one, and when there is no such number.
     pub ratio_to_best: Option<Ratio>,
-    /// Whether the row does not differ significantly from the one before. It may have another place even so:
-    /// if a does not differ from b, nor b from c, but a from c, then c does not share the place of a and b.
+    /// Whether the row does not differ significantly from the one before.
     pub tied_with_previous: bool,
 }
 

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FileError, RESULTS};
-use crate::results::{RunResults, ScenarioResult};
+use crate::results::{Knob, Metric, Number, NumberKind, RunResults, ScenarioResult};
 use crate::scenario::legacy::work_of;
 use crate::scenario::plan::Work;
 
@@ -20,6 +20,38 @@ pub struct RunPlans {
     /// What was asked for and did not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<Refused>,
+    /// The metrics of each row that are not simply exact or measured, with what they are.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub numbers: BTreeMap<String, BTreeMap<String, Qualified>>,
+    /// The settings of the benchmark with which each row was run again, doubled.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub doubled: BTreeMap<String, Vec<Knob>>,
+}
+
+/// What a metric is, for programs that read results without this crate.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Qualified {
+    /// What kind of statement it is.
+    pub kind: NumberKind,
+    /// The bound, where it is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound: Option<f64>,
+    /// Why it is a bound or absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The settings of the benchmark that changed it when they were doubled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follows: Vec<Knob>,
+}
+
+impl Qualified {
+    /// None for a number that is simply exact or measured.
+    pub fn of(Number { kind, metric, reason, follows }: Number) -> Option<Qualified> {
+        let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
+        let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
+        let (bound, reason) = (is_bound.then_some(metric.value), reason.map(String::from));
+        (!is_plain).then_some(Qualified { kind, bound, reason, follows })
+    }
 }
 
 /// A protocol that was refused for a scenario before the start.
@@ -58,9 +90,25 @@ impl RunPlans {
         RESULTS.read(path)
     }
 
-    /// Notes what was done in a row.
+    /// Notes what was done in a row, and what its numbers are.
     pub fn enter(&mut self, result: &ScenarioResult, work: Work) {
         self.plans.insert(row_of(result), work);
+        let qualified =
+            |metric: &Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
+        let numbers: BTreeMap<_, _> = result.metrics.iter().filter_map(qualified).collect();
+        if !numbers.is_empty() {
+            self.numbers.insert(row_of(result), numbers);
+        }
+    }
+
+    /// Notes which knobs were doubled for a row.
+    pub fn note_doubled(&mut self, result: &ScenarioResult, knobs: Vec<Knob>) {
+        self.doubled.insert(row_of(result), knobs);
+    }
+
+    /// The knobs that were doubled for a row; none if it was not checked, or not with all that were asked for.
+    pub fn doubled_in(&self, result: &ScenarioResult) -> Option<&[Knob]> {
+        self.doubled.get(&row_of(result)).map(Vec::as_slice)
     }
 
     /// What was done in a row.
@@ -70,8 +118,11 @@ impl RunPlans {
 
     /// The plan of one row alone.
     pub(super) fn of(&self, result: &ScenarioResult) -> RunPlans {
-        let row = self.plans.get_key_value(&row_of(result)).map(|(row, work)| (row.clone(), work.clone()));
-        RunPlans { plans: row.into_iter().collect(), refused: Vec::new() }
+        let mut plans = RunPlans::default();
+        if let Some(work) = self.plans.get(&row_of(result)) {
+            plans.enter(result, work.clone());
+        }
+        plans
     }
 }
 

@@ -14,6 +14,7 @@ use crate::phase::{Arrivals, Phase, PhaseKind, Ramp};
 use crate::progress::Progress;
 use crate::recorder::Recorder;
 use crate::resources::{HeapCounts, HeapSpent};
+use crate::spin::Spin;
 
 /// A phase without a ramp is cut into this many intervals, the blocks of its statistics.
 const BLOCKS: f64 = 12.0;
@@ -237,10 +238,11 @@ struct Moment {
 
 impl Moment {
     fn now(pacer: &Pacer, load: &OpenLoop<'_>) -> Self {
+        let spun = pacer.spin().map(Spin::spent).unwrap_or_default();
         Moment {
             at_ns: pacer.now_ns(),
             observed: load.cluster.observe(),
-            cpu: CpuTimes::now().map(|cpu| cpu.with_processes(&load.cluster.processes())),
+            cpu: CpuTimes::now().map(|cpu| (cpu - spun).with_processes(&load.cluster.processes())),
             heap: HeapCounts::now(),
         }
     }
@@ -343,7 +345,10 @@ impl Sending<'_> {
                 if interrupt::requested() || *is_refused {
                     return offset.saturating_sub(from_ns);
                 }
-                pacer.sleep_until(intended);
+                match pacer.spin() {
+                    Some(spin) => spin.until(pacer, intended, || load.book.open() == 0),
+                    None => pacer.sleep_until(intended),
+                }
                 now = pacer.now_ns();
             }
             if now > give_up_ns {
@@ -357,6 +362,7 @@ impl Sending<'_> {
                 let reply = Reply::new(id, answers.clone());
                 load.cluster.submit(Request::new(command, sent, sent + load.timeout, reply));
             }
+            pacer.spin().into_iter().for_each(Spin::handed_over);
         }
         to_ns - from_ns
     }

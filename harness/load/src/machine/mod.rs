@@ -82,6 +82,41 @@ impl Sub for CpuTimes {
     }
 }
 
+/// The CPU time of the calling thread; none where the system does not report it.
+pub(crate) fn thread_cpu_ns() -> Option<u64> {
+    #[cfg(target_os = "linux")]
+    {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+        Some(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
+    }
+    #[cfg(not(target_os = "linux"))]
+    None
+}
+
+/// How many of the cores that this thread may use are idle during the next 200 ms; none where the system does not
+/// report it.
+pub(crate) fn idle_cores() -> Option<f64> {
+    #[cfg(target_os = "linux")]
+    {
+        const WATCHED: std::time::Duration = std::time::Duration::from_millis(200);
+        let allowed = rustix::thread::sched_getaffinity(None).ok()?;
+        let idle_of = |line: &str| {
+            let mut fields = line.strip_prefix("cpu")?.split(' ');
+            let core: usize = fields.next()?.parse().ok()?;
+            let is_allowed = core < rustix::thread::CpuSet::MAX_CPU && allowed.is_set(core);
+            fields.nth(3)?.parse::<f64>().ok().filter(|_| is_allowed)
+        };
+        let idle_ticks =
+            || Some(std::fs::read_to_string("/proc/stat").ok()?.lines().filter_map(idle_of).sum::<f64>());
+        let (before, start) = (idle_ticks()?, std::time::Instant::now());
+        std::thread::sleep(WATCHED);
+        let ticks = start.elapsed().as_secs_f64() * rustix::param::clock_ticks_per_second() as f64;
+        Some((idle_ticks()? - before) / ticks)
+    }
+    #[cfg(not(target_os = "linux"))]
+    None
+}
+
 /// Nanoseconds that this process's threads were ready to run and had no core; none where the system does not
 /// report it. The best sign of a disturbed run.
 pub fn run_delay_ns() -> Option<u64> {

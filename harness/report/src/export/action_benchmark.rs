@@ -45,7 +45,7 @@ fn entry<'a>(number: &Number<'a>) -> Entry<'a> {
         name: number.id(),
         // A unit is asked for, and shown.
         unit: if metric.unit.is_empty() { "1" } else { &metric.unit },
-        value: metric.value,
+        value: number.value(),
         range: wider.map(|wider| format!("± {wider}")),
         extra: extra(number),
     }
@@ -60,6 +60,8 @@ fn extra(number: &Number<'_>) -> String {
         Class::Slo => "a target",
     };
     let mut lines = vec![class.to_string(), format!("n = {}", number.metric.n)];
+    lines.extend(number.qualified.doubt());
+    lines.extend(number.qualified.bounds_text().filter(|_| number.interval().is_none()));
     lines.push(number.result.implementation.clone());
     if !number.result.disturbed.is_empty() {
         lines.push(format!("disturbed: {}", number.result.disturbed.join("; ")));

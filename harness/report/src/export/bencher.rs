@@ -34,8 +34,11 @@ pub(super) fn files(
             left_out.push(number.without(&reason));
             continue;
         }
-        let (lower_value, upper_value) = number.interval().unzip();
-        let value = Value { value: number.metric.value, lower_value, upper_value };
+        let (lower, upper) = number.qualified.ends();
+        let has_ends = number.qualified.metric.lower.is_some() || !number.qualified.kind.is_value();
+        let [lower_value, upper_value] =
+            [lower, upper].map(|end| Some(end).filter(|end| has_ends && end.is_finite()));
+        let value = Value { value: number.value(), lower_value, upper_value };
         benchmarks.entry(&number.row).or_default().insert(measure, value);
         count += 1;
     }

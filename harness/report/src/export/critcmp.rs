@@ -99,6 +99,9 @@ pub(super) fn files(
 fn time(number: &Number<'_>) -> Result<Time, &'static str> {
     let metric = number.metric;
     let (lower, upper) = match (number.interval(), metric.class) {
+        _ if !number.qualified.kind.is_value() => {
+            return Err("it is a bound, and critcmp would show it as a value");
+        }
         (Some(interval), _) => interval,
         // What never varies needs none.
         (None, Class::Exact) => (metric.value, metric.value),

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::results::{self, Metric, NumberKind, ScenarioResult};
 use consensus_bench_data::store::{Recorded, reason_not_to_compare};
 use thiserror::Error;
 
@@ -93,6 +93,8 @@ struct Number<'a> {
     row: String,
     result: &'a ScenarioResult,
     metric: &'a Metric,
+    /// What kind of number it is.
+    qualified: results::Number,
 }
 
 impl Number<'_> {
@@ -103,8 +105,12 @@ impl Number<'_> {
 
     /// The 95 % interval, where there is one.
     fn interval(&self) -> Option<(f64, f64)> {
-        let (lower, upper) = self.metric.lower.zip(self.metric.upper)?;
-        (lower.is_finite() && upper.is_finite()).then_some((lower, upper))
+        self.qualified.interval().filter(|(lower, upper)| lower.is_finite() && upper.is_finite())
+    }
+
+    /// The value, or the bound where the number is one.
+    fn value(&self) -> f64 {
+        self.qualified.metric.value
     }
 
     fn without(&self, reason: &str) -> Remark {
@@ -150,10 +156,10 @@ fn numbers(recorded: &Recorded) -> Result<Numbers<'_>, ExportError> {
             disturbed.push(Remark { name: row.clone(), reason: result.disturbed.join("; ") });
         }
         for metric in result.sound_metrics() {
-            let number = Number { row: row.clone(), result, metric };
-            match metric.value.is_finite() {
-                true => numbers.push(number),
-                false => left_out.push(number.without("it is not a finite number")),
+            let number = Number { row: row.clone(), result, metric, qualified: result.number_of(metric) };
+            match number.qualified.reason.filter(|_| number.qualified.kind == NumberKind::Absent) {
+                None => numbers.push(number),
+                Some(reason) => left_out.push(number.without(reason)),
             }
         }
     }

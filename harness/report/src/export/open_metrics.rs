@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
+use consensus_bench_data::results::NumberKind;
 use consensus_bench_run::measure::OF;
 
 use super::{ExportedFile, Number, Remark};
@@ -34,7 +35,7 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
             samples.push((labels.clone(), value));
         };
         let unit = if metric.unit.is_empty() { "1" } else { &metric.unit };
-        add(name.clone(), format!("{measured} in {unit}"), metric.value);
+        add(name.clone(), format!("{measured} in {unit}"), number.value());
         if let Some((lower, upper)) = number.interval() {
             for (ending, what, value) in [("lower", "lower", lower), ("upper", "upper", upper)] {
                 add(
@@ -62,6 +63,7 @@ fn text(families: &Families) -> String {
 
 fn labels(number: &Number, host: Option<&str>) -> String {
     let result = number.result;
+    let kind = number.qualified.kind;
     let disturbed = if result.disturbed.is_empty() { "no" } else { "yes" };
     [
         ("scenario", result.scenario.name.as_str()),
@@ -72,6 +74,7 @@ fn labels(number: &Number, host: Option<&str>) -> String {
     ]
     .into_iter()
     .chain(host.map(|host| ("host", host)))
+    .chain(Some(("kind", kind.name())).filter(|_| !matches!(kind, NumberKind::Exact | NumberKind::Measured)))
     .map(|(name, value)| format!("{name}=\"{}\"", escaped(value)))
     .collect::<Vec<_>>()
     .join(",")

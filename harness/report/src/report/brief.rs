@@ -4,20 +4,20 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
-use consensus_bench_data::results::{ExactCell, ExactResult, Outcome, ScenarioResult, head_of};
+use consensus_bench_data::results::{ExactCell, ExactResult, Number, Outcome, ScenarioResult, head_of};
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    DiskSights, Table, faults_not_measured, held_back, missing_numbers, search_ended_by, sheet_of_rows,
-    sheet_table,
+    DiskSights, QUEUEING_MARK, Table, election_time_out, faults_not_measured, held_back, legend,
+    missing_numbers, response_notes, search_ended_by, sheet_of_rows, sheet_table,
 };
 
 use super::material::{Rows, by_scenario};
 use super::reasons::said_once;
-use super::story::{is_rising, metric_of, shown};
+use super::story::is_rising;
 
 /// Faults that have a column, at most.
-const FAULTS: usize = 4;
+const FAULTS: usize = 3;
 /// The faults of disks that say most, and what they are called.
 const DISKS: [(&str, &str); 3] = [
     ("disk_stall_leader", "leader's disk stands still"),
@@ -28,7 +28,16 @@ const DISKS: [(&str, &str); 3] = [
 const TOPOLOGIES: usize = 5;
 
 /// A column: its head, and what it shows of a row.
-type Column = (String, Box<dyn Fn(&ScenarioResult) -> Option<String>>);
+type Column = (String, Box<dyn Fn(&ScenarioResult) -> Option<Shown>>);
+
+/// The text of a cell, and the number in it whose signs the legend explains.
+struct Shown(String, Option<Number>);
+
+impl From<String> for Shown {
+    fn from(text: String) -> Shown {
+        Shown(text, None)
+    }
+}
 
 /// A table for each scenario, in the order in which these first appear.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> String {
@@ -46,7 +55,7 @@ fn table(rows: &Rows) -> String {
     let place = place(rows);
     let heads: Vec<&str> =
         std::iter::once("protocol").chain(columns.iter().map(|(head, _)| head.as_str())).collect();
-    let mut table = Table::new(&heads);
+    let (mut table, mut numbers) = (Table::new(&heads), Vec::new());
     for result in rows.shown() {
         let marks = match (result.disturbed.is_empty(), result.outcome == Outcome::Interrupted) {
             (true, false) => "",
@@ -58,14 +67,22 @@ fn table(rows: &Rows) -> String {
             Some(_) => result.protocol.clone(),
             None => result.row_name(),
         };
-        let values = columns.iter().map(|(_, show)| show(result).unwrap_or_else(|| NOTHING.into()));
-        table.add_row(std::iter::once(format!("{name}{marks}")).chain(values));
+        let queueing = result.queueing_share().map_or(String::new(), |_| format!(" {QUEUEING_MARK}"));
+        let mut cells = vec![format!("{name}{marks}{queueing}")];
+        for (_, show) in &columns {
+            let Shown(text, number) = show(result).unwrap_or_else(|| NOTHING.to_string().into());
+            cells.push(text);
+            numbers.extend(number);
+        }
+        table.add_row(cells);
     }
     let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
     let mut parts = vec![format!("{}{place}: {about}", rows.scenario)];
     if rows.shown().next().is_some() {
         parts.push(table.terminal());
     }
+    parts.extend(legend(&numbers));
+    parts.extend(response_notes(&Vec::from_iter(rows.shown())));
     parts.extend(notes(rows));
     parts.join("\n")
 }
@@ -115,13 +132,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
         ),
         Measure::Load | Measure::Latency => (
             about("response times"),
-            metrics(&[
-                "response_ns_p50",
-                "response_ns_p99",
-                "response_ns_p999",
-                "success_ratio",
-                "cpu_ns_per_commit",
-            ]),
+            metrics(&["response_ns_p50", "response_ns_p99", "success_ratio", "cpu_ns_per_commit"]),
         ),
         Measure::Throughput(_) => (
             about("the highest rate that holds the target, and response times there"),
@@ -158,13 +169,17 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 .iter()
                 .take(FAULTS)
                 .map(|name| metric(&name.replace('_', " "), format!("{name}_unavailability_ns")));
-            let lost: Column =
-                ("commands lost".into(), Box::new(|result| Some(result.commands_lost()?.to_string())));
+            let lost: Column = (
+                "commands\nlost".into(),
+                Box::new(|result| Some(result.commands_lost()?.to_string().into())),
+            );
             let about = match names.contains(&TIMELINE) {
                 true => format!("time without a commit; {}", about("events on one timeline")),
                 false => "time without a commit, by fault".into(),
             };
-            (about, outages.chain([lost]).collect())
+            let election: Column =
+                ("election\ntime-out".into(), Box::new(|result| Some(election_time_out(result)?.into())));
+            (about, outages.chain([election, lost]).collect())
         }
         Measure::Exact(plan) if plan.topologies.len() > 1 => {
             let places = plan.topologies.iter().take(TOPOLOGIES);
@@ -185,7 +200,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 Box::new(|result| {
                     let cells = &result.exact.as_ref()?.cells;
                     let rates = cells.iter().filter_map(|cell| cell.metric("throughput_per_s"));
-                    Some(quantity::count(rates.map(|metric| metric.value).max_by(f64::total_cmp)?))
+                    Some(quantity::count(rates.map(|metric| metric.value).max_by(f64::total_cmp)?).into())
                 }),
             );
             (about("load in virtual time"), vec![most])
@@ -204,14 +219,18 @@ fn disk((name, head): (&'static str, &str)) -> Column {
     let shown = move |result: &ScenarioResult| {
         let fault = result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
         let DiskSights { unavailable, replica, .. } = DiskSights::of(fault);
-        Some(unavailable.map_or(replica.clone(), |unavailable| format!("{unavailable}, {replica}")))
+        let text = unavailable.map_or(replica.clone(), |unavailable| format!("{unavailable}, {replica}"));
+        Some(Shown(text, fault.number("unavailability_ns")))
     };
     (head.into(), Box::new(shown))
 }
 
 fn metric(head: &str, name: impl Into<String>) -> Column {
     let name = name.into();
-    (head.into(), Box::new(move |result| Some(shown(&metric_of(result, &name)?, result))))
+    (
+        head.into(),
+        Box::new(move |result| result.number(&name).map(|number| Shown(number.to_string(), Some(number)))),
+    )
 }
 
 /// The smallest cluster with the fewest clients at one place.
@@ -221,7 +240,7 @@ fn latency(topology: &str) -> Column {
         topology.into(),
         Box::new(move |result| {
             let cell = result.exact.as_ref()?.cells.iter().find(|cell| cell.topology == place)?;
-            Some(quantity::in_unit(cell.metric("client_latency_ns_p50")?.value, "ns"))
+            Some(quantity::in_unit(cell.metric("client_latency_ns_p50")?.value, "ns").into())
         }),
     )
 }
@@ -240,14 +259,14 @@ fn of_sizes(name: &'static str) -> Column {
 }
 
 /// What the smallest and the largest cluster have, with the fewest clients.
-fn range(result: &ScenarioResult, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
+fn range(result: &ScenarioResult, of: impl Fn(&ExactCell) -> Option<String>) -> Option<Shown> {
     let ExactResult { cells, .. } = result.exact.as_ref()?;
     let clients = cells.first()?.clients;
     let mut all = cells.iter().filter(|cell| cell.clients == clients).filter_map(of);
     let first = all.next()?;
     match all.next_back() {
-        Some(last) if last != first => Some(format!("{first} to {last}")),
-        _ => Some(first),
+        Some(last) if last != first => Some(format!("{first} to {last}").into()),
+        _ => Some(first.into()),
     }
 }
 

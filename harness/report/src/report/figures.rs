@@ -221,7 +221,7 @@ fn values(chart: &ChartData) -> Markup {
     }
     let rows = matches!(chart.form, Form::Dots | Form::Stacks);
     let (at, value) = if rows { (&chart.y, &chart.x) } else { (&chart.x, &chart.y) };
-    let mut table = Table::new(&["series", &at.label, &value.label, "95 % interval"])
+    let mut table = Table::new(&["series", &at.label, &value.label, "interval or range"])
         .scrolling(format!("Values: {}", chart.title));
     for (series, point) in points_of(chart) {
         let (place, number) = if rows { (point.y, point.x) } else { (point.x, point.y) };

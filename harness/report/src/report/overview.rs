@@ -296,7 +296,8 @@ pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     }
     html! {
         p.about {
-            "One number for each, with its 95 % interval; places are among protocols with the same \
+            "One number for each: [a, b] is its 95 % interval, (a to b) the range of its repetitions, and ≥ or < a limit \
+             of the benchmark. Places are among protocols with the same \
              guarantee. "
             "= no significant difference from the one before or beside it; * was disturbed; † was interrupted; \
              ✗ violated safety, or failed."

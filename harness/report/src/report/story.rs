@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{
-    Better, Class, Metric, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
+    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
 };
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -79,7 +79,7 @@ pub struct Row {
     pub tied: bool,
     /// The value.
     pub metric: Metric,
-    /// The value as people read it, with its spread.
+    /// The value as people read it, with its interval or range.
     pub shown: String,
     /// Replicas of its cluster, where they are not those that the metric names.
     pub replicas: Option<usize>,
@@ -116,9 +116,6 @@ pub struct ProtocolStory {
     pub not_measured_in: Vec<String>,
 }
 
-/// Spreads that round to nothing, and so say nothing.
-const NO_SPREAD: [&str; 3] = ["±0 %", "±<0.1 %", "-0 +0 %"];
-
 impl Story {
     /// Tells what the material says.
     pub fn of(material: &Material) -> Story {
@@ -144,14 +141,6 @@ impl Row {
             (false, true) => " †",
             (true, true) => " * †",
         }
-    }
-
-    /// Whether the ranges of both have values in common.
-    fn overlaps(&self, other: &Row) -> bool {
-        let ends = |row: &Row| row.metric.lower.zip(row.metric.upper);
-        ends(self).zip(ends(other)).is_some_and(|((lower, upper), (others_lower, others_upper))| {
-            lower <= others_upper && others_lower <= upper
-        })
     }
 }
 
@@ -198,17 +187,19 @@ impl Group {
         if let Some(all) = named_with_first(&|row| row.place == first.place && row.place.is_some()) {
             return format!("no significant difference between {all}");
         }
+        // Counts need no ranking to differ.
+        let has_order = |row: &Row| row.place.is_some() || (is_exact(row) && row.metric.unit != "ns");
+        if !has_order(first) || !has_order(second) {
+            let rows = self.rows.iter().map(|row| format!("{} {}", row.name, row.shown));
+            return format!("not ranked: {}", Vec::from_iter(rows).join(", "));
+        }
         let by = second.ratio.as_ref().map(|ratio| by_how_much(ratio, better)).unwrap_or_default();
         let sure = match second.ratio {
-            None => " (not ranked: the values alone)".into(),
-            Some(_) if is_exact(second) && second.overlaps(first) => {
-                format!(" (by the median of {} seeds, whose ranges overlap)", second.metric.n)
-            }
+            None => String::new(),
             Some(_) if is_exact(second) => String::new(),
             Some(Ratio { lower: None, upper: None, .. }) => {
                 " (by the values alone: chance is not ruled out)".into()
             }
-            Some(_) if second.tied => " (not sure: the intervals overlap)".into(),
             Some(_) => String::new(),
         };
         match by.as_str() {
@@ -234,7 +225,7 @@ fn by_how_much(ratio: &Ratio, better: Better) -> String {
         return String::new();
     }
     match (lower, upper) {
-        (Some(lower), Some(upper)) => format!("{}× [{} to {}]", shown(value), shown(lower), shown(upper)),
+        (Some(lower), Some(upper)) => format!("{}× [{}, {}]", shown(value), shown(lower), shown(upper)),
         (Some(lower), None) => format!("{}× [{} or more]", shown(value), shown(lower)),
         _ => format!("{}×", shown(value)),
     }
@@ -248,18 +239,9 @@ fn in_a_row(names: &[&str]) -> String {
     }
 }
 
-/// A metric of a result; the bracket of a knee is its interval.
+/// A metric of a result with its bounds; none where it has no number.
 pub(super) fn metric_of(result: &ScenarioResult, name: &str) -> Option<Metric> {
-    let mut metric = result.headline(name)?.clone();
-    if let (Some(found), "sustainable_per_s") = (&result.throughput, name) {
-        metric.lower = found.knee.sustainable_per_s;
-        metric.upper = found.knee.broke_at_per_s;
-    }
-    // In virtual time the seeds are all there is: from the least to the most.
-    let end = |ending: &str| result.metric(&format!("{name}{ending}")).map(|end| end.value);
-    metric.lower = metric.lower.or_else(|| end("_min"));
-    metric.upper = metric.upper.or_else(|| end("_max"));
-    metric.value.is_finite().then_some(metric)
+    result.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
 
 fn row(
@@ -284,25 +266,13 @@ fn row(
     }
 }
 
-/// A value with its interval, as a table has it.
+/// A value with its interval or range, or as the bound that it is.
 pub fn shown(metric: &Metric, result: &ScenarioResult) -> String {
-    let value = quantity::of_metric(&metric.name, metric.value, &metric.unit);
-    if metric.name == "sustainable_per_s" {
-        let at_least = result.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none());
-        return match metric.upper {
-            _ if at_least => format!("≥ {value}"),
-            Some(broke) => {
-                format!("{} to {}", quantity::count(metric.value), quantity::in_unit(broke, &metric.unit))
-            }
-            None => value,
-        };
-    }
-    let interval = metric.lower.zip(metric.upper);
-    let spread = interval.and_then(|(lower, upper)| quantity::spread(metric.value, lower, upper));
-    match spread.filter(|spread| !NO_SPREAD.contains(&spread.as_str())) {
-        Some(spread) => format!("{value} {spread}"),
-        None => value,
-    }
+    number(metric, result).to_string()
+}
+
+fn number(metric: &Metric, result: &ScenarioResult) -> Number {
+    result.number_of(result.metric(&metric.name).unwrap_or(metric))
 }
 
 /// Whether its load rises while it is measured.
@@ -323,7 +293,9 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         if !shown.insert(&board.label) {
             continue;
         }
-        let value = matrix::with_size(value_only(&row.metric), row.replicas);
+        let of_board = results.iter().find(|result| result.scenario.name == board.scenario);
+        let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
+        let value = matrix::with_size(value.value_text(), row.replicas);
         parts.push(format!("{value} {}{}", short_label(board), standing(group, row)));
     }
     match results.iter().filter_map(|result| result.commands_lost()).reduce(|all, one| all + one) {
@@ -359,10 +331,6 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
             Some(matrix::without_numbers(result).filter(|found| !found.failed)?.why)
         }),
     }
-}
-
-fn value_only(metric: &Metric) -> String {
-    quantity::of_metric(&metric.name, metric.value, &metric.unit)
 }
 
 /// What the board is about, as half a sentence.

@@ -26,11 +26,11 @@ pub(crate) use exact::closed_loop_metrics;
 pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metrics};
 pub(crate) use generators::{GeneratorRecord, names as names_of_generators};
 pub use latency::latency_metrics;
-pub(crate) use outage::restart_metric;
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
     read_metrics, succession_metrics,
 };
+pub(crate) use outage::{gap_before, restart_metric};
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{reads_apart, without_floors};
 pub use target::{Steadiness, derived_metrics, generator_kept_up};
@@ -156,10 +156,11 @@ impl PhaseTotals<'_> {
 
     /// Share of requests that were acknowledged, of those that ended.
     fn success(&self) -> Metric {
-        self.ratio_of_ended("success_ratio", |recorder| {
+        let success = self.ratio_of_ended("success_ratio", |recorder| {
             let succeeded = recorder.succeeded as f64;
             (succeeded, succeeded + recorder.failed() as f64)
-        })
+        });
+        Metric { upper: success.upper.map(|upper| upper.min(1.0)), ..success }
     }
 
     /// What a commit costs.

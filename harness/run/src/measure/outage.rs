@@ -2,7 +2,7 @@
 
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
 use consensus_bench_load::load::Ended;
-use consensus_bench_stats::{self as stats, bootstrap_interval, nearest_rank};
+use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
 
 /// Back means this much of the rate before …
 const BACK_AT: f64 = 0.95;
@@ -10,7 +10,6 @@ const BACK_AT: f64 = 0.95;
 const WINDOW_NS: u64 = 100_000_000;
 /// The windows are tried at every multiple of this.
 const STEP_NS: u64 = 10_000_000;
-const RESAMPLES: usize = 500;
 /// Cycles from which on a tenth of them is more than one.
 const ENOUGH_FOR_P90: usize = 20;
 /// Length of a timeline's bins: several fit into an outage of a tenth of a second …
@@ -187,7 +186,7 @@ impl<'a> Cycle<'a> {
     }
 }
 
-/// Medians over the cycles of one fault, with intervals from resampled cycles.
+/// Medians over the cycles of one fault, with their intervals or ranges.
 pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, seed: u64) -> Vec<Metric> {
     let median_of = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<f64>| {
         median_metric(name, cycles.iter().filter_map(of).collect(), seed)
@@ -235,7 +234,7 @@ pub struct Succession {
     pub new_leader_ns: Option<u64>,
 }
 
-/// Medians of what was seen of successions, with intervals from resampled cycles.
+/// Medians of what was seen of successions, with their intervals or ranges.
 pub fn succession_metrics(seen: &[Succession], seed: u64) -> Vec<Metric> {
     let times = |of: fn(&Succession) -> Option<u64>| seen.iter().filter_map(of).map(|ns| ns as f64).collect();
     let all =
@@ -250,10 +249,21 @@ pub(crate) fn restart_metric(crashes: &[FaultMarks], seed: u64) -> Option<Metric
     (!times.is_empty()).then(|| median_metric("restart_ns", times, seed))
 }
 
-pub(super) fn median_metric(name: &str, values: Vec<f64>, seed: u64) -> Metric {
+/// The median with its 95 % interval, or with its range where there are too few values for one.
+pub(super) fn median_metric(name: &str, mut values: Vec<f64>, _seed: u64) -> Metric {
     let value = median(&values.iter().collect::<Vec<_>>());
-    let bounds = bootstrap_interval(&values, RESAMPLES, seed, median);
+    let bounds = median_interval(&mut values).or(match values[..] {
+        [lowest, .., highest] => Some((lowest, highest)),
+        _ => None,
+    });
     Metric::measured(name, value, bounds, values.len() as u64)
+}
+
+/// The longest time without an acknowledgement before a fault, in nanoseconds.
+pub(crate) fn gap_before(trace: &[Ended], marks: &FaultMarks) -> f64 {
+    let acks = Cycle::of(trace, marks).acks;
+    let calm = &acks[..acks.partition_point(|&at| at < marks.fault_ns)];
+    calm.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) as f64
 }
 
 /// The outage that nine of ten cycles stay below, and the longest; of few cycles they would say nothing.
@@ -282,7 +292,7 @@ pub fn fault_metrics_of_scenario(faults: &[FaultResult]) -> Vec<Metric> {
     faults.iter().flat_map(|fault| fault.metrics.iter().map(move |metric| named(fault, metric))).collect()
 }
 
-/// The middle of what a resample drew.
+/// The middle of the values.
 pub(super) fn median(values: &[&f64]) -> f64 {
     let mut values: Vec<f64> = values.iter().map(|&&value| value).collect();
     stats::median(&mut values).unwrap_or(f64::NAN)

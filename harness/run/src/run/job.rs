@@ -14,6 +14,7 @@ use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{LaunchError, SimulationSpec, check_size};
 
+use super::real_time::phases::{Phases, Waiting};
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
@@ -23,6 +24,10 @@ impl Job {
     /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
     /// and the cluster is stopped in every case.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
+        self.run_waiting(Waiting::Spins, folder, progress)
+    }
+
+    pub(super) fn run_waiting(&self, waiting: Waiting, folder: &Path, progress: &Progress) -> ScenarioResult {
         let pair = &self.pair;
         self.guarded(folder, |result| match (&self.work, &pair.scenario.measure) {
             (Work::Groups { counts }, _) => groups::run(pair, counts, progress, result),
@@ -31,7 +36,7 @@ impl Job {
             }
             (_, Measure::Scalability(sweep)) => real_time::sweep::run(pair, sweep, folder, progress, result),
             (_, Measure::Exact(plan)) => virtual_time::exact::run(pair, plan, progress, result),
-            _ => real_time::phases::run(pair, &self.placement, folder, progress, None, result),
+            _ => Phases { job: self, folder, progress, waiting }.run(None, result),
         })
     }
 
@@ -43,7 +48,7 @@ impl Job {
         progress: &Progress,
     ) -> ScenarioResult {
         self.guarded(folder, |result| {
-            real_time::phases::run(&self.pair, &self.placement, folder, progress, Some(turns), result)
+            Phases { job: self, folder, progress, waiting: Waiting::Spins }.run(Some(turns), result)
         })
     }
 

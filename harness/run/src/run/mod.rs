@@ -21,6 +21,7 @@ use thiserror::Error;
 pub use consensus_bench_data::plan::{generators, use_generators};
 pub use events::bears_faults;
 pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
+pub(crate) use real_time::suit_gossip;
 pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,
@@ -43,6 +44,7 @@ use crate::pair::Job;
 pub use crate::pair::{Limits, Pair};
 use crate::safety::Registers;
 pub use consensus_bench_data::scenario::MOST_GENERATORS;
+use real_time::phases::Waiting;
 
 /// Why a pair did not run to its end.
 #[derive(Debug, Error)]
@@ -108,9 +110,10 @@ pub enum RunError {
 
 impl Pair {
     /// Runs the pair; histograms and logs go to `folder`. Whatever fails, a panic of the adapter
-    /// included, is in the outcome, and the cluster is stopped in every case.
+    /// included, is in the outcome, and the cluster is stopped in every case. Threads sleep between requests, as they did
+    /// when costs and noise were calibrated.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
-        Job::from(self.clone()).run(folder, progress)
+        Job::from(self.clone()).run_waiting(Waiting::Sleeps, folder, progress)
     }
 
     /// The same for phases of load that take turns with others.

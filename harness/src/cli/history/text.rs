@@ -60,7 +60,7 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
 pub(super) fn points(points: &[Point]) -> String {
     let name = points.first().map_or("", |point| point.metric.as_str());
     let mut table =
-        Table::new(&["id", "when", "key", name, "95 % interval", "run"]).right_aligned(&[0, 3, 4]);
+        Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
     for point in points {
         let entry = &point.summary;
         table.add_row([
@@ -92,12 +92,13 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
     let metrics = consensus_bench_history::metrics_of(result);
     if !metrics.is_empty() {
         let mut table =
-            Table::new(&["metric", "value", "95 % interval", "observations"]).right_aligned(&[1, 2, 3]);
+            Table::new(&["metric", "value", "interval or range", "observations"]).right_aligned(&[1, 2, 3]);
         for metric in metrics {
+            let number = result.number_of(metric);
             table.add_row([
                 metric.name.clone(),
-                quantity::of_metric(base(&metric.name), metric.value, &metric.unit),
-                interval(&metric.name, metric.lower, metric.upper, &metric.unit),
+                number.value_text(),
+                number.bounds_text().unwrap_or_else(|| NOTHING.into()),
                 metric.n.to_string(),
             ]);
         }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 pub use loads::{Load, LoadKind, loads};
 pub use text::{markdown, text};
 
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::place;
 use consensus_bench_run::run::RunError;
@@ -183,6 +184,11 @@ pub fn validate(
         for (load, blocks) in loads.iter().copied().zip(&blocks) {
             step(&format!("{name}, virtual: {}", load.name));
             for (quantity, value) in simulated::run(registration, core, load, calibration, blocks)? {
+                if quantity == Quantity::P99 && load.scenario(registration).storage == StorageConfig::Wal {
+                    let why = "virtual time draws from a few dozen measured flushes, too few for a p99";
+                    validation.not_compared.push((format!("{name}, {}, p99", load.name), why.into()));
+                    continue;
+                }
                 match compare(name, load, quantity, value, blocks) {
                     Some(row) => validation.comparisons.push(match core {
                         // The difference is the product's, and no error.

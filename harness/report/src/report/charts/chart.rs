@@ -143,7 +143,7 @@ pub struct Point {
     pub x: f64,
     /// Upwards, or the number of a category.
     pub y: f64,
-    /// Lower end of the 95 % interval of the measured value: y, or x of rows.
+    /// Lower end of the 95 % interval or range of the measured value: y, or x of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lower: Option<f64>,
     /// Upper end.

@@ -1,6 +1,6 @@
 //! Faults: commits around each of them, and how long it took to come back.
 
-use consensus_bench_data::results::{FaultCycle, FaultResult, Metric, ScenarioResult};
+use consensus_bench_data::results::{FaultCycle, FaultResult, ScenarioResult};
 
 use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{View, card, ids, view};
@@ -142,14 +142,10 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
 
 fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Option<Point> {
     let fault = fault_of(result, name)?;
-    let of = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let found = of(metric)?;
-    // In virtual time the seeds are all there is: from the least to the most.
-    let end = |ending: &str, own: Option<f64>| {
-        own.or_else(|| of(&format!("{metric}{ending}")).map(|end: &Metric| end.value))
-    };
+    let number = result.number(&format!("{name}_{metric}")).or_else(|| fault.number(metric))?;
+    let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(number.doubt());
     if !complete {
         notes.push(format!("reached in {} of {} cycles", found.n, fault.cycles.len()));
     }
@@ -157,9 +153,9 @@ fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Optio
         notes.push("more than is tolerated".into());
     }
     Some(Point {
-        lower: end("_min", found.lower),
-        upper: end("_max", found.upper),
-        hollow: !complete,
+        lower: found.lower,
+        upper: found.upper,
+        hollow: !complete || !number.kind.is_value(),
         note: notes.join(", "),
         ..Point::at(found.value, row as f64)
     })

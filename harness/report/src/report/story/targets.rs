@@ -30,6 +30,8 @@ struct Judged<'a> {
     limit: f64,
     value: f64,
     better: Better,
+    /// Why the value is only a bound, or absent.
+    reason: Option<&'static str>,
     result: &'a ScenarioResult,
 }
 
@@ -59,8 +61,15 @@ fn worst<'a>(
 ) -> Option<Judged<'a>> {
     let judged = steady.iter().filter_map(|result| {
         let found = result.headline(metric).filter(|metric| metric.value.is_finite())?;
-        let (met, limit) = judge(result, found);
-        Some(Judged { met, limit, value: found.value, better: found.better, result })
+        let ((met, limit), number) = (judge(result, found), result.number_of(found));
+        Some(Judged {
+            met,
+            limit,
+            value: number.metric.value,
+            better: found.better,
+            reason: number.reason,
+            result,
+        })
     });
     let share = |one: &Judged| match one.better {
         Better::Higher => one.limit / one.value,
@@ -76,6 +85,7 @@ fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str
     };
     let why = match judged.met {
         Kept::Unknown if !judged.result.disturbed.is_empty() => ", but something disturbed it",
+        Kept::Unknown if judged.reason.is_some() => &format!(", but {}", judged.reason.unwrap_or_default()),
         Kept::Unknown => ", and the limit is within its interval",
         Kept::Yes | Kept::No => "",
     };

@@ -8,7 +8,7 @@ use consensus_bench_load::load::{Ended, Trace};
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
 use crate::measure::{
-    change_metrics, disk_metrics, fault_cycle, fault_metrics, read_metrics, restart_metric,
+    change_metrics, disk_metrics, fault_cycle, fault_metrics, gap_before, read_metrics, restart_metric,
     succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
 };
 
@@ -20,6 +20,8 @@ pub(super) struct Judged {
     pub(super) cycles: Vec<FaultCycle>,
     /// The same cycles of reads alone; empty where reads are not apart.
     of_reads: Vec<FaultCycle>,
+    /// The longest time without a commit before each cycle's events.
+    gaps_before_ns: Vec<f64>,
 }
 
 /// What one cluster gave.
@@ -39,12 +41,13 @@ impl Judged {
             };
             seen.iter().map(cycle).collect()
         };
-        let (cycles, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
-            (cycles_of(&trace.writes), cycles_of(&trace.reads))
+        let (judged, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
+            (trace.writes, cycles_of(&trace.reads))
         } else {
-            (cycles_of(&trace.together()), Vec::new())
+            (trace.together(), Vec::new())
         };
-        Judged { seen, cycles, of_reads }
+        let gaps_before_ns = seen.iter().map(|one| gap_before(&judged, &one.marks)).collect();
+        Judged { cycles: cycles_of(&judged), seen, of_reads, gaps_before_ns }
     }
 
     /// Takes in the cycles of another cluster.
@@ -52,6 +55,7 @@ impl Judged {
         self.seen.extend(other.seen);
         self.cycles.extend(other.cycles);
         self.of_reads.extend(other.of_reads);
+        self.gaps_before_ns.extend(other.gaps_before_ns);
     }
 
     /// Medians over the cycles: with intervals in real time, and exact in virtual time.
@@ -67,6 +71,8 @@ impl Judged {
         if episode.load.clock == Clock::Real {
             let mut metrics = fault_metrics(&self.cycles, tolerance.tolerated, seed);
             metrics.extend(others);
+            let gap = consensus_bench_stats::median(&mut self.gaps_before_ns.clone());
+            metrics.extend(gap.map(|ns| Metric::measured("gap_before_ns", ns, None, seen.len() as u64)));
             metrics.extend(succession_metrics(&Vec::from_iter(seen.iter().map(|one| one.succession)), seed));
             if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
                 metrics

@@ -1,10 +1,15 @@
-//! The highest rate that holds a target, by bisection over the offered rate.
+//! The highest rate that holds a target. A coarse search finds its order of magnitude; from there several searches take
+//! turns, a probe each, and their median is the result. A probe that fails is tried again before it counts.
 
 use consensus_bench_data::results::KneeLimit;
 use consensus_bench_data::scenario::{KneeSearch, Measure, Scenario};
 
-/// Confirming probes that may fail before the search gives up.
+/// Searches whose median is the result.
+pub(crate) const SEARCHES: usize = 3;
+/// Confirming probes that may fail before a search gives up.
 const MOST_CONFIRMATIONS: usize = 12;
+/// The coarse search goes down by this factor while nothing holds.
+const COARSE_STEP_DOWN: f64 = 4.0;
 /// Random arrivals come in bursts, which a limit lets through only if the rate is this many times below it.
 const BELOW_A_LIMIT: f64 = 1.1;
 
@@ -42,35 +47,127 @@ pub(crate) struct Bracket {
     pub(crate) limit: KneeLimit,
 }
 
-/// Searches: doubles from the start until a rate breaks (or halves until one holds), bisects the
-/// bracket in ratios, then confirms its lower end by longer probes, going down while they fail.
-/// `probe` is given a rate and whether it is to confirm; it answers none to stop the search.
-pub(crate) fn find(search: &KneeSearch, mut probe: impl FnMut(f64, bool) -> Option<Verdict>) -> Bracket {
-    let mut state = State { held: None, broke: None, not_sent: None };
-    let mut rate = search.start_per_s;
-    while let Some(verdict) = probe(rate, false) {
-        state.note(rate, verdict);
-        match (state.held, state.ceiling()) {
-            (None, Some(_)) if rate <= 1.0 => break,
-            (None, Some(_)) => rate = (rate / 2.0).max(1.0),
-            (Some(held), None) if held >= search.highest_per_s => break,
-            (Some(held), None) => rate = (held * 2.0).min(search.highest_per_s),
-            (Some(held), Some(ceiling)) if ceiling / held <= 1.0 + search.precision => break,
-            (Some(held), Some(ceiling)) => rate = (held * ceiling).sqrt(),
-            (None, None) => break,
-        }
-    }
-    state.confirm(search, &mut probe)
+/// A rate to try.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Probe {
+    pub(crate) rate_per_s: f64,
+    /// Whether it is the longer probe that confirms a result.
+    pub(crate) confirming: bool,
 }
 
-struct State {
+/// All searches of one row.
+pub(crate) struct Searches {
+    limits: KneeSearch,
+    coarse: Search,
+    /// Empty until the coarse search has ended with a rate that held.
+    fine: Vec<Search>,
+    /// The search whose probe is next.
+    turn: usize,
+}
+
+impl Searches {
+    pub(crate) fn new(limits: KneeSearch) -> Searches {
+        Searches { limits, coarse: Search::at(limits.start_per_s), fine: Vec::new(), turn: 0 }
+    }
+
+    /// The probe to run next; none when all searches have ended.
+    pub(crate) fn next(&self) -> Option<Probe> {
+        self.coarse.next.or_else(|| self.fine.get(self.turn)?.next)
+    }
+
+    /// Takes in what the [next](Searches::next) probe showed.
+    pub(crate) fn note(&mut self, verdict: Verdict) {
+        if self.coarse.next.is_none() {
+            self.fine[self.turn].note(verdict, &self.limits);
+            let turns = (1..=SEARCHES).map(|later| (self.turn + later) % SEARCHES);
+            self.turn = turns.into_iter().find(|&turn| self.fine[turn].next.is_some()).unwrap_or(0);
+            return;
+        }
+        self.coarse.note_coarsely(verdict, &self.limits);
+        if let (None, Some(held)) = (self.coarse.next, self.coarse.held) {
+            // Each starts at a rate of its own, so that they do not agree merely because they try the same rates.
+            let start = |index: usize| held * (-(index as f64) / SEARCHES as f64).exp2();
+            self.fine = (0..SEARCHES).map(|index| Search::at(start(index).max(1.0))).collect();
+        }
+    }
+
+    /// The brackets of all searches, by the rate that held. A search that was stopped claims nothing.
+    pub(crate) fn brackets(&self) -> Vec<Bracket> {
+        let searches = if self.fine.is_empty() { std::slice::from_ref(&self.coarse) } else { &self.fine };
+        let ended = searches.iter().filter(|search| search.next.is_none());
+        let mut brackets = Vec::from_iter(ended.map(|search| search.bracket(&self.limits)));
+        brackets.sort_by(|a, b| a.held.unwrap_or(0.0).total_cmp(&b.held.unwrap_or(0.0)));
+        brackets
+    }
+
+    /// The bracket of the median search.
+    pub(crate) fn median(&self) -> Bracket {
+        let brackets = self.brackets();
+        let nothing = Bracket { held: None, broke: None, limit: KneeLimit::Target };
+        brackets.get(brackets.len().saturating_sub(1) / 2).copied().unwrap_or(nothing)
+    }
+}
+
+/// One search: doubles until a rate breaks (or halves until one holds), bisects the bracket in ratios, and then confirms
+/// its lower end by longer probes, going down while they fail.
+struct Search {
+    next: Option<Probe>,
     held: Option<f64>,
     broke: Option<f64>,
     not_sent: Option<f64>,
+    /// Whether the next probe has failed once.
+    is_retry: bool,
+    failed_confirmations: usize,
 }
 
-impl State {
-    fn note(&mut self, rate: f64, verdict: Verdict) {
+impl Search {
+    fn at(rate_per_s: f64) -> Search {
+        let next = Some(Probe { rate_per_s, confirming: false });
+        Search { next, held: None, broke: None, not_sent: None, is_retry: false, failed_confirmations: 0 }
+    }
+
+    /// Ends at the first bracket, however wide, and tries nothing twice: the other searches do not rely on its upper end.
+    fn note_coarsely(&mut self, verdict: Verdict, limits: &KneeSearch) {
+        let Some(Probe { rate_per_s, .. }) = self.next else { return };
+        self.enter(rate_per_s, verdict);
+        let rate = match (self.held, self.ceiling()) {
+            (None, _) if rate_per_s > 1.0 => Some((rate_per_s / COARSE_STEP_DOWN).max(1.0)),
+            (Some(held), None) if held < limits.highest_per_s => Some((held * 2.0).min(limits.highest_per_s)),
+            _ => None,
+        };
+        self.next = rate.map(|rate_per_s| Probe { rate_per_s, confirming: false });
+    }
+
+    fn note(&mut self, verdict: Verdict, limits: &KneeSearch) {
+        let Some(Probe { rate_per_s, confirming }) = self.next else { return };
+        self.is_retry = verdict != Verdict::Held && !self.is_retry;
+        if self.is_retry {
+            return;
+        }
+        self.enter(rate_per_s, verdict);
+        let probe = |rate_per_s: f64| Some(Probe { rate_per_s, confirming: false });
+        let confirm = |rate_per_s: f64| Probe { rate_per_s, confirming: true };
+        self.next = match (self.held, self.ceiling()) {
+            _ if confirming && verdict == Verdict::Held => None,
+            _ if confirming => {
+                self.failed_confirmations += 1;
+                let lower = rate_per_s / (1.0 + limits.precision);
+                self.held = (lower >= 1.0 && self.failed_confirmations < MOST_CONFIRMATIONS).then_some(lower);
+                self.held.map(confirm)
+            }
+            (None, _) if rate_per_s <= 1.0 => None,
+            (None, _) => probe((rate_per_s / 2.0).max(1.0)),
+            (Some(held), None) if held < limits.highest_per_s => {
+                probe((held * 2.0).min(limits.highest_per_s))
+            }
+            (Some(held), Some(ceiling)) if ceiling / held > 1.0 + limits.precision => {
+                probe((held * ceiling).sqrt())
+            }
+            (Some(held), _) => Some(confirm(held)),
+        };
+    }
+
+    fn enter(&mut self, rate: f64, verdict: Verdict) {
         let place = match verdict {
             Verdict::Held => &mut self.held,
             Verdict::Broke => &mut self.broke,
@@ -85,30 +182,11 @@ impl State {
         both.min_by(f64::total_cmp)
     }
 
-    fn confirm(
-        mut self,
-        search: &KneeSearch,
-        probe: &mut impl FnMut(f64, bool) -> Option<Verdict>,
-    ) -> Bracket {
-        for _ in 0..MOST_CONFIRMATIONS {
-            let Some(held) = self.held else { break };
-            match probe(held, true) {
-                Some(Verdict::Held) => return self.bracket(search),
-                Some(verdict) => self.note(held, verdict),
-                None => break,
-            }
-            let lower = held / (1.0 + search.precision);
-            self.held = (lower >= 1.0).then_some(lower);
-        }
-        self.held = None;
-        self.bracket(search)
-    }
-
-    fn bracket(self, search: &KneeSearch) -> Bracket {
+    fn bracket(&self, limits: &KneeSearch) -> Bracket {
         // Below the generator's limit nothing may have broken, and then the knee lies above both.
         let generator_first = self.not_sent.is_some_and(|limit| self.broke.is_none_or(|broke| limit < broke));
         let limit = match self.held {
-            Some(held) if held >= search.highest_per_s => KneeLimit::HighestRate,
+            Some(held) if held >= limits.highest_per_s => KneeLimit::HighestRate,
             _ if generator_first => KneeLimit::Generator,
             _ => KneeLimit::Target,
         };
@@ -131,19 +209,24 @@ mod tests {
         precision: 0.05,
     };
 
-    /// Searches a system that holds up to `knee` in short probes and up to `confirmed` in long ones,
-    /// with a generator that sends up to `limit`. Also gives the number of probes.
-    fn search(knee: f64, confirmed: f64, limit: f64) -> (Bracket, usize) {
-        let mut probes = 0;
-        let bracket = find(&SEARCH, |rate, confirming| {
+    /// The median bracket, and the number of probes.
+    fn find(limits: &KneeSearch, mut system: impl FnMut(Probe) -> Verdict) -> (Bracket, usize) {
+        let (mut searches, mut probes) = (Searches::new(*limits), 0);
+        while let Some(probe) = searches.next() {
+            searches.note(system(probe));
             probes += 1;
-            Some(match () {
-                () if rate > limit => Verdict::NotSent,
-                () if rate > if confirming { confirmed } else { knee } => Verdict::Broke,
-                () => Verdict::Held,
-            })
-        });
-        (bracket, probes)
+        }
+        (searches.median(), probes)
+    }
+
+    /// Searches a system that holds up to `knee` in short probes and up to `confirmed` in long ones,
+    /// with a generator that sends up to `limit`.
+    fn search(knee: f64, confirmed: f64, limit: f64) -> (Bracket, usize) {
+        find(&SEARCH, |probe| match probe.rate_per_s {
+            rate if rate > limit => Verdict::NotSent,
+            rate if rate > if probe.confirming { confirmed } else { knee } => Verdict::Broke,
+            _ => Verdict::Held,
+        })
     }
 
     proptest::proptest! {
@@ -153,9 +236,31 @@ mod tests {
             let (held, broke) = (bracket.held.unwrap(), bracket.broke.unwrap());
             proptest::prop_assert!(held <= knee && knee < broke);
             proptest::prop_assert!(broke / held <= 1.05 + 1e-9);
-            proptest::prop_assert!(probes < 30, "{} probes", probes);
+            proptest::prop_assert!(probes < 60, "{} probes", probes);
             proptest::prop_assert_eq!(bracket.limit, KneeLimit::Target);
         }
+    }
+
+    #[test]
+    fn no_probe_that_a_stall_spoils_changes_the_result() {
+        for spoiled in 0..60 {
+            let mut probes = 0..;
+            let (bracket, _) = find(&SEARCH, |probe| {
+                let holds = probes.next() != Some(spoiled) && probe.rate_per_s <= 16_500.0;
+                if holds { Verdict::Held } else { Verdict::Broke }
+            });
+            assert!(bracket.held.unwrap() * 1.05 >= 16_500.0, "probe {spoiled}: {bracket:?}");
+        }
+    }
+
+    #[test]
+    fn searches_take_turns_at_rates_of_their_own() {
+        let mut rates = Vec::new();
+        find(&SEARCH, |probe| {
+            rates.push(probe.rate_per_s.round());
+            if probe.rate_per_s < 1_500.0 { Verdict::Held } else { Verdict::Broke }
+        });
+        assert_eq!(rates[..9], [1_000.0, 2_000.0, 1_000.0, 794.0, 630.0, 2_000.0, 1_587.0, 1_260.0, 2_000.0]);
     }
 
     #[test]
@@ -177,7 +282,7 @@ mod tests {
     fn a_system_that_holds_everything_or_nothing_ends_the_search() {
         let (bracket, probes) = search(f64::INFINITY, f64::INFINITY, f64::INFINITY);
         assert_eq!((bracket.held, bracket.limit), (Some(1_000_000.0), KneeLimit::HighestRate));
-        assert!(probes < 15);
+        assert!(probes < 25);
         let (bracket, probes) = search(0.5, 0.5, f64::INFINITY);
         assert_eq!((bracket.held, bracket.broke, bracket.limit), (None, Some(1.0), KneeLimit::Target));
         assert!(probes < 15);
@@ -198,7 +303,8 @@ mod tests {
         assert_eq!(limited.phases[0].rate_per_s.round(), 500.0);
         let Measure::Throughput(search) = &limited.measure else { panic!("{limited:?}") };
         // Random arrivals at the limit itself would be refused now and then.
-        let bracket = find(search, |rate, _| Some(if rate < 520.0 { Verdict::Held } else { Verdict::Broke }));
+        let bracket =
+            find(search, |probe| if probe.rate_per_s < 520.0 { Verdict::Held } else { Verdict::Broke }).0;
         assert_eq!((bracket.held.map(f64::round), bracket.limit), (Some(500.0), KneeLimit::HighestRate));
         let mut unlimited = scenario();
         keep_below(&mut unlimited, 1e9);
@@ -207,11 +313,8 @@ mod tests {
 
     #[test]
     fn a_stopped_search_claims_nothing() {
-        let mut left = 3;
-        let bracket = find(&SEARCH, |_, _| {
-            left -= 1;
-            (left > 0).then_some(Verdict::Held)
-        });
-        assert_eq!((bracket.held, bracket.broke), (None, None));
+        let mut searches = Searches::new(SEARCH);
+        [Verdict::Held, Verdict::Broke, Verdict::Held].into_iter().for_each(|verdict| searches.note(verdict));
+        assert_eq!((searches.median().held, searches.median().broke), (None, None));
     }
 }

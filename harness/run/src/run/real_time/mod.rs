@@ -1,15 +1,18 @@
 //! Runs on the machine's own clock.
 
 mod closed;
+mod first_commit;
 mod generator;
 mod generators;
 mod knee;
 mod machine_record;
 pub(crate) mod phases;
+mod probes;
 mod stage;
 pub(crate) mod sweep;
 
 pub use closed::ClosedStage;
+pub use first_commit::await_first_commit;
 pub use generator::GeneratorPart;
-pub use phases::await_first_commit;
+pub(crate) use probes::suit_gossip;
 pub use stage::{Load, Stage};

@@ -1,99 +1,137 @@
-//! Phases of open-loop load on one cluster, and the search for the knee behind them.
+//! Phases of open-loop load on one cluster, and after them the search for the knee on fresh ones.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use consensus_bench_data::advice::bottlenecks;
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::machine::{Side, keep_to_cores_of};
-use consensus_bench_data::plan::Where;
 use consensus_bench_data::results::{
-    CurvePoint, Knee, Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
+    Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
 };
-use consensus_bench_data::scenario::{KneeSearch, Measure, Phase, PhaseKind, Ramp, Scenario};
+use consensus_bench_data::scenario::{Measure, Phase, PhaseKind, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, OpenLoop, Pacer, PhaseRecord, Recorder, Turns, drain};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_load::spin::{SPINS_UP_TO_PER_S, Spin};
 use hdrhistogram::Histogram;
-use protocol_core::{Answers, Cluster, Command, Floors, Reply, Request};
+use protocol_core::{Cluster, Floors};
 
 use super::super::{Pair, RunError};
+use super::first_commit::await_first_commit;
 use super::generators::Generators;
-use super::knee::{self, Verdict};
+use super::knee;
 use super::machine_record::{MachineRecord, outside_stalls};
+use super::probes::{LONGEST_CALM, Probes};
 use super::stage::Stage;
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::measure::{
-    GeneratorRecord, Steadiness, conduct_of_phase, derived_metrics, disturbances,
-    disturbances_outside_stalls, interval, latency_metrics, metrics_outside_stalls, phase_metrics,
-    reads_apart, without_floors,
+    GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
+    latency_metrics, metrics_outside_stalls, phase_metrics, reads_apart, without_floors,
 };
-use crate::place::most_per_s;
+use crate::pair::Job;
+use crate::place::{is_server, most_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
 use crate::safety::{Claims, Registers};
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
-/// How long a first command is waited for before another is sent.
-const FIRST_COMMANDS_APART: Duration = Duration::from_secs(1);
-/// So many late answers are the rule: the first ones may have waited for a leader, a second apart.
-const ENOUGH_LATE: u64 = 30;
-/// How long after a first command that failed.
-const REFUSED_AGAIN_NS: u64 = 10_000_000;
 /// How often what the run takes is sampled.
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
-/// How long a system that broke down may take to answer in time again.
-const LONGEST_CALM: Duration = Duration::from_secs(10);
+/// How generator and cluster wait for the next request under a low, constant load.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Waiting {
+    Sleeps,
+    /// They spin just before it, where that takes nothing from the cluster.
+    Spins,
+}
 
-/// Rates that are probed besides those of the search, as shares of the knee: the curve below it.
-const CURVE_SHARES: [f64; 4] = [0.1, 0.25, 0.5, 0.75];
+/// A job of phases, while it runs.
+pub(crate) struct Phases<'a> {
+    pub(crate) job: &'a Job,
+    pub(crate) folder: &'a Path,
+    pub(crate) progress: &'a Progress,
+    pub(crate) waiting: Waiting,
+}
 
-/// Runs the scenario's phases, and fills the result with what came of them.
-pub(crate) fn run(
-    pair: &Pair,
-    placement: &Where,
-    folder: &Path,
-    progress: &Progress,
-    turns: Option<Box<dyn Turns + Send>>,
-    result: &mut ScenarioResult,
-) -> Result<(), RunError> {
-    let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    result.fsync = stage.fsync();
-    let hosts = stage.hosts();
-    let (mut scenario, start, progress) = (pair.scenario.clone(), pair.limits.start, progress.clone());
-    if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
-        knee::keep_below(&mut scenario, most_per_s);
-    }
-    let registers = pair.registers()?;
-    let thread = stage.cluster_thread();
-    // Who gives the turns also notices when one does not end.
-    let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
-    let generators = Generators::start(pair, placement, &**stage.cluster())?;
-    let load = stage.start_load(move |cluster| {
-        drive(cluster, &scenario, thread, registers, start, &progress, turns, generators)
-    })?;
-    let load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
-    // What a cluster without room holds may be unreadable, and there are no numbers to trust.
-    if let Some(why) = stage.cluster().refuses() {
-        return Err(RunError::Failed(why));
-    }
-    result.safety = stage.check_of_generators(load.claims.clone(), load.sent_again)?;
-    if let Some(registers) = load.book.take_registers() {
-        registers.judge(&mut result.safety);
-    }
-    let stopped = stage.replica_stopped();
-    drop(stage);
-    match stopped {
-        Some(stopped) if result.safety.violations.is_empty() => Err(stopped),
-        _ => {
-            report(pair, load, folder, result)?;
-            result.metrics.extend(hosts);
-            Ok(())
+impl Phases<'_> {
+    /// Runs the scenario's phases, then its search, and fills the result with what came of them.
+    pub(crate) fn run(
+        &self,
+        turns: Option<Box<dyn Turns + Send>>,
+        result: &mut ScenarioResult,
+    ) -> Result<(), RunError> {
+        let pair = &self.job.pair;
+        let mut scenario = pair.scenario.clone();
+        if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
+            knee::keep_below(&mut scenario, most_per_s);
         }
+        let mut load = self.on_fresh_cluster(&scenario, turns, None, result)?;
+        if let Measure::Throughput(search) = scenario.measure {
+            scenario.phases.retain(|phase| phase.kind == PhaseKind::WarmUp);
+            load.probes = Some(Probes::new(search));
+        }
+        while load.probes.as_ref().and_then(Probes::next).is_some()
+            && result.safety.violations.is_empty()
+            && !interrupt::requested()
+        {
+            load.probes = self.on_fresh_cluster(&scenario, None, load.probes.take(), result)?.probes;
+        }
+        report(pair, load, self.folder, result)
+    }
+
+    /// Launches a cluster, gives it the phases and then the probes, and adds its safety check to the result.
+    fn on_fresh_cluster(
+        &self,
+        scenario: &Scenario,
+        turns: Option<Box<dyn Turns + Send>>,
+        probes: Option<Probes>,
+        result: &mut ScenarioResult,
+    ) -> Result<LoadRecord, RunError> {
+        let Job { pair, placement, .. } = self.job;
+        let stage = Stage::launch(pair, &pair.scenario, self.folder)?;
+        result.fsync = result.fsync.or(stage.fsync());
+        let hosts = stage.hosts();
+        // Who gives the turns also notices when one does not end.
+        let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
+        let is_here =
+            !is_server(&*pair.protocol) && placement.place.is_none() && placement.generators.is_none();
+        // Samples of the cores that a run takes would include the spinning.
+        let spins = self.waiting == Waiting::Spins && is_here && !is_sampled(scenario);
+        let spins = spins && scenario.phases.iter().any(is_low_and_constant);
+        let driver = Driver {
+            scenario: scenario.clone(),
+            cluster_thread: stage.cluster_thread(),
+            registers: pair.registers()?,
+            start_limit: pair.limits.start,
+            progress: self.progress.clone(),
+            turns,
+            generators: Generators::start(pair, placement, &**stage.cluster())?,
+            spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
+            probes,
+        };
+        let load = stage.start_load(move |cluster| drive(cluster, driver))?;
+        let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
+        // What a cluster without room holds may be unreadable, and there are no numbers to trust.
+        if let Some(why) = stage.cluster().refuses() {
+            return Err(RunError::Failed(why));
+        }
+        let mut safety = stage.check_of_generators(load.claims.clone(), load.sent_again)?;
+        if let Some(registers) = load.book.take_registers() {
+            registers.judge(&mut safety);
+        }
+        match load.probes {
+            // An interrupted check says nothing against the clusters before.
+            Some(_) if !safety.checked && interrupt::requested() => {}
+            Some(_) => result.safety.include(safety),
+            None => result.safety = safety,
+        }
+        load.hosts = hosts;
+        stage.replica_stopped().filter(|_| result.safety.violations.is_empty()).map_or(Ok(load), Err)
     }
 }
 
@@ -103,7 +141,8 @@ pub(crate) fn limit(pair: &Pair) -> Duration {
     let planned: f64 = pair.scenario.phases.iter().map(|phase| phase.duration_s).sum();
     let search = match &pair.scenario.measure {
         Measure::Throughput(search) => {
-            2.0 * search.longest_s(pair.scenario.timeout().as_secs_f64() + LONGEST_CALM.as_secs_f64())
+            let after_probe_s = (pair.scenario.timeout() + LONGEST_CALM).as_secs_f64();
+            2.0 * knee::SEARCHES as f64 * search.longest_s(after_probe_s)
         }
         _ => 0.0,
     };
@@ -121,7 +160,9 @@ struct LoadRecord {
     /// Of the generators.
     metrics: Vec<Metric>,
     phases: Vec<DrivenPhase>,
-    knee: Option<(Knee, Vec<CurvePoint>)>,
+    probes: Option<Probes>,
+    /// What the hosts of the cluster were like.
+    hosts: Vec<Metric>,
     /// What the run took from the machine; empty when it was not sampled.
     samples: Vec<ResourceSample>,
 }
@@ -135,23 +176,34 @@ struct DrivenPhase {
     generators: Vec<GeneratorRecord>,
     /// Response times of reads in each of its blocks; none where nothing reads.
     reads: Vec<Histogram<u64>>,
+    /// The CPU time that was spent spinning, where threads did.
+    spun_ns: Option<u64>,
 }
 
-/// Everything that the load does, on its own thread.
-#[allow(clippy::too_many_arguments, reason = "each is handed to the thread")]
-fn drive(
-    cluster: &Arc<dyn Cluster>,
-    scenario: &Scenario,
+/// What the load's thread is handed.
+struct Driver {
+    scenario: Scenario,
     cluster_thread: Option<i32>,
     registers: Option<Registers>,
     start_limit: Duration,
-    progress: &Progress,
-    mut turns: Option<Box<dyn Turns + Send>>,
-    mut generators: Generators,
-) -> Result<LoadRecord, RunError> {
+    progress: Progress,
+    turns: Option<Box<dyn Turns + Send>>,
+    generators: Generators,
+    spin: Option<Arc<Spin>>,
+    probes: Option<Probes>,
+}
+
+/// Everything that the load does, on its own thread.
+fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunError> {
+    let Driver {
+        cluster_thread, registers, start_limit, mut turns, mut generators, spin, mut probes, ..
+    } = driver;
+    let (scenario, progress) = (&driver.scenario, &driver.progress);
     let pacer = Pacer::start();
     // Before this thread keeps to its core: the other threads would inherit that.
-    let sampler = sampler(cluster, scenario, pacer.epoch())?;
+    let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
+    let sampler =
+        (is_sampled(scenario) && probes.is_none()).then(sample).transpose().map_err(HostError::Thread)?;
     let watch = StallWatch::start(&pacer, cluster_thread);
     keep_to_cores_of(Side::Generator);
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
@@ -182,7 +234,12 @@ fn drive(
             MachineRecord::begin(watch);
         }
         let turns = turns.as_deref_mut().map(|turns| turns as &mut dyn Turns);
-        let record = generators.run_phase(&pacer, &load(index as u64), phase, turns)?;
+        let spin = spin.clone().filter(|_| is_low_and_constant(phase));
+        let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
+        let spun_before = spun_so_far();
+        let record =
+            generators.run_phase(&pacer.spinning(spin.clone()), &load(index as u64), phase, turns)?;
+        let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
         let windows = record.intervals.len() + usize::from(record.tail.is_some());
         let machine = watch.as_ref().map(|watch| MachineRecord::of(watch, &pacer, &book, windows));
         let machine = generators.all_machines(machine);
@@ -190,7 +247,7 @@ fn drive(
         // What ended before the phase is not counted.
         let reads = reads.split_off(reads.len().saturating_sub(windows));
         let generators = generators.take_records();
-        phases.push(DrivenPhase { kind: phase.kind, record, machine, generators, reads });
+        phases.push(DrivenPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
     }
     drain(&pacer, &book);
     if let Some(last) = phases.last_mut().filter(|last| last.record.tail.is_none()) {
@@ -202,165 +259,32 @@ fn drive(
         }
     }
     drop(watch);
-    let knee = match &scenario.measure {
-        Measure::Throughput(search) => {
-            let first_seed = scenario.phases.len() as u64;
-            Some(find_knee(&pacer, scenario, search, &mut generators, |probe| load(first_seed + probe))?)
-        }
-        _ => None,
-    };
+    if let Some(probes) = &mut probes {
+        let first_seed = scenario.phases.len() as u64;
+        probes.run(&pacer, scenario, &mut generators, |probe| load(first_seed + probe))?;
+    }
     let own = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
     let (claims, sent_again) = generators.claims(own)?;
     let samples = sampler.map(Sampler::stop).unwrap_or_default();
-    Ok(LoadRecord { book, claims, sent_again, metrics: generators.metrics(), phases, knee, samples })
+    Ok(LoadRecord {
+        book,
+        claims,
+        sent_again,
+        metrics: generators.metrics(),
+        phases,
+        probes,
+        hosts: Vec::new(),
+        samples,
+    })
 }
 
-/// Samples what the run takes, where that is what the scenario is about: it costs little, but under a
-/// low load not little in comparison.
-fn sampler(
-    cluster: &Arc<dyn Cluster>,
-    scenario: &Scenario,
-    epoch: Instant,
-) -> Result<Option<Sampler>, RunError> {
-    if !matches!(scenario.measure, Measure::Resources | Measure::Throughput(_)) {
-        return Ok(None);
-    }
-    Ok(Some(Sampler::of_cluster(epoch, SAMPLE_EVERY, cluster.clone()).map_err(HostError::Thread)?))
+fn is_low_and_constant(phase: &Phase) -> bool {
+    phase.ramp.is_none() && phase.rate_per_s <= SPINS_UP_TO_PER_S
 }
 
-/// Sends one command after the other until one is acknowledged: then there is a leader. Gossip may lose the
-/// first permanently, so none is waited for to the end.
-pub fn await_first_commit(
-    pacer: &Pacer,
-    cluster: &Arc<dyn Cluster>,
-    book: &Arc<Book>,
-    payload: &[u8],
-    limit: Duration,
-) -> Result<(), RunError> {
-    let deadline = Instant::now() + limit;
-    while Instant::now() < deadline && !interrupt::requested() {
-        if let Some(why) = cluster.refuses() {
-            return Err(RunError::Failed(why));
-        }
-        let now = pacer.now_ns();
-        if let Some(id) = book.send(now, now) {
-            let answers: Arc<dyn Answers> = book.clone();
-            let command = Command::new(id, payload);
-            cluster.submit(Request::new(command, Instant::now(), deadline, Reply::new(id, answers)));
-        }
-        let next = deadline.min(Instant::now() + FIRST_COMMANDS_APART);
-        while book.open() > 0 && book.counts().1 == 0 && Instant::now() < next {
-            pacer.sleep_until(pacer.now_ns() + 200_000);
-        }
-        if book.counts().1 > 0 {
-            return Ok(());
-        }
-        if book.late() >= ENOUGH_LATE {
-            let timeout = book.timeout();
-            return Err(RunError::Failed(format!(
-                "commands are acknowledged, but none within the time-out of {timeout:?}: give the scenario a longer `timeout_ms`"
-            )));
-        }
-        // One that was refused at once is not sent again as fast as it goes.
-        pacer.sleep_until(pacer.now_ns() + REFUSED_AGAIN_NS);
-    }
-    Err(RunError::NoFirstCommit(limit))
-}
-
-/// Searches for the knee, and draws the curve below it.
-fn find_knee<'a>(
-    pacer: &Pacer,
-    scenario: &Scenario,
-    search: &KneeSearch,
-    generators: &mut Generators,
-    load: impl Fn(u64) -> OpenLoop<'a>,
-) -> Result<(Knee, Vec<CurvePoint>), RunError> {
-    let mut curve: Vec<CurvePoint> = Vec::new();
-    let mut failure = None;
-    let mut probe = |rate: f64, confirming: bool| {
-        if interrupt::requested() || failure.is_some() {
-            return None;
-        }
-        let load = load(curve.len() as u64);
-        if load.cluster.refuses().is_some() {
-            return None;
-        }
-        let duration_s = if confirming { search.confirm_s } else { search.probe_s };
-        // In one piece: parts of a probe are not reported, and each would end a little late.
-        let whole = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
-        let phase =
-            Phase { kind: PhaseKind::Stress, duration_s, requests: None, rate_per_s: rate, ramp: whole };
-        let mut record = match generators.run_phase(pacer, &load, &phase, None) {
-            Ok(record) => record,
-            Err(error) => {
-                failure = Some(error);
-                return None;
-            }
-        };
-        if record.tail.is_none() {
-            // The next probe must find the system idle.
-            drain(pacer, load.book);
-            record.tail = Some(load.book.turn(Recorder::new(load.timeout)));
-        }
-        let point = probe_point(&record, rate, confirming, scenario);
-        curve.push(point);
-        if !point.held {
-            await_calm(pacer, &load, scenario);
-        }
-        Some(match point {
-            CurvePoint { generator_kept_up: false, .. } => Verdict::NotSent,
-            CurvePoint { held: true, .. } => Verdict::Held,
-            _ => Verdict::Broke,
-        })
-    };
-    let bracket = knee::find(search, &mut probe);
-    if let Some(held) = bracket.held {
-        for share in CURVE_SHARES {
-            probe((held * share).max(1.0), false);
-        }
-    }
-    if let Some(failure) = failure {
-        return Err(failure);
-    }
-    curve.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
-    let knee = Knee {
-        target_p99_ms: scenario.target.response_p99_ms,
-        target_success: scenario.target.success,
-        sustainable_per_s: bracket.held,
-        broke_at_per_s: bracket.broke,
-        limit: bracket.limit,
-    };
-    Ok((knee, curve))
-}
-
-/// Waits until a request is answered in time again, though not for ever: some systems go on with what nobody waits for
-/// any more, and the next probe would get the blame.
-fn await_calm(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
-    let (deadline, in_time) = (Instant::now() + LONGEST_CALM, scenario.target.response_p99_ms / 1e3);
-    while Instant::now() < deadline && !interrupt::requested() {
-        let (asked, left) = (Instant::now(), deadline.saturating_duration_since(Instant::now()));
-        let answered = await_first_commit(pacer, load.cluster, load.book, load.payload, left);
-        drain(pacer, load.book);
-        // Of these requests nothing is reported.
-        load.book.turn(Recorder::new(load.timeout));
-        if answered.is_ok() && asked.elapsed().as_secs_f64() <= in_time {
-            break;
-        }
-    }
-}
-
-fn probe_point(record: &PhaseRecord, rate: f64, confirming: bool, scenario: &Scenario) -> CurvePoint {
-    let steadiness = Steadiness::of(record);
-    CurvePoint {
-        offered_per_s: rate,
-        achieved_per_s: steadiness.achieved_per_s,
-        success: steadiness.success_within,
-        p50_ns: steadiness.p50_ns,
-        p99_ns: steadiness.p99_ns,
-        held: scenario.target.holds(steadiness.p99_ns, steadiness.success_within),
-        generator_kept_up: steadiness.generator_kept_up,
-        confirming,
-    }
+/// Whether what the run takes is sampled. That costs little, but under a low load not little in comparison.
+fn is_sampled(scenario: &Scenario) -> bool {
+    matches!(scenario.measure, Measure::Resources | Measure::Throughput(_))
 }
 
 fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
@@ -373,7 +297,9 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
     let scenario = &pair.scenario;
     let floors = (pair.protocol.descriptor().floors)(scenario.replicas);
     let measured = scenario.measured_phase();
-    for (index, DrivenPhase { kind, record, machine, generators, reads }) in load.phases.iter().enumerate() {
+    for (index, DrivenPhase { kind, record, machine, generators, reads, spun_ns }) in
+        load.phases.iter().enumerate()
+    {
         let delays = machine.as_ref().map(|machine| &machine.delays);
         let mut phase = phase_result(*kind, record, floors, scenario);
         if let Some(MachineRecord { outside_stalls, delays, periods }) = machine {
@@ -405,11 +331,19 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
             }
             result.metrics.extend(generators.iter().flat_map(|one| one.metrics(scenario.seed)));
             result.metrics.extend(load.metrics.clone());
+            let sent = record.lateness.len();
+            let spun = spun_ns.map(|ns| ns as f64 / sent.max(1) as f64);
+            result.metrics.extend(spun.map(|ns| Metric::measured("spin_cpu_ns_per_request", ns, None, sent)));
             result.conduct = conduct_of_phase(record, scenario, &floors, pair.timing());
             result.resources = resource_use(scenario, record, &load.samples, &mut result.metrics);
         }
     }
-    derived_metrics(scenario, load.knee, result);
+    derived_metrics(scenario, load.probes.as_ref().map(|probes| probes.knee(scenario.target)), result);
+    let highest_rate = result.metrics.iter_mut().find(|metric| metric.name == "sustainable_per_s");
+    if let Some((probes, highest_rate)) = load.probes.zip(highest_rate) {
+        probes.set_range(highest_rate);
+    }
+    result.metrics.extend(load.hosts);
     let found = bottlenecks(result, Some(&pair.protocol.descriptor()));
     if let Some(resources) = &mut result.resources {
         resources.bottlenecks = found;

@@ -1,0 +1,61 @@
+//! The benchmark's own settings. A number that changes when one of them is doubled is not the system's alone.
+
+use clap::ValueEnum;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A setting of the benchmark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Knob {
+    /// How long faults last
+    FaultLength,
+    /// The requests per second that are offered
+    Rate,
+    /// How long a client waits for an answer
+    Timeout,
+    /// How long the cluster is measured
+    Duration,
+    /// How much is written to a log between two compactions
+    Compaction,
+}
+
+/// Between a metric's name and the knob's.
+const WITH_DOUBLE: &str = "_with_double_";
+
+impl Knob {
+    /// All knobs.
+    pub const ALL: [Knob; 5] =
+        [Knob::FaultLength, Knob::Rate, Knob::Timeout, Knob::Duration, Knob::Compaction];
+
+    /// The knob in a sentence.
+    pub fn in_words(self) -> &'static str {
+        match self {
+            Knob::FaultLength => "the fault's length",
+            Knob::Rate => "the offered rate",
+            Knob::Timeout => "the client's time-out",
+            Knob::Duration => "the run's duration",
+            Knob::Compaction => "the compaction interval",
+        }
+    }
+
+    /// The name of a metric as it was measured with this knob doubled: `response_ns_p50_with_double_rate`. A row has it
+    /// where the value differed.
+    pub fn name_of(self, metric: &str) -> String {
+        let knob = match self {
+            Knob::FaultLength => "fault_length",
+            Knob::Rate => "rate",
+            Knob::Timeout => "timeout",
+            Knob::Duration => "duration",
+            Knob::Compaction => "compaction",
+        };
+        format!("{metric}{WITH_DOUBLE}{knob}")
+    }
+
+    /// The metric and the knob in a name that [`name_of`](Knob::name_of) made.
+    pub fn in_name(name: &str) -> Option<(&str, Knob)> {
+        let (metric, _) = name.rsplit_once(WITH_DOUBLE)?;
+        Some((metric, Knob::ALL.into_iter().find(|knob| knob.name_of(metric) == name)?))
+    }
+}

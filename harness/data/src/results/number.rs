@@ -1,0 +1,276 @@
+//! What a number is: measured, a range, a bound, or absent. Tables, pages, rankings, verdicts, exports and receipts take
+//! their numbers from here.
+//!
+//! The kind follows from what a row stores (cycles, samples, time-outs), so results of earlier versions get theirs too.
+
+mod faults;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use consensus_bench_load::quantity::{self, NOTHING};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Class, KneeLimit, Knob, Metric, OF, OUTSIDE_STALLS, ScenarioResult};
+use crate::scenario::Measure;
+use crate::scenario::plan::{Clock, EventLoad};
+
+/// A percentile above the median needs this many samples beyond it.
+pub const FEWEST_BEYOND: f64 = 15.0;
+/// An open loop with this success ratio committed all that it was offered.
+const ALL_OFFERED: f64 = 0.99;
+/// Metrics whose bounds are two observations with the true value between them.
+const BRACKETED: [&str; 5] =
+    ["breaking_point_per_s", "recovery_ns", "host_round_trip_ns", "host_bandwidth_per_s", "host_flush_ns"];
+/// What stands behind a number that changed when a setting of the benchmark was doubled.
+pub const FOLLOWS_MARK: &str = "‡";
+
+/// What kind of statement a number is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum NumberKind {
+    /// Counted, and equal in every repetition.
+    Exact,
+    /// An estimate. Its bounds, where it has any, are a 95 % interval.
+    Measured,
+    /// The median of too few repetitions for a 95 % interval, or of seeds. Its bounds are the lowest and the highest.
+    Range,
+    /// A limit of the benchmark ended the observation, so the true value is this or more.
+    AtLeast,
+    /// The measurement can't distinguish the true value from zero; it is less than this.
+    BelowResolution,
+    /// There is no number.
+    Absent,
+}
+
+impl NumberKind {
+    /// The name in files.
+    pub fn name(self) -> &'static str {
+        match self {
+            NumberKind::Exact => "exact",
+            NumberKind::Measured => "measured",
+            NumberKind::Range => "range",
+            NumberKind::AtLeast => "at_least",
+            NumberKind::BelowResolution => "below_resolution",
+            NumberKind::Absent => "absent",
+        }
+    }
+
+    /// Whether it states a value, and not only a bound or nothing.
+    pub fn is_value(self) -> bool {
+        matches!(self, NumberKind::Exact | NumberKind::Measured | NumberKind::Range)
+    }
+}
+
+/// A metric as it may be shown and judged.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Number {
+    /// What kind of statement it is.
+    pub kind: NumberKind,
+    /// The value and its bounds. The value of a bound is the bound.
+    pub metric: Metric,
+    /// Why it is a bound or absent.
+    pub reason: Option<&'static str>,
+    /// The settings of the benchmark that changed it when they were doubled.
+    pub follows: Vec<Knob>,
+}
+
+impl Number {
+    /// A metric without the row that it belongs to: no limit of the run is known.
+    pub fn of(metric: &Metric) -> Number {
+        let number = Number::plain(metric);
+        let name = base_name(&metric.name);
+        match samples_beyond(name, metric.n as f64) {
+            _ if !metric.value.is_finite() => number.absent("it is not a finite number"),
+            _ if metric.class == Class::Exact => number,
+            // Other tools do not always say how many samples they had.
+            Some(beyond) if metric.n > 1 && beyond < FEWEST_BEYOND => number.absent(TOO_FEW),
+            _ if BRACKETED.contains(&name) => Number { kind: NumberKind::Range, ..number },
+            _ => number,
+        }
+    }
+
+    fn plain(metric: &Metric) -> Number {
+        let kind = if metric.class == Class::Exact { NumberKind::Exact } else { NumberKind::Measured };
+        Number { kind, metric: metric.clone(), reason: None, follows: Vec::new() }
+    }
+
+    fn bound(self, kind: NumberKind, value: f64, reason: &'static str) -> Number {
+        let metric = Metric { value, lower: None, upper: None, ..self.metric };
+        Number { kind, metric, reason: Some(reason), ..self }
+    }
+
+    fn absent(self, reason: &'static str) -> Number {
+        let value = self.metric.value;
+        self.bound(NumberKind::Absent, value, reason)
+    }
+
+    /// The 95 % interval, where there is one.
+    pub fn interval(&self) -> Option<(f64, f64)> {
+        self.metric.lower.zip(self.metric.upper).filter(|_| self.kind == NumberKind::Measured)
+    }
+
+    /// Between which values the true one lies, as far as it is known. A value without bounds stands for itself.
+    pub fn ends(&self) -> (f64, f64) {
+        let Metric { value, lower, upper, .. } = self.metric;
+        match (self.kind, lower) {
+            (NumberKind::AtLeast, _) => (value, f64::INFINITY),
+            (NumberKind::BelowResolution, _) => (0.0, value),
+            (NumberKind::Absent, _) => (f64::NEG_INFINITY, f64::INFINITY),
+            (_, Some(lower)) => (lower, upper.unwrap_or(f64::INFINITY)),
+            (_, None) => (value, value),
+        }
+    }
+
+    /// Why it can't be ranked or compared as the system's own value; none when it can.
+    pub fn doubt(&self) -> Option<String> {
+        let knobs = Vec::from_iter(self.follows.iter().map(|knob| knob.in_words()));
+        match self.reason {
+            Some(reason) if self.kind == NumberKind::Absent => Some(reason.into()),
+            Some(reason) => Some(format!("{}: {reason}", self.value_text())),
+            None => (!knobs.is_empty()).then(|| format!("it follows {}", knobs.join(" and "))),
+        }
+    }
+
+    /// The value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
+    pub fn value_text(&self) -> String {
+        let Metric { name, value, unit, .. } = &self.metric;
+        let value = quantity::of_metric(base_name(name), *value, unit);
+        match self.kind {
+            NumberKind::Absent => NOTHING.into(),
+            NumberKind::AtLeast => format!("≥ {value}"),
+            NumberKind::BelowResolution => format!("< {value}"),
+            _ if self.follows.is_empty() => value,
+            _ => format!("{value} {FOLLOWS_MARK}"),
+        }
+    }
+
+    /// What stands behind the value: `[356, 546]` for a 95 % interval, `(356 to 546, n=3)` for a range. None without
+    /// bounds, and where they round to the value.
+    pub fn bounds_text(&self) -> Option<String> {
+        let Metric { name, value, lower, upper, unit, n, class, .. } = &self.metric;
+        let is_range = self.kind == NumberKind::Range;
+        let Some(lower) = *lower else { return (is_range && *n == 1).then(|| "(n=1)".into()) };
+        let ends = [lower, upper.unwrap_or(f64::INFINITY)];
+        match quantity::ends(base_name(name), *value, ends, unit) {
+            Some([lower, upper]) if !is_range => Some(format!("[{lower}, {upper}]")),
+            Some([lower, upper]) if *n > 1 => Some(format!("({lower} to {upper}, n={n})")),
+            Some([lower, upper]) => Some(format!("({lower} to {upper})")),
+            None => (is_range && *class != Class::Exact).then(|| format!("(n={n})")),
+        }
+    }
+
+    /// Value and bounds with a separator between them, such as a line break.
+    pub fn text_with(&self, separator: &str) -> String {
+        let bounds = self.bounds_text().map(|bounds| format!("{separator}{bounds}"));
+        self.value_text() + &bounds.unwrap_or_default()
+    }
+}
+
+impl fmt::Display for Number {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.text_with(" "))
+    }
+}
+
+const TOO_FEW: &str = "fewer than 15 samples lie beyond this percentile";
+
+/// A metric's name without the generator or host that it belongs to.
+fn base_name(name: &str) -> &str {
+    let name = name.split(OF).next().unwrap_or(name);
+    name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
+}
+
+/// How many of the samples lie beyond the percentile that a name ends in; none for the median and for other metrics.
+fn samples_beyond(name: &str, samples: f64) -> Option<f64> {
+    let (_, digits) = name.rsplit_once("_ns_p")?;
+    let (percentile, whole) = (f64::from(digits.parse::<u32>().ok()?), 10f64.powi(digits.len() as i32));
+    (percentile > whole / 2.0).then(|| samples * (whole - percentile) / whole)
+}
+
+impl ScenarioResult {
+    /// The [headline](ScenarioResult::headline) metric of this name, with what kind of number it is.
+    pub fn number(&self, name: &str) -> Option<Number> {
+        self.headline(name).map(|metric| self.number_of(metric))
+    }
+
+    /// One of its metrics, or of its phases', with what kind of number it is.
+    pub fn number_of(&self, metric: &Metric) -> Number {
+        let mut of_fault = self.faults.iter().filter_map(|fault| {
+            fault.number(metric.name.strip_prefix(fault.fault.as_str())?.strip_prefix('_')?)
+        });
+        let mut number = of_fault.next().unwrap_or_else(|| self.limited_by_load(metric));
+        number.metric.name.clone_from(&metric.name);
+        let (name, timeout_ns) = (base_name(&metric.name), self.scenario.timeout_ms * 1e6);
+        // Histograms keep three digits.
+        let timed_out = name.contains("response_ns_p") && metric.value >= 0.999 * timeout_ns;
+        if timed_out && number.kind.is_value() && !matches!(self.scenario.measure, Measure::Exact(_)) {
+            number = number.bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
+        }
+        if let Some(load) = EventLoad::of(&self.scenario.measure).filter(|load| load.clock == Clock::Real) {
+            let samples = load.rate_per_s * load.before_s * metric.n as f64;
+            if name.ends_with("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
+                number = number.absent(TOO_FEW);
+            }
+        }
+        if number.kind.is_value() {
+            let follows = |knob: &Knob| self.metric(&knob.name_of(name)).is_some();
+            number.follows = Knob::ALL.into_iter().filter(follows).collect();
+        }
+        number
+    }
+
+    /// Whether the metric of this name changed when a knob was doubled.
+    pub fn follows_a_knob(&self, name: &str) -> bool {
+        Knob::ALL.iter().any(|knob| self.metric(&knob.name_of(name)).is_some())
+    }
+
+    /// What the load or the search for the highest rate leaves open about a metric.
+    fn limited_by_load(&self, metric: &Metric) -> Number {
+        let mut number = Number::of(metric);
+        let knee = self.throughput.as_ref().map(|throughput| throughput.knee);
+        let success = || self.metric("success_ratio").map_or(0.0, |success| success.value);
+        let reason = match (metric.name.as_str(), knee) {
+            ("sustainable_per_s", Some(knee)) => match knee.limit {
+                KneeLimit::Generator => "the generator could not send faster",
+                KneeLimit::HighestRate => "the search was not allowed to go higher",
+                KneeLimit::Target => {
+                    if metric.lower.is_none() {
+                        (number.metric.lower, number.metric.upper) =
+                            (knee.sustainable_per_s, knee.broke_at_per_s);
+                    }
+                    return Number { kind: NumberKind::Range, ..number };
+                }
+            },
+            ("throughput_per_s" | "maximum_per_s" | "optimal_per_s", _) if self.kept_up(success()) => {
+                "the cluster committed all that it was offered"
+            }
+            _ => return number,
+        };
+        number.bound(NumberKind::AtLeast, metric.value, reason)
+    }
+
+    /// Whether the measured phase of an open loop ended without a backlog or failures.
+    fn kept_up(&self, success: f64) -> bool {
+        let phase = self.scenario.measured_phase().and_then(|index| self.phases.get(index));
+        let intervals = phase.map_or(&[][..], |phase| &phase.intervals);
+        let (sent, succeeded) =
+            intervals.iter().fold((0, 0), |sum, one| (sum.0 + one.sent, sum.1 + one.succeeded));
+        sent > 0 && success >= ALL_OFFERED && succeeded as f64 >= ALL_OFFERED * sent as f64
+    }
+
+    /// The share of the median response time that requests waited before the protocol took them up, where that is most of
+    /// it and they waited behind other requests. Such a response time follows the offered rate.
+    pub fn queueing_share(&self) -> Option<f64> {
+        let value = |name: &str| Some(self.metric(name)?.value);
+        let response = value("response_ns_p50")?;
+        let waiting = (response - value("service_ns_p50")?).max(0.0) + value("submission_ns_p50")?;
+        // Little's law.
+        let requests_waiting = value("throughput_per_s")? * waiting / 1e9;
+        Some((waiting / response).min(1.0)).filter(|share| *share > 0.5 && requests_waiting >= 1.0)
+    }
+}

@@ -1,0 +1,93 @@
+//! What the numbers of a fault are. The benchmark ends every fault, and sends requests with gaps between them, so an
+//! outage can only be measured between these two limits.
+
+use consensus_bench_stats::FEWEST_FOR_MEDIAN;
+
+use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW};
+use crate::results::{Class, FaultCycle, FaultResult, Metric};
+
+/// An outage has to leave out this many requests in a row. Fewer are a client that changes its replica.
+const GAPS: f64 = 10.0;
+/// It also has to be this many times as long as the longest gap before the fault, which was watched for a shorter time.
+const TIMES_THE_CALM_GAP: f64 = 3.0;
+/// A cluster without a majority has stood still throughout when its outage is this share of the fault.
+const THROUGHOUT: f64 = 0.9;
+
+const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended";
+const NO_OUTAGE: &str = "gaps between commits are as long without a fault";
+
+impl FaultResult {
+    /// One of its metrics, with what kind of number it is. [`ScenarioResult::number`](crate::results::ScenarioResult::number)
+    /// also knows the client's time-out.
+    pub fn number(&self, name: &str) -> Option<Number> {
+        let metric = self.metric(name)?;
+        let number = self.over_cycles(metric);
+        let is_outage = name.contains("unavailability_ns");
+        let ends_with_outage = ["first_commit_ns", "recovered_ns", "response_ns_p99_during"];
+        let ends_with_outage = self.tolerated && ends_with_outage.iter().any(|one| name.starts_with(one));
+        let Some(first) = self.cycles.first() else { return Some(number) };
+        if name == "response_ns_p99_during" && metric.class != Class::Exact && !self.is_procedure() {
+            let samples = first.rate_before_per_s * first.fault_ns as f64 / 1e9 * metric.n as f64;
+            if samples / 100.0 < FEWEST_BEYOND {
+                return Some(number.absent(TOO_FEW));
+            }
+        }
+        let resolution = self.resolution_ns();
+        Some(match self.unrecovered_ns().filter(|_| is_outage || ends_with_outage) {
+            Some(lasted) if metric.value >= THROUGHOUT * lasted => {
+                number.bound(NumberKind::AtLeast, metric.value.min(lasted), NOT_RECOVERED)
+            }
+            _ if is_outage && metric.value < resolution => {
+                number.bound(NumberKind::BelowResolution, resolution, NO_OUTAGE)
+            }
+            // The end of the range is the fault's, and not the cluster's.
+            Some(lasted) if number.metric.upper.is_some_and(|upper| upper >= THROUGHOUT * lasted) => {
+                Number { metric: Metric { upper: None, ..number.metric }, ..number }
+            }
+            _ => number,
+        })
+    }
+
+    fn metric(&self, name: &str) -> Option<&Metric> {
+        self.metrics.iter().find(|metric| metric.name == name)
+    }
+
+    /// A procedure ends by itself, and not when the benchmark ends it.
+    fn is_procedure(&self) -> bool {
+        self.metric("changed_ns").is_some()
+    }
+
+    /// A median over cycles has a 95 % interval, or a range where there are few cycles or where they are seeds.
+    fn over_cycles(&self, metric: &Metric) -> Number {
+        let mut number = Number::plain(metric);
+        let end = |ending: &str| self.metric(&format!("{}{ending}", metric.name)).map(|end| end.value);
+        if let (Class::Exact, Some(lowest), Some(highest)) = (metric.class, end("_min"), end("_max")) {
+            (number.kind, number.metric.lower, number.metric.upper) =
+                (NumberKind::Range, Some(lowest), Some(highest));
+        } else if metric.class != Class::Exact
+            && metric.unit == "ns"
+            && (metric.n as usize) < FEWEST_FOR_MEDIAN
+        {
+            number.kind = NumberKind::Range;
+        }
+        number
+    }
+
+    /// The shortest fault of those from which the cluster did not recover while they lasted.
+    fn unrecovered_ns(&self) -> Option<f64> {
+        let lasted_throughout = |cycle: &&FaultCycle| match self.tolerated {
+            true => cycle.first_commit_ns.unwrap_or(u64::MAX).max(cycle.unavailability_ns) >= cycle.fault_ns,
+            false => cycle.unavailability_ns as f64 >= THROUGHOUT * cycle.fault_ns as f64,
+        };
+        let faults = self.cycles.iter().filter(|_| !self.is_procedure());
+        faults.filter(lasted_throughout).map(|cycle| cycle.fault_ns).min().map(|ns| ns as f64)
+    }
+
+    /// The shortest outage that can be distinguished from none.
+    fn resolution_ns(&self) -> f64 {
+        let rates = self.cycles.iter().map(|cycle| cycle.rate_before_per_s);
+        let of_load = GAPS * 1e9 / rates.fold(0.0, f64::max);
+        let calm_gap = self.metric("gap_before_ns").map_or(0.0, |gap| gap.value);
+        if of_load.is_finite() { of_load.max(TIMES_THE_CALM_GAP * calm_gap) } else { 0.0 }
+    }
+}

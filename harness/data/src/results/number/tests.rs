@@ -1,0 +1,132 @@
+use std::path::Path;
+
+use super::*;
+use crate::files;
+use crate::results::{FaultCycle, FaultResult};
+use crate::threshold::{Kept, kept};
+
+const MS: u64 = 1_000_000;
+
+fn row() -> ScenarioResult {
+    let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+    row.disturbed.clear();
+    row
+}
+
+/// A fault of 2.5 s under 1,000 requests/s, with these outages in ascending order.
+fn fault(outages_ms: &[u64]) -> FaultResult {
+    let cycle = |outage: &u64| FaultCycle {
+        replicas: vec![0],
+        fault_ns: 2_500 * MS,
+        rate_before_per_s: 1_000.0,
+        unavailability_ns: outage * MS,
+        first_commit_ns: Some(outage * MS),
+        recovered_ns: None,
+        backlog_drain_ns: None,
+        p99_before_ns: MS,
+        p99_during_ns: MS,
+        failed: 0,
+        acknowledged_during: 0,
+        views: 0,
+        seed: None,
+        caught_up_ns: None,
+        timeline: None,
+    };
+    let (count, at) = (outages_ms.len(), |index: usize| (outages_ms[index] * MS) as f64);
+    let bounds = (count > 1).then(|| (at(0), at(count - 1)));
+    FaultResult {
+        metrics: vec![Metric::measured("unavailability_ns", at(count / 2), bounds, count as u64)],
+        cycles: outages_ms.iter().map(cycle).collect(),
+        ..FaultResult::empty("cut_leader".into(), true)
+    }
+}
+
+fn outage(fault: &FaultResult) -> String {
+    fault.number("unavailability_ns").unwrap().to_string()
+}
+
+#[test]
+fn an_outage_is_measured_only_between_the_gaps_of_the_load_and_the_end_of_the_fault() {
+    for (outages_ms, expected) in [
+        (&[356, 400, 420, 451, 500, 520, 546][..], "451 ms [356, 546]"),
+        (&[356, 451, 546], "451 ms (356 to 546, n=3)"),
+        (&[451], "451 ms (n=1)"),
+        (&[356, 451, 2_520], "451 ms (356 to ∞, n=3)"),
+        (&[451, 2_510, 2_520], "≥ 2.50 s"),
+        (&[1, 3, 3], "< 10.0 ms"),
+    ] {
+        assert_eq!(outage(&fault(outages_ms)), expected);
+    }
+}
+
+#[test]
+fn gaps_before_the_fault_raise_the_resolution() {
+    let mut noisy = fault(&[20, 25, 40]);
+    assert_eq!(outage(&noisy), "25.0 ms (20.0 to 40.0, n=3)");
+    noisy.metrics.push(Metric::measured("gap_before_ns", 12e6, None, 3));
+    assert_eq!(outage(&noisy), "< 36.0 ms");
+}
+
+#[test]
+fn a_procedure_is_not_cut_short_by_the_benchmark() {
+    let mut change = fault(&[2_500; 3]);
+    change.metrics.push(Metric::measured("changed_ns", 2.5e9, None, 3));
+    assert_eq!(outage(&change), "2.50 s (n=3)");
+}
+
+#[test]
+fn a_row_knows_the_faults_of_its_metrics() {
+    let mut row = row();
+    row.faults = vec![fault(&[2_510; 3])];
+    row.metrics =
+        vec![Metric { name: "cut_leader_unavailability_ns".into(), ..row.faults[0].metrics[0].clone() }];
+    assert_eq!(row.number("cut_leader_unavailability_ns").unwrap().kind, NumberKind::AtLeast);
+    let of = |most| kept(&row, &row.metrics[0], 0.0, most);
+    assert_eq!([of(2e9), of(60e9)], [Kept::No, Kept::Unknown]);
+}
+
+#[test]
+fn a_percentile_needs_samples_beyond_it() {
+    let kind = |name: &str, n| Number::of(&Metric::measured(name, 164e6, Some((5.9e6, 195e6)), n)).kind;
+    assert_eq!(kind("response_ns_p99", 1_000), NumberKind::Absent);
+    assert_eq!(kind("response_ns_p99", 1_500), NumberKind::Measured);
+    assert_eq!(kind("response_ns_p999_outside_stalls", 10_000), NumberKind::Absent);
+    assert_eq!(kind("response_ns_p50", 10), NumberKind::Measured);
+}
+
+#[test]
+fn a_response_time_at_the_time_out_is_a_lower_bound() {
+    let mut row = row();
+    row.scenario.timeout_ms = 1_000.0;
+    row.metrics = vec![Metric::measured("response_ns_p50", 1.002e9, Some((1.001e9, 1.003e9)), 3_000)];
+    let number = row.number("response_ns_p50").unwrap();
+    assert_eq!((number.to_string().as_str(), number.interval()), ("≥ 1.00 s", None));
+}
+
+#[test]
+fn a_number_that_follows_a_knob_is_marked_and_doubted() {
+    let mut row = row();
+    let doubled = Metric { name: Knob::Rate.name_of("response_ns_p50"), ..row.metrics[0].clone() };
+    assert_eq!(row.number("response_ns_p50").unwrap().doubt(), None);
+    row.metrics.push(doubled);
+    let number = row.number("response_ns_p50").unwrap();
+    assert!(number.value_text().ends_with(FOLLOWS_MARK));
+    assert_eq!(number.doubt().unwrap(), "it follows the offered rate");
+}
+
+#[test]
+fn waiting_is_queueing_only_behind_other_requests() {
+    let share = |rate_per_s, response, submission| {
+        let values = [
+            ("throughput_per_s", rate_per_s),
+            ("response_ns_p50", response),
+            ("service_ns_p50", response),
+            ("submission_ns_p50", submission),
+        ];
+        let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
+        ScenarioResult { metrics, ..row() }.queueing_share()
+    };
+    assert_eq!(share(1_000.0, 8e6, 6e6), Some(0.75));
+    assert_eq!(share(1_000.0, 8e6, 2e6), None);
+    assert_eq!(share(1_000.0, 60e3, 45e3), None, "waking a thread is not a queue");
+}

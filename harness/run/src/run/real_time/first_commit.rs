@@ -1,0 +1,56 @@
+//! The wait for a cluster's first commit.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Book, Pacer};
+use protocol_core::{Answers, Cluster, Command, Reply, Request};
+
+use super::super::RunError;
+
+/// How long a first command is waited for before another is sent.
+const FIRST_COMMANDS_APART: Duration = Duration::from_secs(1);
+/// So many late answers are the rule: the first ones may have waited for a leader, a second apart.
+const ENOUGH_LATE: u64 = 30;
+/// How long after a first command that failed.
+const REFUSED_AGAIN_NS: u64 = 10_000_000;
+
+/// Sends one command after the other until one is acknowledged: then there is a leader. Gossip may lose the
+/// first permanently, so none is waited for to the end.
+pub fn await_first_commit(
+    pacer: &Pacer,
+    cluster: &Arc<dyn Cluster>,
+    book: &Arc<Book>,
+    payload: &[u8],
+    limit: Duration,
+) -> Result<(), RunError> {
+    let deadline = Instant::now() + limit;
+    while Instant::now() < deadline && !interrupt::requested() {
+        if let Some(why) = cluster.refuses() {
+            return Err(RunError::Failed(why));
+        }
+        let now = pacer.now_ns();
+        if let Some(id) = book.send(now, now) {
+            let answers: Arc<dyn Answers> = book.clone();
+            let command = Command::new(id, payload);
+            cluster.submit(Request::new(command, Instant::now(), deadline, Reply::new(id, answers)));
+        }
+        let next = deadline.min(Instant::now() + FIRST_COMMANDS_APART);
+        while book.open() > 0 && book.counts().1 == 0 && Instant::now() < next {
+            pacer.sleep_until(pacer.now_ns() + 200_000);
+        }
+        if book.counts().1 > 0 {
+            return Ok(());
+        }
+        if book.late() >= ENOUGH_LATE {
+            let timeout = book.timeout();
+            return Err(RunError::Failed(format!(
+                "commands are acknowledged, but none within the time-out of {timeout:?}: give the scenario a longer `timeout_ms`"
+            )));
+        }
+        // One that was refused at once is not sent again as fast as it goes.
+        pacer.sleep_until(pacer.now_ns() + REFUSED_AGAIN_NS);
+    }
+    Err(RunError::NoFirstCommit(limit))
+}

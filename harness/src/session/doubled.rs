@@ -1,0 +1,82 @@
+//! Runs every row again with the benchmark's knobs doubled, and says which numbers followed.
+
+use consensus_bench_data::exit::{EXIT_UNSAFE, print_violations};
+use consensus_bench_data::output::{printable, say};
+use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
+use consensus_bench_data::store::RunFolder;
+use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_run::job::Job;
+use consensus_bench_study::doubling::mark_followers;
+use consensus_bench_table::{labelled, shows_numbers};
+
+use super::Session;
+
+/// Numbers that one line names without `--verbose`.
+const NAMED: usize = 3;
+
+impl Session {
+    /// Runs every row again with each of these knobs doubled.
+    pub(crate) fn doubling(self, knobs: Vec<Knob>) -> Session {
+        Session { knobs, ..self }
+    }
+
+    /// Marks the numbers of a result that follow a knob. A knob that could not be tried fails the run, as the row's
+    /// numbers would pass for checked.
+    pub(super) fn double(&mut self, id: &str, job: &Job, folder: &RunFolder, result: &mut ScenarioResult) {
+        if self.knobs.is_empty() || !(shows_numbers(result) || result.commands_lost().is_some()) {
+            return;
+        }
+        let progress = Progress::default();
+        let line = Line::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
+        let found = mark_followers(job, result, &self.knobs, (&folder.path, &progress));
+        drop(line);
+        if !found.violations.is_empty() {
+            print_violations(id, &found.violations);
+            self.worst = EXIT_UNSAFE;
+        }
+        for (knob, why) in &found.failed {
+            self.failed(id, &format!("with {} doubled: {why}", knob.in_words()));
+        }
+        if found.failed.is_empty() && !self.is_over() {
+            self.plans.note_doubled(result, found.tried);
+        }
+    }
+
+    /// Prints for every row which knobs were doubled, and which numbers followed.
+    pub(super) fn show_doubled(&self) {
+        if self.knobs.is_empty() {
+            return;
+        }
+        say!("\nWith each knob of the benchmark doubled ({FOLLOWS_MARK} marks a number that followed):");
+        for result in &self.results.results {
+            let mut lines =
+                Vec::from_iter(self.knobs.iter().filter_map(|&knob| self.followers(result, knob)));
+            match self.plans.doubled_in(result) {
+                None => lines.push("not checked with every knob".into()),
+                Some([]) => lines.push("its scenario has none of these knobs".into()),
+                Some(tried) if lines.is_empty() => {
+                    let knobs = Vec::from_iter(tried.iter().map(|knob| knob.in_words()));
+                    lines.push(format!("no number follows {}", knobs.join(", ")));
+                }
+                Some(_) => {}
+            }
+            let label = printable(&format!("  {}/{}: ", result.scenario.name, result.protocol));
+            lines.iter().for_each(|line| say!("{}", labelled(&label, line)));
+        }
+    }
+
+    fn followers(&self, result: &ScenarioResult, knob: Knob) -> Option<String> {
+        let change = |doubled: &Metric| {
+            let (name, _) = Knob::in_name(&doubled.name).filter(|(_, of)| *of == knob)?;
+            let own = result.headline(name).map(|metric| metric.value);
+            let value = own.or(result.commands_lost().map(|lost| lost as f64))?;
+            let shown = |value| Number::of(&Metric { value, n: 0, ..doubled.clone() }).value_text();
+            Some(format!("{name} {} → {}", shown(value), shown(doubled.value)))
+        };
+        let mut changes = Vec::from_iter(result.metrics.iter().filter_map(change));
+        let more = if self.details { 0 } else { changes.len().saturating_sub(NAMED) };
+        changes.truncate(changes.len() - more);
+        let more = if more > 0 { format!(" and {more} more (--verbose lists them)") } else { String::new() };
+        (!changes.is_empty()).then(|| format!("{} changes {}{more}", knob.in_words(), changes.join(", ")))
+    }
+}

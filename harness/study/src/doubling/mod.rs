@@ -1,0 +1,150 @@
+//! Whether a number is the system's or the benchmark's. A job is run again with each of the benchmark's knobs doubled,
+//! and every number that changes with a knob is marked in the job's result.
+
+mod knobs;
+
+use std::path::Path;
+
+use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberKind, ScenarioResult};
+use consensus_bench_data::results::{OF, shown_as};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::job::{Admission, Job};
+use consensus_bench_table::missing_numbers;
+
+/// A number follows a knob if it changes by this factor, up or down: halfway, in ratios, between not at all and in
+/// proportion.
+const FOLLOWS_FROM: f64 = std::f64::consts::SQRT_2;
+/// Endings of metrics that count requests, and so follow rate and length by definition, and of the ends of ranges.
+const NOT_JUDGED: [&str; 4] = ["commits_during", "failed_requests", "_ns_min", "_ns_max"];
+/// The count of lost commands, which is compared like a metric.
+const LOST: &str = "commands_lost";
+
+/// What doubling the knobs of one row showed beside the marks.
+#[derive(Debug, Default)]
+pub struct Doubled {
+    /// The knobs that the job has, and with which it ran.
+    pub tried: Vec<Knob>,
+    /// The knobs with which it did not run to its end, each with the reason.
+    pub failed: Vec<(Knob, String)>,
+    /// What the safety checks of these runs found, if the row itself has no violation.
+    pub violations: Vec<String>,
+}
+
+/// Runs a job with each of these knobs doubled, with logs below `folder`. For every number of `result` that follows a knob,
+/// the result gets the value with the knob doubled as [a metric](Knob::name_of). In real time a number has to follow in two
+/// pairs of runs.
+pub fn mark_followers(
+    job: &Job,
+    result: &mut ScenarioResult,
+    knobs: &[Knob],
+    (folder, progress): (&Path, &Progress),
+) -> Doubled {
+    let mut found = Doubled::default();
+    let mut run = |job: &Job, knob: Knob| {
+        // Histograms of these runs must not replace those of the row.
+        let own = tempfile::tempdir_in(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        if let Some(refused) = Admission::of([(job.pair.id(), job.clone())], folder).refused.pop() {
+            return Err(refused.reason);
+        }
+        let other = job.run(own.path(), progress);
+        if result.safety.violations.is_empty() {
+            let named = |what: &String| format!("with {} doubled: {what}", knob.in_words());
+            found.violations.extend(other.safety.violations.iter().map(named));
+        }
+        match missing_numbers(&other) {
+            _ if interrupt::requested() => Err("it was interrupted".into()),
+            Some(why) if other.commands_lost().is_none() => Err(why),
+            _ => Ok(other),
+        }
+    };
+    let (mut marks, mut again) = (Vec::new(), None);
+    for &knob in knobs.iter().take_while(|_| !interrupt::requested()) {
+        let Some(doubled) = knobs::doubled(job, knob) else { continue };
+        let mut judge = || -> Result<Vec<Change>, String> {
+            let mut changes = changes(result, &run(&doubled, knob)?);
+            if changes.iter().any(|change| change.doubled.class != Class::Exact) {
+                let base = match &mut again {
+                    Some(base) => base,
+                    None => again.insert(run(job, knob)?),
+                };
+                let second = self::changes(base, &run(&doubled, knob)?);
+                changes.retain(|first| second.iter().any(|other| first.agrees_with(other)));
+            }
+            Ok(changes)
+        };
+        match judge() {
+            Ok(changes) => {
+                found.tried.push(knob);
+                let named =
+                    |doubled: Metric| Metric { name: knob.name_of(shown_as(&doubled.name)), ..doubled };
+                marks.extend(changes.into_iter().map(|change| named(change.doubled)));
+            }
+            Err(why) => found.failed.push((knob, why)),
+        }
+    }
+    result.metrics.extend(marks);
+    found
+}
+
+/// A number that differs with a knob doubled.
+struct Change {
+    doubled: Metric,
+    rises: bool,
+}
+
+impl Change {
+    fn agrees_with(&self, other: &Change) -> bool {
+        shown_as(&self.doubled.name) == shown_as(&other.doubled.name) && self.rises == other.rises
+    }
+}
+
+/// The numbers of a row that state a value and have a better side, and its lost commands.
+fn numbers(result: &ScenarioResult) -> Vec<Number> {
+    let is_judged = |metric: &&Metric| {
+        let is_own = !metric.name.contains(OF) && shown_as(&metric.name) == metric.name;
+        is_own && metric.better != Better::Neither && !NOT_JUDGED.iter().any(|end| metric.name.ends_with(end))
+    };
+    let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));
+    let lost = result.commands_lost().map(|lost| Number::of(&Metric::measured(LOST, lost as f64, None, 1)));
+    numbers.chain(lost).collect()
+}
+
+fn changes(base: &ScenarioResult, doubled: &ScenarioResult) -> Vec<Change> {
+    let others = numbers(doubled);
+    let change = |number: Number| {
+        let other =
+            others.iter().find(|other| shown_as(&other.metric.name) == shown_as(&number.metric.name))?;
+        differs(&number, other).map(|rises| Change { doubled: other.metric.clone(), rises })
+    };
+    numbers(base).into_iter().filter_map(change).collect()
+}
+
+/// Whether the other number is larger, where the two are apart and differ by the factor. A bound is true whatever the
+/// other run shows, so it never follows.
+fn differs(number: &Number, other: &Number) -> Option<bool> {
+    if !number.kind.is_value() || other.kind == NumberKind::Absent {
+        return None;
+    }
+    let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
+    let (value, others) = (number.metric.value, other.metric.value);
+    let rises = others_lower > upper && others >= FOLLOWS_FROM * value;
+    let falls = others_upper < lower && value >= FOLLOWS_FROM * others;
+    (rises || falls).then_some(rises)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_follows_when_it_differs_by_the_factor_and_beyond_its_interval() {
+        let number = |value: f64, share: f64| {
+            let bounds = Some((value * (1.0 - share), value * (1.0 + share)));
+            Number::of(&Metric::measured("response_ns_p50", value, bounds, 1_000))
+        };
+        let of = |value, share| differs(&number(100.0, share), &number(value, share));
+        assert_eq!([of(200.0, 0.1), of(50.0, 0.1)], [Some(true), Some(false)]);
+        assert_eq!([of(130.0, 0.01), of(200.0, 0.5)], [None, None]);
+    }
+}

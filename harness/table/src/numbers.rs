@@ -1,0 +1,81 @@
+//! Numbers in cells, and the lines that say what their signs mean.
+
+use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
+
+use super::quantity::{self, NOTHING};
+
+/// What stands behind the name of a row whose response times are mostly queueing.
+pub const QUEUEING_MARK: &str = "§";
+
+/// A line for each sign that these numbers have.
+pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
+    let (mut bounds, mut lines) = (Vec::new(), Vec::new());
+    for number in numbers {
+        bounds.extend(number.bounds_text().map(|_| match number.kind {
+            NumberKind::Range => "(a to b, n): the range of n repetitions",
+            _ => "[a, b]: the 95 % interval",
+        }));
+        let sign = match number.kind {
+            NumberKind::AtLeast => "≥",
+            NumberKind::BelowResolution => "<",
+            _ => NOTHING,
+        };
+        lines.extend(number.reason.map(|reason| format!("{sign} {reason}")));
+        if !number.follows.is_empty() {
+            lines.push(format!("{FOLLOWS_MARK} it changed when a knob of the benchmark was doubled"));
+        }
+    }
+    bounds.sort_unstable_by(|a, b| b.cmp(a));
+    bounds.dedup();
+    lines.sort_unstable();
+    lines.dedup();
+    (!bounds.is_empty()).then(|| bounds.join("; ")).into_iter().chain(lines).collect()
+}
+
+/// What has to be said of the response times of these rows: which are mostly queueing, and what the floor is.
+pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let queueing = rows
+        .iter()
+        .filter_map(|row| Some(format!("{} ({:.0} %)", row.protocol, 100.0 * row.queueing_share()?)));
+    let queueing = Vec::from_iter(queueing).join(", ");
+    let mut notes = Vec::new();
+    if !queueing.is_empty() {
+        notes.push(format!("{QUEUEING_MARK} mostly waiting behind other requests at this rate: {queueing}"));
+    }
+    if rows.iter().any(|row| row.protocol == NO_OP) {
+        notes
+            .push(format!("{NO_OP} does nothing: its times are the instrument's, and are part of every row"));
+    }
+    let spun = rows.iter().filter_map(|row| row.metric("spin_cpu_ns_per_request")).map(|spun| spun.value);
+    if let Some(most) = spun.max_by(f64::total_cmp) {
+        let most = quantity::in_unit(most, "ns");
+        notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
+    }
+    notes
+}
+
+/// A number with its bounds on a second line.
+pub(super) fn two_lines(number: Option<Number>) -> String {
+    number.map_or_else(|| NOTHING.into(), |number| number.text_with("\n"))
+}
+
+/// A number without its bounds.
+pub(super) fn value_only(number: Option<Number>) -> String {
+    number.map_or_else(|| NOTHING.into(), |number| number.value_text())
+}
+
+/// A metric of one fault of a row; none where the fault was not measured.
+pub(super) fn of_fault(result: &ScenarioResult, fault: &FaultResult, name: &str) -> Option<Number> {
+    let in_row = result.number(&format!("{}_{name}", fault.fault));
+    in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
+}
+
+/// The text of a median, with how many cycles reached it where not all did.
+pub(super) fn of_cycles(text: String, number: &Number, fault: &FaultResult) -> String {
+    let (reached, all) = (number.metric.n as usize, fault.cycles.len());
+    if reached == all || number.kind == NumberKind::Absent {
+        text
+    } else {
+        format!("{text} ({reached}/{all})")
+    }
+}
