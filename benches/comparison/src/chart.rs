@@ -1,13 +1,12 @@
-//! A chart with logarithmic axes, as a picture in the page.
+//! Charts with logarithmic axes, as pictures that stand alone: the page and its Markdown both link to them.
 
-use maud::{Markup, html};
+use consensus_bench::results::{Number, NumberKind};
+use maud::{Markup, PreEscaped, html};
 
-const WIDTH: f64 = 640.0;
-const HEIGHT: f64 = 300.0;
-const LEFT: f64 = 60.0;
-const RIGHT: f64 = 130.0;
-const BELOW: f64 = 36.0;
-const ABOVE: f64 = 10.0;
+const WIDTH: f64 = 720.0;
+const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#1c2024}.heading{fill:#5b6570;font-style:italic}\
+    .grid{stroke:#dde1e6}.range,polyline{fill:none;stroke:#1f5fa8;stroke-width:2}circle{fill:#1f5fa8}\
+    .bound{fill:#fff;stroke:#1f5fa8;stroke-width:2}";
 
 /// A line with its name.
 pub struct Line {
@@ -17,43 +16,118 @@ pub struct Line {
     pub points: Vec<(f64, f64)>,
 }
 
-/// Lines in one frame. `x_marks` are those of the axis below, and those on the left are powers of ten.
-pub fn chart(title: &str, x_name: &str, x_marks: &[f64], lines: &[Line]) -> Markup {
-    let all = || lines.iter().flat_map(|line| &line.points);
-    let ends = |values: &mut dyn Iterator<Item = f64>| {
-        values.fold((f64::INFINITY, 0.0), |(low, high): (f64, f64), value| (low.min(value), high.max(value)))
-    };
-    let (x_low, x_high) = ends(&mut all().map(|point| point.0));
-    let (y_low, y_high) = ends(&mut all().map(|point| point.1));
-    let y_marks: Vec<f64> =
-        (0..9).map(|power| 10f64.powi(power)).filter(|mark| (y_low..=y_high).contains(mark)).collect();
-    let along =
-        |value: f64, low: f64, high: f64| (value / low).ln() / (high / low).ln().max(f64::MIN_POSITIVE);
-    let x = |value: f64| LEFT + along(value, x_low, x_high) * (WIDTH - LEFT - RIGHT);
-    let y = |value: f64| HEIGHT - BELOW - along(value, y_low, y_high) * (HEIGHT - BELOW - ABOVE);
-    let path = |line: &Line| {
-        line.points
-            .iter()
-            .map(|&(at, value)| format!("{:.1},{:.1}", x(at), y(value)))
-            .collect::<Vec<_>>()
-            .join(" ")
-    };
+/// A row of a chart of times.
+pub enum Row {
+    /// What the rows below have in common.
+    Heading(String),
+    /// A name and its time.
+    Time(String, Box<Number>),
+}
+
+/// A logarithmic axis from one position to another.
+struct Axis {
+    values: (f64, f64),
+    positions: (f64, f64),
+}
+
+impl Axis {
+    fn over(values: impl Iterator<Item = f64>, positions: (f64, f64)) -> Axis {
+        let values = values.filter(|value| value.is_finite() && *value > 0.0);
+        let ends = |(low, high): (f64, f64), value: f64| (low.min(value), high.max(value));
+        Axis { values: values.fold((f64::INFINITY, 0.0), ends), positions }
+    }
+
+    /// To a tenth of a pixel.
+    fn at(&self, value: f64) -> f64 {
+        let ((low, high), (from, to)) = (self.values, self.positions);
+        let along = (value.max(low).min(high) / low).ln() / (high / low).ln().max(f64::MIN_POSITIVE);
+        (10.0 * (from + along * (to - from))).round() / 10.0
+    }
+
+    fn powers_of_ten(&self) -> impl Iterator<Item = f64> {
+        (0..12).map(|power| 10f64.powi(power)).filter(|mark| (self.values.0..=self.values.1).contains(mark))
+    }
+}
+
+fn picture(title: &str, height: f64, content: Markup) -> Markup {
     html! {
-        svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" aria-label=(title) {
-            @for &mark in x_marks {
-                text x=(format!("{:.1}", x(mark))) y=(HEIGHT - 18.0) text-anchor="middle" { (mark) }
-            }
-            text x=((LEFT + WIDTH - RIGHT) / 2.0) y=(HEIGHT - 3.0) text-anchor="middle" { (x_name) }
-            @for mark in y_marks {
-                line.grid x1=(LEFT) x2=(WIDTH - RIGHT) y1=(format!("{:.1}", y(mark))) y2=(format!("{:.1}", y(mark))) {}
-                text x=(LEFT - 8.0) y=(format!("{:.1}", y(mark) + 4.0)) text-anchor="end" { (mark) }
-            }
-            @for line in lines {
-                polyline points=(path(line)) {}
-                @if let Some(&(at, value)) = line.points.last() {
-                    text x=(format!("{:.1}", x(at) + 6.0)) y=(format!("{:.1}", y(value) + 4.0)) { (line.name) }
+        svg xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (WIDTH) " " (height) } width=(WIDTH) role="img" {
+            title { (title) }
+            style { (PreEscaped(STYLE)) }
+            rect width="100%" height="100%" fill="#fff" {}
+            (content)
+        }
+    }
+}
+
+/// A dot for each time, with a line over its interval or range. A bound is a hollow dot.
+pub fn times(title: &str, rows: &[Row]) -> Markup {
+    const ROW: f64 = 19.0;
+    const NAMES: f64 = 190.0;
+    let ends = rows.iter().flat_map(|row| match row {
+        Row::Time(_, number) => vec![number.metric.value, number.ends().0, number.ends().1],
+        Row::Heading(_) => Vec::new(),
+    });
+    let x = Axis::over(ends, (NAMES + 16.0, WIDTH - 80.0));
+    let bottom = ROW * rows.len() as f64 + 6.0;
+    let content = html! {
+        @for mark in x.powers_of_ten() {
+            line.grid x1=(x.at(mark)) x2=(x.at(mark)) y1="0" y2=(bottom) {}
+            text x=(x.at(mark)) y=(bottom + 14.0) text-anchor="middle" { (power_as_time(mark)) }
+        }
+        @for (index, row) in rows.iter().enumerate() {
+            @let y = ROW * index as f64 + 12.0;
+            @match row {
+                Row::Heading(text) => text.heading x="4" y=(y + 4.0) { (text) }
+                Row::Time(name, number) => {
+                    @let at = x.at(number.metric.value);
+                    @let (from, to) = if number.kind.is_value() { (x.at(number.ends().0), x.at(number.ends().1)) } else { (at, at) };
+                    text x=(NAMES) y=(y + 4.0) text-anchor="end" { (name) }
+                    line.range x1=(from) x2=(to) y1=(y) y2=(y) {}
+                    circle.bound[!number.kind.is_value()] cx=(at) cy=(y) r="4" {}
+                    text x=(to + 9.0) y=(y + 4.0) { (number.value_text()) }
                 }
             }
         }
-    }
+    };
+    picture(title, bottom + 22.0, content)
+}
+
+/// Whether a number has a place in a chart of times.
+pub fn is_drawn(number: &Number) -> bool {
+    number.follows.is_empty() && number.kind != NumberKind::Absent && number.metric.value > 0.0
+}
+
+/// `100 µs`, without the digits that a measured time has.
+fn power_as_time(nanoseconds: f64) -> String {
+    let units = [(1e9, "s"), (1e6, "ms"), (1e3, "µs")];
+    let (factor, unit) = units.into_iter().find(|(factor, _)| nanoseconds >= *factor).unwrap_or((1.0, "ns"));
+    format!("{} {unit}", nanoseconds / factor)
+}
+
+/// Lines in one frame. `x_marks` are those of the axis below, and those on the left are powers of ten.
+pub fn lines(title: &str, x_name: &str, x_marks: &[f64], lines: &[Line]) -> Markup {
+    const HEIGHT: f64 = 260.0;
+    let all = || lines.iter().flat_map(|line| &line.points);
+    let x = Axis::over(all().map(|point| point.0), (60.0, WIDTH - 130.0));
+    let y = Axis::over(all().map(|point| point.1), (HEIGHT - 36.0, 10.0));
+    let path = |line: &Line| {
+        Vec::from_iter(line.points.iter().map(|&(at, value)| format!("{},{}", x.at(at), y.at(value))))
+            .join(" ")
+    };
+    let content = html! {
+        @for &mark in x_marks { text x=(x.at(mark)) y=(HEIGHT - 18.0) text-anchor="middle" { (mark) } }
+        text x=(WIDTH / 2.0) y=(HEIGHT - 3.0) text-anchor="middle" { (x_name) }
+        @for mark in y.powers_of_ten() {
+            line.grid x1=(x.positions.0) x2=(x.positions.1) y1=(y.at(mark)) y2=(y.at(mark)) {}
+            text x=(x.positions.0 - 8.0) y=(y.at(mark) + 4.0) text-anchor="end" { (mark) }
+        }
+        @for line in lines {
+            polyline points=(path(line)) {}
+            @if let Some(&(at, value)) = line.points.last() {
+                text x=(x.at(at) + 6.0) y=(y.at(value) + 4.0) { (line.name) }
+            }
+        }
+    };
+    picture(title, HEIGHT, content)
 }

@@ -1,13 +1,14 @@
-//! What the comparison says, section by section.
+//! What the comparison says, section by section. Each begins with its picture, and its caption states its limits.
 
 use consensus_bench::receipt::Receipt;
 use consensus_bench::table::Table;
 
-use crate::chart::{Line, chart};
-use crate::document::Block::{self, Folded, Heading, List, Picture, Sources, Text};
+use crate::chart::{self, Line};
+use crate::document::Block::{self, Findings, Folded, Heading, List, Picture, Sources, Text};
+use crate::document::Finding;
 use crate::measured::Measured;
 use crate::parts::{PARTS, Part};
-use crate::tables::{accuracy, by_size, disks, outages, reads, same_load, sheet, verdicts};
+use crate::tables::{self, FAULTS_OF_LIBRARIES, FAULTS_OF_SERVERS};
 
 /// Protocols of the chart: one of each family, as others of a family have the same messages.
 const DRAWN: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
@@ -25,20 +26,13 @@ pub struct Section {
 
 /// In the order of the page.
 pub static SECTIONS: &[Section] = &[
-    Section { heading: "The same load on this machine", parts: &SAME_LOAD, body: on_this_machine },
-    Section { heading: "Simplex, HotStuff and gossipsub", parts: &EXTRA, body: extra },
-    Section { heading: "Safety under faults", parts: &["safety"], body: safety },
-    Section { heading: "Linearizable reads", parts: &["reads", "cost"], body: reading },
-    Section { heading: "When a disk fails", parts: &["disks"], body: broken_disks },
-    Section { heading: "When members change", parts: &["members"], body: members },
-    Section { heading: "When a replica needs the whole state", parts: &["joining"], body: joining },
-    Section { heading: "Many groups in one process", parts: &["groups"], body: groups },
-    Section { heading: "The protocols themselves", parts: &["growth", "faults"], body: everywhere },
-    Section { heading: "How far virtual time was off", parts: &["costs", "accuracy"], body: virtual_time },
+    Section { heading: "Response time", parts: &["latency"], body: response_time },
+    Section { heading: "Outages of libraries", parts: &["outages"], body: outages_of_libraries },
+    Section { heading: "Outages of servers", parts: &["servers"], body: outages_of_servers },
+    Section { heading: "Messages", parts: &["growth", "cost"], body: messages },
+    Section { heading: "Members and groups", parts: &["members", "groups"], body: members_and_groups },
+    Section { heading: "Findings that you can reproduce", parts: &[], body: findings },
 ];
-
-const SAME_LOAD: [&str; 3] = ["latency", "killed", "cost"];
-const EXTRA: [&str; 3] = ["extra_latency", "extra_killed", "extra_cost"];
 
 impl Section {
     /// All that it would show.
@@ -48,8 +42,9 @@ impl Section {
 
     /// With heading and sources; none without the measurements.
     pub fn blocks(&self, measured: &Measured) -> Option<Vec<Block>> {
-        let sources = Sources(self.parts().filter(|part| measured.has(part)).collect());
-        Some([Heading(self.heading)].into_iter().chain((self.body)(measured)?).chain([sources]).collect())
+        let sources = Vec::from_iter(self.parts().filter(|part| measured.has(part)));
+        let sources = (!sources.is_empty()).then_some(Sources(sources));
+        Some([Heading(self.heading)].into_iter().chain((self.body)(measured)?).chain(sources).collect())
     }
 }
 
@@ -57,30 +52,28 @@ fn text(text: &str) -> Block {
     Text(text.into())
 }
 
-fn list(items: &[(&str, &str)]) -> Block {
-    List(items.iter().map(|&(term, text)| (term.into(), text.into())).collect())
-}
-
-/// What stands above the sections, from the receipts of their parts.
+/// What stands below the sections, from the receipts of their parts.
 pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
-    vec![
-        text(
-            "Libraries and servers under the same loads, each checked for safety while it ran; one that broke a promise has no \
-             numbers. Only systems under the same heading promise the same.",
+    let terms = [
+        ("451 ms [356, 546]", "measured, with its 95 % interval"),
+        ("451 ms (356 to 546, n=3)", "the median and the range of three repetitions or seeds"),
+        ("≥ 5.00 s", "the cluster did not recover before the benchmark ended the fault"),
+        ("< 10.0 ms", "no outage that can be distinguished from the gaps between requests"),
+        (
+            "‡",
+            "not published. Every row ran again with the fault's length, the rate, the client's time-out, the duration and \
+             the compaction interval doubled in turn, and this number changed by a factor of 1.4 or more",
         ),
-        list(&[
-            ("Times and rates", "this machine's. Use them to compare, not to plan"),
-            ("Counts and virtual time", "the protocol's, equal on every machine"),
-            (
-                "Old",
-                "a newer series of releases exists, and may behave differently; the year is when this one began. To measure \
-                 another program, add --program NAME=FILE to a command",
-            ),
-            (
-                "Receipts",
-                "below each table. The subcommand reproduce runs one again, and says which numbers hold",
-            ),
-        ]),
+        (
+            "old",
+            "a newer series of releases exists and may behave differently; the year is when this series began. To measure \
+             another program, add --program NAME=FILE to a command",
+        ),
+    ];
+    vec![
+        Heading("How to read the numbers"),
+        List(terms.map(|(term, text)| (term.into(), text.into())).into()),
+        text("The subcommand reproduce runs a receipt again, and says which of its numbers hold."),
         Folded("Dates, commits and machines", sittings(receipts)),
     ]
 }
@@ -101,128 +94,105 @@ fn sittings(receipts: &[(&str, Receipt)]) -> Table {
     Table::new(&["receipts", "measured on", "commit", "machine"]).with_rows(rows)
 }
 
-fn on_this_machine(measured: &Measured) -> Option<Vec<Block>> {
-    measured.rows("latency").first()?;
+fn response_time(measured: &Measured) -> Option<Vec<Block>> {
+    let rows = tables::by_promise(measured.rows("latency"));
+    rows.first()?;
+    let title = "Median response time";
     Some(vec![
+        Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
-            "Three replicas, four for Byzantine protocols, connected by TCP, with their logs on disk where they keep any; the \
-             headings say what an acknowledgement is worth. Replicas of a library are tasks of one process, and share a core; a \
-             server has a process for each.",
+            "The median at 200 requests/s, and of gossip at 20 updates/s. Three replicas (four for Byzantine protocols) are \
+             connected by TCP on one machine, and flush their logs where they keep any. Compare only systems under one \
+             heading, and use the times to compare, not to plan. Replicas of a library share one thread and have their \
+             client next to the leader; servers are processes, and their times include a client's round trip through a \
+             proxy. no-op does nothing, so it shows what the benchmark adds to every library.",
         ),
-        list(&[
-            ("Median", "response time at 200 requests/s"),
-            ("CPU time", "of all replicas for each command then"),
-            ("Outage", "after the leader is killed, the median of five and the longest"),
-            (
-                "Messages",
-                "between replicas for a command alone, and how many times the least that is possible",
-            ),
-        ]),
-        Block::Table(same_load(measured, SAME_LOAD)),
+        Folded("Medians and CPU time", tables::latency(&rows)),
     ])
 }
 
-fn extra(measured: &Measured) -> Option<Vec<Block>> {
-    measured.rows(EXTRA[0]).first()?;
+fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
+    let rows = measured.rows("outages");
+    rows.first()?;
     Some(vec![
         text(
-            "The same loads in a program of their own, so compare them with tendermint and plumtree of this table. HotStuff has \
-             five replicas, threads of its own, and time-outs of whole seconds. Messages are counted in virtual \
-             time, which HotStuff and gossipsub do not have.",
+            "The longest time without a commit during a fault of 5 s, in virtual time, so the numbers are equal on every \
+             machine. Most outages are the election time-out, which is a setting. A row with + differs from the row above \
+             in one choice of our adapter; the adapters' READMEs list these choices.",
         ),
-        Block::Table(same_load(measured, EXTRA)),
+        Block::Table(tables::outages(&rows, &FAULTS_OF_LIBRARIES)),
+        Folded("Safety", tables::verdicts(&rows)),
     ])
 }
 
-fn safety(measured: &Measured) -> Option<Vec<Block>> {
-    measured.rows("safety").first()?;
+fn outages_of_servers(measured: &Measured) -> Option<Vec<Block>> {
+    let rows = measured.rows("servers");
+    rows.first()?;
+    let title = "Time without a commit after the leader is killed or paused";
     Some(vec![
+        Picture("outages", title, chart::times(title, &tables::outage_times(&rows, &FAULTS_OF_SERVERS))),
         text(
-            "Every system in the scenario fault_tolerance, in real time: crashes, pauses, cuts and slow links under load, each \
-             once. One run can show that a system loses writes, not that it never does.",
+            "Three faults of 12 s each, under 50 requests/s on a shared machine. A killed process closes its connections, \
+             which tells the others at once; a paused one is silent, like a host that lost power. Each server has its own \
+             time-outs, so these numbers compare settings and are not ranked. Six faults can show that a server loses \
+             writes, but not that it never does.",
         ),
-        Block::Table(verdicts(measured)),
+        Block::Table(tables::outages(&rows, &FAULTS_OF_SERVERS)),
+        Block::Table(tables::verdicts(&rows)),
     ])
 }
 
-fn reading(measured: &Measured) -> Option<Vec<Block>> {
-    measured.rows("reads").first()?;
-    Some(vec![
-        text(
-            "Median response times in memory when half of the commands read, and what a read alone costs. A lease is only as \
-             safe as the leader's clock.",
-        ),
-        Block::Table(reads(measured)),
-    ])
-}
-
-fn broken_disks(measured: &Measured) -> Option<Vec<Block>> {
-    let (all, legend) = sheet(measured, "disks")?;
-    Some(vec![
-        text(
-            "The disk of one replica stands still or fails under a constant load: ten times for ten seconds at servers, three \
-             times for 1.2 s at libraries, which elect sooner. A cell has the outage with its 95 % interval, whether the leader was \
-             replaced, and what became of the replica. Every acknowledged write was read back from every node, after failed \
-             flushes also after a restart of all.",
-        ),
-        Block::Table(disks(measured)),
-        Text(legend),
-        Folded("All faults, and the control", all),
-    ])
-}
-
-fn members(measured: &Measured) -> Option<Vec<Block>> {
-    series(measured, "members", "Three members on a local network, in virtual time under 1,000 requests/s.")
-}
-
-fn joining(measured: &Measured) -> Option<Vec<Block>> {
-    series(
-        measured,
-        "joining",
-        "A process for each replica, logs on disk, links of 1 Gbit/s, 500 requests/s.",
-    )
-}
-
-fn groups(measured: &Measured) -> Option<Vec<Block>> {
-    series(measured, "groups", "Three replicas in each group, a heartbeat every second.")
-}
-
-fn series(measured: &Measured, part: &str, set_up: &str) -> Option<Vec<Block>> {
-    let (table, legend) = sheet(measured, part)?;
-    Some(vec![Text(format!("{set_up} {legend}")), Block::Table(table)])
-}
-
-fn everywhere(measured: &Measured) -> Option<Vec<Block>> {
-    measured.rows("faults").first()?;
+fn messages(measured: &Measured) -> Option<Vec<Block>> {
     let line = |name: &&str| {
-        let points = by_size(measured.row("growth", name)?, "messages_per_commit");
+        let points = tables::by_size(measured.row("growth", name)?, "messages_per_commit");
         (!points.is_empty()).then(|| Line { name: name.to_string(), points })
     };
     let lines: Vec<Line> = DRAWN.iter().filter_map(line).collect();
-    let mut blocks = Vec::new();
-    if !lines.is_empty() {
-        blocks.push(Picture(
-            "Messages between replicas for each commit, by the size of the cluster. Both axes are logarithmic.",
-            chart("Messages for each commit, by the number of replicas", "replicas", &[3.0, 7.0, 13.0, 31.0, 101.0], &lines),
-        ));
-    }
-    blocks.extend([
-        text("Outages after a fault, in virtual time on a local network: the median of five seeds. Replicas look for another \
-             leader after 300 to 600 ms of silence."),
-        Block::Table(outages(measured)),
-    ]);
-    Some(blocks)
+    lines.first()?;
+    let title = "Messages for each commit, by the number of replicas";
+    Some(vec![
+        Picture("messages", title, chart::lines(title, "replicas", &[3.0, 7.0, 13.0, 31.0, 101.0], &lines)),
+        text(
+            "Messages between replicas for a single command, counted in virtual time. Batches share their messages, so a \
+             loaded cluster needs far fewer for each command.",
+        ),
+        Folded("Commits and reads in the smallest cluster", tables::messages(&measured.rows("cost"))),
+    ])
 }
 
-fn virtual_time(measured: &Measured) -> Option<Vec<Block>> {
-    let validation = measured.accuracy.as_ref()?;
-    let aims: Vec<bool> = validation.comparisons.iter().filter_map(|one| one.is_met()).collect();
-    let (met, all) = (aims.iter().filter(|met| **met).count(), aims.len());
+fn members_and_groups(measured: &Measured) -> Option<Vec<Block>> {
+    let (members, of_members) = tables::sheet(measured, "members")?;
+    let (groups, of_groups) = tables::sheet(measured, "groups")?;
     Some(vec![
         Text(format!(
-            "Two libraries in real time and in virtual time with this machine's costs: {met} of {all} numbers are within 10 % \
-             (medians), 20 % (rates) or 25 % (p99)."
+            "Three members on a local network, in virtual time under 1,000 requests/s. {of_members}"
         )),
-        Folded("All numbers", accuracy(validation)),
+        Folded("Changes of members", members),
+        Text(format!("Groups of three replicas in one process, with a heartbeat every second. {of_groups}")),
+        Folded("Many groups", groups),
     ])
+}
+
+fn findings(_: &Measured) -> Option<Vec<Block>> {
+    Some(vec![Findings(&[
+        Finding {
+            what: "ZooKeeper 3.8.0: after one failed flush, one replica silently diverges after a restart.",
+            source: ("ZOOKEEPER-4882", "https://issues.apache.org/jira/browse/ZOOKEEPER-4882"),
+            command: "scripts/zookeeper-diverges",
+            control: "The script also runs the same steps without the failed flush.",
+        },
+        Finding {
+            what: "Redis loses writes that a deposed master acknowledged, as its makers document.",
+            source: ("Sentinel", "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/"),
+            command: "scripts/redis-loses-writes",
+            control: "The script also runs the same steps with WAIT 1.",
+        },
+        Finding {
+            what: "raft-rs 0.7.0: a leader that is cut off answers reads by its lease with stale values. Lease reads are \
+                   off by default.",
+            source: ("ReadOnlyOption", "https://docs.rs/raft/0.7.0/raft/enum.ReadOnlyOption.html"),
+            command: "cargo consensus-bench explore --protocol raft-rs --seeds 300 --set lease_reads_flag=1",
+            control: "Without --set, the same schedules find no violation.",
+        },
+    ])])
 }

@@ -17,10 +17,20 @@ pub enum Block {
     Table(Table),
     /// A long table, which is opened by its name.
     Folded(&'static str, Table),
-    /// With its caption; only on the page.
-    Picture(&'static str, Markup),
+    /// The name of its file, what it shows, and the picture.
+    Picture(&'static str, &'static str, Markup),
+    Findings(&'static [Finding]),
     /// Where the numbers above come from.
     Sources(Vec<&'static Part>),
+}
+
+/// Something that a system does, with all that is needed to see it again.
+pub struct Finding {
+    pub what: &'static str,
+    /// The name and the address of the makers' page.
+    pub source: (&'static str, &'static str),
+    pub command: &'static str,
+    pub control: &'static str,
 }
 
 /// Some blocks in both forms, each block after a line break.
@@ -34,7 +44,7 @@ impl Document {
     pub fn of(blocks: &[Block]) -> Self {
         Document {
             html: blocks.iter().map(|block| format!("\n{}", block.html().into_string())).collect(),
-            markdown: blocks.iter().filter_map(Block::markdown).map(|block| format!("\n{block}\n")).collect(),
+            markdown: blocks.iter().map(Block::markdown).map(|block| format!("\n{block}\n")).collect(),
         }
     }
 
@@ -60,7 +70,7 @@ impl Document {
     }
 }
 
-/// One small file that loads nothing.
+/// One small file that loads nothing but its pictures.
 fn page(body: &str) -> String {
     let page = html! {
         (DOCTYPE)
@@ -88,12 +98,19 @@ impl Block {
             }
             Block::Table(table) => scrolling(table),
             Block::Folded(name, table) => html! { details { summary { (name) } (scrolling(table)) } },
-            Block::Picture(caption, picture) => html! { p { (caption) } (picture) },
+            Block::Picture(name, title, _) => html! { img src={ (name) ".svg" } alt=(title); },
+            Block::Findings(findings) => html! {
+                ul {
+                    @for Finding { what, source: (name, address), command, control } in *findings {
+                        li { (what) " See " a href=(address) { (name) } ". Run " code { (command) } ". " (control) }
+                    }
+                }
+            },
             Block::Sources(parts) => html! {
                 details {
                     summary { "Receipts and commands" }
                     @for part in parts {
-                        @if let Some(receipt) = part.receipt() { a href=(receipt) { (receipt) } }
+                        a href=(part.receipt()) { (part.receipt()) }
                         pre { (part.command_of_a_row()) }
                     }
                 }
@@ -101,8 +118,8 @@ impl Block {
         }
     }
 
-    fn markdown(&self) -> Option<String> {
-        Some(match self {
+    fn markdown(&self) -> String {
+        match self {
             Block::Heading(text) => format!("## {text}"),
             Block::Text(text) => markdown_text(text),
             Block::List(items) => {
@@ -115,9 +132,15 @@ impl Block {
             Block::Folded(name, table) => {
                 format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", table.markdown())
             }
-            Block::Picture(..) => return None,
+            Block::Picture(name, title, _) => format!("![{title}]({name}.svg)"),
+            Block::Findings(findings) => {
+                let line = |Finding { what, source: (name, address), command, control }: &Finding| {
+                    format!("- {what} See [{name}]({address}). Run `{command}`. {control}")
+                };
+                Vec::from_iter(findings.iter().map(line)).join("\n")
+            }
             Block::Sources(_) => self.html().into_string(),
-        })
+        }
     }
 }
 

@@ -19,13 +19,13 @@ use clap::builder::PossibleValuesParser;
 
 use parts::{PARTS, RECEIPTS};
 
-/// Where measurements are. The commands of some parts name it too.
+/// Where measurements are.
 const DATA: &str = "target/comparison";
 
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure again; by default everything, which takes three hours for the disks of servers and two for the rest.
+    /// What to measure again; by default everything, which takes about three hours.
     /// Sections whose parts were not all measured stay as the page has them
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,

@@ -3,41 +3,47 @@
 use std::path::Path;
 
 use consensus_bench::files::read_results;
-use consensus_bench::results::{RunResults, ScenarioResult};
+use consensus_bench::results::ScenarioResult;
 use consensus_bench::table::missing_numbers;
-use consensus_bench::validate::Validation;
+use serde_json::Value;
 
-use crate::parts::{COSTS, PARTS, Part};
+use crate::parts::{PARTS, Part};
 
-/// The part that has no results of a run, but a validation.
-const ACCURACY: &str = "accuracy";
-
-/// All results. A part that was not measured has none.
+/// The rows that may be published. A part that was not measured has none.
 #[derive(Default)]
 pub struct Measured {
-    parts: Vec<(&'static Part, RunResults)>,
-    /// How far virtual time was off.
-    pub accuracy: Option<Validation>,
+    parts: Vec<(&'static Part, Vec<ScenarioResult>)>,
 }
 
 impl Measured {
-    /// Reads a folder.
+    /// Reads a folder. Rows that did not run with all their knobs doubled are left out.
     pub fn read(data: &Path) -> Result<Measured, String> {
         let mut measured = Measured::default();
-        // Those of the machine's costs are read by the program that needs them.
-        for part in PARTS.iter().filter(|part| part.name != COSTS.name) {
-            let name = part.name;
-            let path = data.join(format!("{name}.json"));
-            if !path.exists() {
-                continue;
+        for part in PARTS {
+            let path = data.join(format!("{}.json", part.name));
+            let Ok(text) = std::fs::read(&path) else { continue };
+            let rows = read_results(&path).map_err(|error| error.to_string())?.results;
+            let file: Value = serde_json::from_slice(&text).unwrap_or_default();
+            let was_doubled = |row: &ScenarioResult| {
+                file["doubled"][format!("{} {}", row.scenario.name, row.row_name())].is_array()
+            };
+            let (rows, unchecked): (Vec<_>, Vec<_>) = rows.into_iter().partition(was_doubled);
+            for row in unchecked {
+                eprintln!(
+                    "{}: {} is left out, as it did not run with all knobs doubled",
+                    part.name, row.protocol
+                );
             }
-            if name == ACCURACY {
-                measured.accuracy = Some(accuracy(&path)?);
-            } else {
-                measured.parts.push((part, read_results(&path).map_err(|error| error.to_string())?));
+            let table = part.name.split('-').next().unwrap_or_default();
+            if let Some(twice) = rows.iter().find(|row| measured.row(table, &row.protocol).is_some()) {
+                return Err(format!(
+                    "{}: {} has a value in another part; measure it in one",
+                    part.name, twice.protocol
+                ));
             }
+            measured.parts.push((part, rows));
         }
-        if measured.parts.is_empty() && measured.accuracy.is_none() {
+        if measured.parts.is_empty() {
             return Err(format!("{}: nothing was measured yet: call this without --page", data.display()));
         }
         Ok(measured)
@@ -45,34 +51,18 @@ impl Measured {
 
     /// Whether a part was measured.
     pub fn has(&self, part: &Part) -> bool {
-        match part.is_run() {
-            true => self.parts.iter().any(|(known, _)| known.name == part.name),
-            false => self.accuracy.is_some(),
-        }
+        self.parts.iter().any(|(known, _)| known.name == part.name)
     }
 
-    /// The rows of a part, and of that of the servers, where a library that runs beside them is left out.
+    /// The rows of a part, and of those that measure the same of other systems.
     pub fn rows(&self, part: &str) -> Vec<&ScenarioResult> {
-        let mut rows: Vec<&ScenarioResult> = Vec::new();
-        for row in self.parts.iter().filter(|(known, _)| known.is_of(part)).flat_map(|(_, run)| &run.results)
-        {
-            if rows.iter().all(|known| known.protocol != row.protocol) {
-                rows.push(row);
-            }
-        }
-        rows
+        self.parts.iter().filter(|(known, _)| known.is_of(part)).flat_map(|(_, rows)| rows).collect()
     }
 
     /// One row of a part.
     pub fn row(&self, part: &str, protocol: &str) -> Option<&ScenarioResult> {
         self.rows(part).into_iter().find(|row| row.protocol == protocol)
     }
-}
-
-fn accuracy(path: &Path) -> Result<Validation, String> {
-    let text = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    serde_json::from_slice(&text)
-        .map_err(|error| format!("{}: {error}; measure `accuracy` again", path.display()))
 }
 
 /// Why a row shows no numbers, in a word; none when it does.

@@ -7,7 +7,7 @@ use consensus_bench::files::write_atomically;
 use consensus_bench::receipt::Receipt;
 
 use crate::content::{SECTIONS, about};
-use crate::document::Document;
+use crate::document::{Block, Document};
 use crate::measured::Measured;
 use crate::parts::PARTS;
 
@@ -19,15 +19,19 @@ pub fn publish(data: &Path, page: &Path) -> Result<(), String> {
         [page, &beside].map(|path| read_to_string(path).unwrap_or_default().replace('\r', ""));
     let (before, mut pieces) = (Document { html, markdown }, Vec::new());
     for section in SECTIONS {
-        let missing = section.parts().filter(|part| part.is_required() && !measured.has(part));
+        let missing = section.parts().filter(|part| !measured.has(part));
         let missing = Vec::from_iter(missing.map(|part| part.name)).join(" ");
         if let Some(kept) = before.section(section.heading).filter(|_| !missing.is_empty()) {
             eprintln!("{}: stays as it was; to renew it, measure {missing}", section.heading);
             pieces.push(kept);
         } else if let Some(blocks) = section.blocks(&measured) {
             pieces.push(Document::of(&blocks));
-            for receipt in section.parts().filter(|part| measured.has(part)).filter_map(|part| part.receipt())
-            {
+            for block in &blocks {
+                if let Block::Picture(name, _, picture) = block {
+                    write(&page.with_file_name(format!("{name}.svg")), &format!("{}\n", picture.0))?;
+                }
+            }
+            for receipt in section.parts().filter(|part| measured.has(part)).map(|part| part.receipt()) {
                 let path = data.join(&receipt);
                 let text = read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
                 write(&page.with_file_name(receipt), &text)?;
@@ -37,12 +41,12 @@ pub fn publish(data: &Path, page: &Path) -> Result<(), String> {
     let is_linked = |receipt: &String| pieces.iter().any(|piece| piece.html.contains(receipt));
     let mut receipts = Vec::new();
     for (name, receipt) in
-        PARTS.iter().filter_map(|part| Some((part.name, part.receipt().filter(is_linked)?)))
+        PARTS.iter().map(|part| (part.name, part.receipt())).filter(|(_, receipt)| is_linked(receipt))
     {
         receipts
             .push((name, Receipt::read(&page.with_file_name(receipt)).map_err(|error| error.to_string())?));
     }
-    pieces.insert(0, Document::of(&about(&receipts)));
+    pieces.push(Document::of(&about(&receipts)));
     let whole = Document::whole(&pieces);
     write(&beside, &whole.markdown)?;
     write(page, &whole.html)
@@ -61,43 +65,64 @@ mod tests {
 
     use super::*;
 
-    /// Publishes these parts of a protocol of this name alone, and gives the page and its Markdown.
-    fn published(folder: &Path, parts: &[&str], protocol: &str) -> [String; 2] {
+    /// Results of one protocol of this name, which ran with its knobs doubled, and of openraft, which did not.
+    fn measure(data: &Path, part: &str, protocol: &str) {
+        let results = data.join(format!("{part}.json"));
+        let mut file: serde_json::Value = serde_json::from_slice(SAMPLE).unwrap();
+        file["results"][0]["protocol"] = protocol.into();
+        write(&results, &file.to_string()).unwrap();
+        let run = read_results(&results).unwrap();
+        let row = format!("{} {}", run.results[0].scenario.name, run.results[0].row_name());
+        file["doubled"] = serde_json::json!({ row: ["rate"] });
+        write(&results, &file.to_string()).unwrap();
+        std::fs::create_dir_all(data.join("receipts")).unwrap();
+        Receipt::of(&run).write(&data.join(format!("receipts/{part}.json"))).unwrap();
+    }
+
+    /// Publishes these parts alone, and gives the page, its Markdown and its first picture.
+    fn published(folder: &Path, parts: &[&str], protocol: &str) -> [String; 3] {
         let data = tempfile::tempdir().unwrap();
-        std::fs::create_dir(data.path().join("receipts")).unwrap();
-        for part in parts {
-            let results = data.path().join(format!("{part}.json"));
-            write(&results, &String::from_utf8_lossy(SAMPLE).replace("raft-rs", protocol)).unwrap();
-            let receipt = Receipt::of(&read_results(&results).unwrap());
-            receipt.write(&data.path().join(format!("receipts/{part}.json"))).unwrap();
-        }
+        parts.iter().for_each(|part| measure(data.path(), part, protocol));
         publish(data.path(), &folder.join("index.html")).unwrap();
-        ["index.html", "index.md"].map(|name| read_to_string(folder.join(name)).unwrap())
+        ["index.html", "index.md", "response-time.svg"].map(|name| read_to_string(folder.join(name)).unwrap())
     }
 
     #[test]
-    fn a_page_has_every_row_that_was_measured_and_nothing_else() {
+    fn a_page_has_every_row_that_was_checked_and_nothing_else() {
         let folder = tempfile::tempdir().unwrap();
         assert!(Measured::read(folder.path()).err().unwrap().contains("nothing was measured yet"));
-        let [page, markdown] = published(folder.path(), &["latency"], "<i>raft|");
+        let [page, markdown, picture] = published(folder.path(), &["latency"], "<i>raft|");
         assert!(
             markdown.contains(r"| \<i\>raft&#124;<br>") && markdown.contains("receipts/latency.json"),
             "{markdown}"
         );
-        assert!(page.contains("&lt;i&gt;raft") && !page.contains("<i>"), "{page}");
-        assert!(page.contains("openraft") && !page.contains("How far virtual time was off"));
+        for text in [&page, &picture] {
+            assert!(
+                text.contains("&lt;i&gt;raft") && !text.contains("<i>") && !text.contains("openraft"),
+                "{text}"
+            );
+        }
+        assert!(!page.contains("Outages of servers"));
+    }
+
+    #[test]
+    fn two_values_of_one_system_are_refused() {
+        let data = tempfile::tempdir().unwrap();
+        ["latency", "latency-extra"].iter().for_each(|part| measure(data.path(), part, "tendermint"));
+        let refused = Measured::read(data.path()).err().unwrap();
+        assert!(refused.contains("tendermint has a value in another part"), "{refused}");
     }
 
     #[test]
     fn a_section_and_its_receipts_stay_until_all_its_parts_are_measured() {
         let folder = tempfile::tempdir().unwrap();
-        let first = published(folder.path(), &["latency", "reads"], "former");
-        assert_eq!(published(folder.path(), &["reads"], "latter"), first);
-        assert!(read_to_string(folder.path().join("receipts/reads.json")).unwrap().contains("former"));
-        for text in published(folder.path(), &["reads", "cost"], "latter") {
-            let (latency, reads) = text.split_once("Linearizable reads").unwrap();
+        let first = published(folder.path(), &["latency", "outages"], "former");
+        assert_eq!(published(folder.path(), &["latency"], "latter"), first);
+        assert!(read_to_string(folder.path().join("receipts/latency.json")).unwrap().contains("former"));
+        for text in &published(folder.path(), &["outages"], "latter")[..2] {
+            let (latency, outages) = text.split_once("Outages of libraries").unwrap();
             assert!(
-                latency.contains("former") && reads.contains("latter") && !reads.contains("former"),
+                latency.contains("former") && outages.contains("latter") && !outages.contains("former"),
                 "{text}"
             );
         }
