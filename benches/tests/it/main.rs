@@ -7,6 +7,7 @@ mod advice;
 mod calibration;
 mod cli;
 mod combinations;
+mod equal_work;
 mod exact;
 mod explore_command;
 mod gate;

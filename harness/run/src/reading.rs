@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol_core::{Descriptor, Operation, Order, Settings, Tunable};
+use protocol_core::{Descriptor, Operation, Order, Protocol, Settings, Tunable};
 
 /// One way of answering reads.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,6 +46,20 @@ pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
     names.map(|name| Reading { name, settings: settings(name) }).collect()
 }
 
+/// What clients are promised under these settings. Reads by a lease are not linearizable without further conditions, so
+/// they are not ranked with those that are.
+pub(crate) fn promise_under(protocol: &dyn Protocol, settings: &BTreeMap<String, f64>) -> &'static str {
+    let descriptor = protocol.descriptor();
+    let by_lease = Settings::checked(settings.clone(), &descriptor).is_ok_and(|settings| {
+        reads_bypass_log(&descriptor, &settings) && settings.get(&Operation::LEASE_READS) != 0.0
+    });
+    if by_lease {
+        "one order of all writes, though replicas crash; reads by a lease may be stale"
+    } else {
+        protocol.promise()
+    }
+}
+
 /// Whether every request is a read.
 pub(crate) fn only_reads(protocol: &Descriptor, settings: &Settings) -> bool {
     protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) >= 100.0
@@ -67,7 +81,7 @@ pub(crate) fn writes_nothing(protocol: &Descriptor, settings: &Settings) -> bool
 mod tests {
     use std::sync::Arc;
 
-    use protocol_core::{Family, Protocol};
+    use protocol_core::Family;
 
     use super::*;
     use crate::suite::Suite;
@@ -125,6 +139,36 @@ mod tests {
         }
         let refused = suite.set("toy:quorum", &values("lease_reads_flag", 1.0)).err().unwrap().to_string();
         assert!(refused.contains("toy:quorum reads as its name says"), "{refused}");
+    }
+
+    #[test]
+    fn only_reads_by_a_lease_promise_less() {
+        let suite = Suite::of([Arc::new(Toy(ALL)) as Arc<dyn Protocol>]).unwrap();
+        let promises_less = |name: &str| {
+            let one = suite.get(name).unwrap();
+            promise_under(&*one.protocol, &one.settings) != one.protocol.promise()
+        };
+        let names = ["toy", "toy:quorum", "toy:log", "toy:lease"];
+        assert_eq!(names.map(promises_less), [false, false, false, true]);
+    }
+
+    #[test]
+    fn a_flag_that_is_off_can_be_asked_for_as_a_row_beside_the_default() {
+        const WITH_FLAG: &[Tunable] = &[ALL[0], ALL[1], ALL[2], Tunable::flag("wait_flag", false)];
+        let mut suite = Suite::of([Arc::new(Toy(WITH_FLAG)) as Arc<dyn Protocol>]).unwrap();
+        suite
+            .set("toy", &[("wait_flag".to_string(), 0.0), ("log_reads_flag".to_string(), 1.0)].into())
+            .unwrap();
+        let rows = suite.select(&["toy".into(), "toy+wait".into(), "toy+wait@processes".into()]).unwrap();
+        let values = |name: &str| rows.all().iter().map(|one| one.settings[name]).collect::<Vec<_>>();
+        assert_eq!((values("wait_flag"), values("log_reads_flag")), (vec![0.0, 1.0, 1.0], vec![1.0; 3]));
+        let reading = suite.select(&["toy+wait".into()]).unwrap().reading(30.0).unwrap();
+        let names: Vec<&str> = reading.all().iter().map(|one| one.name.as_str()).collect();
+        assert_eq!(names, ["toy+wait:quorum", "toy+wait:lease", "toy+wait:log"]);
+        assert!(suite.get("toy+lease_reads").is_err());
+        let refused =
+            suite.set("toy+wait", &[("wait_flag".to_string(), 0.0)].into()).err().unwrap().to_string();
+        assert!(refused.contains("toy+wait has it on, as its name says"), "{refused}");
     }
 
     #[test]

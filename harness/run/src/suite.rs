@@ -78,11 +78,11 @@ const HALF: f64 = 50.0;
 #[derive(Clone, Default)]
 pub struct Suite {
     registered: Vec<Registration>,
-    /// The same protocols at other places, and in each way of reading; found by name only.
+    /// The same protocols with each flag, at other places, and in each way of reading; found by name only.
     variants: Vec<Variant>,
 }
 
-/// A protocol in one way of reading, at one place, or both.
+/// A protocol with one flag turned on, in one way of reading, at one place, or several of these.
 #[derive(Clone)]
 struct Variant {
     registration: Registration,
@@ -90,28 +90,38 @@ struct Variant {
     base: String,
     /// The protocol as it runs in this process.
     here: Arc<dyn Protocol>,
+    flag: Option<&'static str>,
     way: Option<Reading>,
     place: Option<Place>,
 }
 
 impl Variant {
-    fn new(base: &Registration, way: Option<&Reading>, place: Option<Place>) -> Variant {
+    fn new(
+        base: &Registration,
+        flag: Option<&'static str>,
+        way: Option<&Reading>,
+        place: Option<Place>,
+    ) -> Variant {
         let mut variant = Variant {
             registration: base.clone(),
             base: base.name.clone(),
             here: base.protocol.clone(),
+            flag,
             way: way.cloned(),
             place,
         };
         let name = variant.name_here();
         variant.registration.name = place.map_or(name.clone(), |place| place.name_of(&name));
         variant.registration.settings.extend(way.iter().flat_map(|way| way.with_reads(HALF)));
+        variant.registration.settings.extend(flag.map(|flag| (flag.to_string(), 1.0)));
         variant.move_to(None);
         variant
     }
 
     fn name_here(&self) -> String {
-        self.way.as_ref().map_or(self.base.clone(), |way| way.name_of(&self.base))
+        let with_flag = |flag: &str| format!("{}+{}", self.base, flag.trim_end_matches("_flag"));
+        let name = self.flag.map_or(self.base.clone(), with_flag);
+        self.way.as_ref().map_or(name.clone(), |way| way.name_of(&name))
     }
 
     /// Has its replicas run at its place, on these hosts.
@@ -125,7 +135,11 @@ impl Variant {
     /// Whether settings for `other` hold for this one too.
     fn is_covered_by(&self, other: &Variant) -> bool {
         let same_way = other.way.is_none() || other.way == self.way;
-        self.base == other.base && same_way && other.place.is_none_or(|place| self.place == Some(place))
+        let same_flag = other.flag.is_none() || other.flag == self.flag;
+        self.base == other.base
+            && same_flag
+            && same_way
+            && other.place.is_none_or(|place| self.place == Some(place))
     }
 }
 
@@ -154,10 +168,18 @@ impl Suite {
         Settings::checked(settings.clone(), &protocol.descriptor())?;
         let registration =
             Registration { name: name.into(), protocol, settings, microbenchmarks: Vec::new() };
-        let ways = ways_of_reading(&registration.protocol.descriptor());
-        for way in [None].into_iter().chain(ways.iter().map(Some)) {
-            let places = [None].into_iter().chain(Place::ALL.map(Some));
-            self.variants.extend(places.map(|place| Variant::new(&registration, way, place)));
+        let descriptor = registration.protocol.descriptor();
+        let ways = ways_of_reading(&descriptor);
+        let is_of_way = |name: &str| ways.iter().any(|way| way.settings.contains_key(name));
+        let flags = descriptor
+            .tunables
+            .iter()
+            .filter(|one| one.is_flag() && one.default == 0.0 && !is_of_way(one.name));
+        for flag in [None].into_iter().chain(flags.map(|flag| Some(flag.name))) {
+            for way in [None].into_iter().chain(ways.iter().map(Some)) {
+                let places = [None].into_iter().chain(Place::ALL.map(Some));
+                self.variants.extend(places.map(|place| Variant::new(&registration, flag, way, place)));
+            }
         }
         self.registered.push(registration);
         Ok(self)
@@ -169,6 +191,7 @@ impl Suite {
         let (settings, microbenchmarks) = (BTreeMap::new(), Vec::new());
         self.variants.push(Variant::new(
             &Registration { name, protocol, settings, microbenchmarks },
+            None,
             None,
             None,
         ));
@@ -193,6 +216,7 @@ impl Suite {
     }
 
     /// One protocol, where its name says and reading as it says: `raft-rs`, `raft-rs@processes`, or `raft-rs:lease`.
+    /// A flag that is off by default is turned on by its name: `raft-rs+messages_wait`.
     pub fn get(&self, name: &str) -> Result<&Registration, SuiteError> {
         let mut all = self.registered.iter().chain(self.variants.iter().map(|variant| &variant.registration));
         all.find(|known| known.name == name).ok_or_else(|| self.unknown(name))
@@ -249,8 +273,10 @@ impl Suite {
         let mut reading = Suite { registered: Vec::new(), variants: self.variants.clone() };
         for known in &self.registered {
             let asked = self.variant(&known.name)?;
-            for variant in
-                self.variants.iter().filter(|one| one.is_covered_by(asked) && one.place == asked.place)
+            for variant in self
+                .variants
+                .iter()
+                .filter(|one| one.is_covered_by(asked) && one.place == asked.place && one.flag == asked.flag)
             {
                 let Some(way) = &variant.way else { continue };
                 let mut one = variant.registration.clone();
@@ -284,13 +310,21 @@ impl Suite {
             );
             return Err(LaunchError::Settings(why).into());
         }
-        for Variant { registration, way, .. } in
+        if let Some(flag) = asked.flag.filter(|flag| settings.get(*flag) == Some(&0.0)) {
+            let why = format!(
+                "{flag}: {name} has it on, as its name says: leave the setting out, or name `{}`",
+                asked.base
+            );
+            return Err(LaunchError::Settings(why).into());
+        }
+        for Variant { registration, flag, way, .. } in
             self.variants.iter_mut().filter(|one| one.is_covered_by(&asked))
         {
             let name = registration.name.clone();
             for one in self.registered.iter_mut().filter(|one| one.name == name).chain([registration]) {
                 one.settings.extend(settings.clone());
                 one.settings.extend(way.iter().flat_map(|way| way.settings.clone()));
+                one.settings.extend(flag.map(|flag| (flag.to_string(), 1.0)));
             }
         }
         Ok(self)

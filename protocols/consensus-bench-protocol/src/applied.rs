@@ -14,7 +14,7 @@ use crate::lock::locked;
 use crate::operation::Mix;
 use crate::registers::Registers;
 use crate::replica::{Change, Members, Slot, Time};
-use crate::state_data;
+use crate::state_data::{self, StateData};
 use crate::wire::WireError;
 
 /// What applying a command did.
@@ -280,6 +280,7 @@ fn chain(digest: u64, slot: Slot, command: u64) -> u64 {
 pub struct Application {
     log: Arc<Mutex<AppliedLog>>,
     standing: Arc<Mutex<Standing>>,
+    data: Arc<StateData>,
     /// When the replica below it started, for [`Boot::now`](crate::Boot::now).
     started: Time,
 }
@@ -295,6 +296,7 @@ impl Application {
         Application {
             log: Arc::new(Mutex::new(AppliedLog::new(order))),
             standing: Arc::default(),
+            data: Arc::default(),
             started: now,
         }
     }
@@ -326,14 +328,15 @@ impl Application {
     /// replica's [`restore`](Application::restore).
     pub fn snapshot(&self) -> (Option<Slot>, Bytes) {
         let log = self.log();
-        (log.last_slot(), state_data::attach(log.encode(), self.noted().state_bytes))
+        (log.last_slot(), self.data.attach(log.encode(), self.noted().state_bytes))
     }
 
     /// Replaces the state by a snapshot. Violations already seen here are kept.
     pub fn restore(&self, snapshot: Bytes) -> Result<(), WireError> {
-        let (snapshot, state_bytes) = state_data::detach(snapshot)?;
+        let (applied, state_bytes) = state_data::detach(snapshot.clone())?;
         let mut log = self.log();
-        *log = log.restored(snapshot)?;
+        *log = log.restored(applied)?;
+        self.data.keep(snapshot);
         self.noted().state_bytes = state_bytes;
         Ok(())
     }
@@ -342,6 +345,8 @@ impl Application {
     pub fn prepare(&self, change: &Change) {
         if let Change::Compact { state_bytes } = *change {
             self.noted().state_bytes = state_bytes;
+            // The data is made now, and not when a follower first needs a snapshot.
+            self.snapshot();
         }
     }
 

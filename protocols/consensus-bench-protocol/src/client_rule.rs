@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::{Command, CommandId};
 use crate::replica::ReplicaId;
+use crate::tunable::Tunable;
 
 /// Whom clients ask, and what they take for an answer. One client for all protocols of a kind, so that
 /// none looks faster by its own client.
@@ -44,6 +45,13 @@ impl ClientRule {
 pub struct Seal(Arc<dyn Fn(&Command) -> Bytes + Send + Sync>);
 
 impl Seal {
+    /// How clients authenticate their commands, where replicas use authentication codes among themselves.
+    pub const CLIENT_SIGNATURES: Tunable = Tunable::flag("client_signatures_flag", false)
+        .about("1: clients sign their commands; 0: they put a code for each replica on them")
+        .trades("whether clients can deny what they sent");
+    /// The same setting where replicas sign: then clients do so too by default.
+    pub const CLIENTS_SIGN_TOO: Tunable = Tunable { default: 1.0, ..Seal::CLIENT_SIGNATURES };
+
     /// A seal made by a function of the command, the same number of bytes each time.
     pub fn new(seal: impl Fn(&Command) -> Bytes + Send + Sync + 'static) -> Self {
         Seal(Arc::new(seal))

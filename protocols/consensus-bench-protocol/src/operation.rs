@@ -52,7 +52,7 @@ impl Operation {
     /// For protocols whose leader may answer reads alone.
     pub const LEASE_READS: Tunable = Tunable::flag("lease_reads_flag", false)
         .about("1: the leader answers reads alone while its lease lasts, by its own clock")
-        .trades("safety: where clocks differ or a process stands still, reads may be stale");
+        .trades("safety: reads may be stale after a pause, a drift of clocks or, with some libraries, a partition");
 
     /// How uneven the registers are used; YCSB's usual value is 0.99.
     pub const SKEW: Tunable = Tunable::linear("keys_skew", (0.0, 3.0), 0.0)

@@ -80,6 +80,8 @@ impl Protocol for Omnipaxos {
                 Timing::ELECTION_MIN,
                 DriverOptions::LINGER,
                 StorageSpec::GROUP_COMMIT,
+                StorageSpec::COMPACTION,
+                StorageSpec::MESSAGES_WAIT,
                 Operation::READ_PERCENT_OF_LOG,
             ],
             constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],

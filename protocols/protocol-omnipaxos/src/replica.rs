@@ -13,7 +13,7 @@ use omnipaxos::util::{FlexibleQuorum, LogEntry, NodeId};
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use protocol_core::{
     Application, Boot, Command, Effects, Input, LaunchError, Rejection, Replica, ReplicaId, Settings, Slot,
-    SyncToken, Time, TimerId, Timing, View, Wire,
+    StorageSpec, SyncToken, Time, TimerId, Timing, View, Wire,
 };
 
 use crate::election::{Promises, Stranded, Verdict};
@@ -30,8 +30,6 @@ const DEAF_ROUNDS: u32 = 2;
 const BUFFERED_MESSAGES: usize = 1_024;
 /// Entries applied between two compactions of the log in memory.
 const COMPACT_EVERY: usize = 20_000;
-/// Bytes appended to a log on disk before it is rewritten as a snapshot and what follows it.
-const CHECKPOINT_BYTES: usize = 64 << 20;
 
 /// What every replica of a cluster is made with.
 #[derive(Clone, Debug)]
@@ -67,6 +65,9 @@ pub struct OmniReplica {
     known_view: (Ballot, Option<ReplicaId>),
     applied: usize,
     bytes_since_checkpoint: usize,
+    compaction_bytes: usize,
+    /// Whether heartbeats wait for the log, as all other messages do.
+    heartbeats_wait: bool,
     application: Application,
 }
 
@@ -129,6 +130,8 @@ impl OmniReplica {
             known_view: (Ballot::default(), None),
             applied: 0,
             bytes_since_checkpoint: 0,
+            compaction_bytes: StorageSpec::compaction_bytes(settings),
+            heartbeats_wait: settings.get(&StorageSpec::MESSAGES_WAIT) != 0.0,
             application: boot.application,
         })
     }
@@ -244,7 +247,8 @@ impl OmniReplica {
             self.promises.sent(&message);
             match (hold, &message) {
                 // Heartbeats promise nothing.
-                (None, _) | (_, Message::BLE(_)) => effects.send(to, OmniMessage(message)),
+                (_, Message::BLE(_)) if !self.heartbeats_wait => effects.send(to, OmniMessage(message)),
+                (None, _) => effects.send(to, OmniMessage(message)),
                 (Some(token), _) => effects.send_after_sync(token, to, OmniMessage(message)),
             }
         }
@@ -291,7 +295,7 @@ impl OmniReplica {
     /// disk that grew long.
     fn compact(&mut self, effects: &mut Effects<Self>) {
         let compacted = self.node.get_compacted_idx();
-        let checkpoint = self.bytes_since_checkpoint >= CHECKPOINT_BYTES;
+        let checkpoint = self.bytes_since_checkpoint >= self.compaction_bytes;
         if self.applied < compacted + COMPACT_EVERY && !checkpoint {
             return;
         }

@@ -9,6 +9,7 @@ use protocol_core::{Application, Change};
 use tokio::sync::Semaphore;
 
 use crate::environment::{Environment, Tasks};
+use crate::log_store::LogStore;
 use crate::types::Raft;
 
 /// A learner that lacks no more entries than these has caught up.
@@ -23,13 +24,28 @@ const COMPACTING: Duration = Duration::from_secs(120);
 pub(crate) struct Changes<E: Environment> {
     raft: Raft<E>,
     application: Application,
+    log: LogStore<E>,
     /// One change of members at a time, and one compaction, however often they are asked for.
     turns: Arc<[Semaphore; 2]>,
 }
 
 impl<E: Environment> Changes<E> {
-    pub(crate) fn new(raft: Raft<E>, application: Application) -> Self {
-        Changes { raft, application, turns: Arc::new([Semaphore::new(1), Semaphore::new(1)]) }
+    pub(crate) fn new(raft: Raft<E>, application: Application, log: LogStore<E>) -> Self {
+        Changes { raft, application, log, turns: Arc::new([Semaphore::new(1), Semaphore::new(1)]) }
+    }
+
+    /// Asks for a snapshot whenever a log on disk has grown by this many bytes: the library's own policy counts entries.
+    pub(crate) fn compact_every(&self, bytes: usize, tasks: &E::Tasks) {
+        let Some(watcher) = self.log.compact_every(bytes) else { return };
+        let (raft, log) = (self.raft.clone(), self.log.clone());
+        tasks.spawn(async move {
+            while let Some(is_due) = log.needs_snapshot() {
+                if is_due && raft.trigger().snapshot().await.is_err() {
+                    break;
+                }
+                watcher.notified().await;
+            }
+        });
     }
 
     /// Begins a change. The operator sees that one has failed, and asks again.
@@ -86,6 +102,7 @@ impl<E: Environment> Changes<E> {
         let _turn = self.turns[1].try_acquire().ok()?;
         let applied = self.raft.data_metrics().borrow_watched().last_applied;
         let waiting = self.raft.wait(Some(COMPACTING));
+        self.log.compact_soon();
         self.raft.trigger().snapshot().await.ok()?;
         let taken =
             waiting.metrics(|now| now.snapshot >= applied, "a snapshot is taken").await.ok()?.snapshot;

@@ -118,7 +118,7 @@ impl Journal for Wal {
     }
 
     fn replace(&self, records: Vec<Record>) -> usize {
-        Wal::replace(self, &records)
+        self.replace_owned(records)
     }
 
     fn sync(&self, done: impl FnOnce(io::Result<()>) + Send + 'static) {

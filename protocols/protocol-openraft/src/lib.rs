@@ -29,7 +29,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use openraft::{Config, SnapshotPolicy};
+use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use protocol_core::{
     Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation, Particulars,
     Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec, Timing,
@@ -67,6 +67,9 @@ const SNAPSHOT_INTERVAL_ENTRIES: Tunable =
 const KEPT_ENTRIES: Tunable = Tunable::linear("kept_entries", (0.0, 1e9), 1000.0)
     .about("log entries kept behind a snapshot, for followers that are a little behind")
     .trades("memory, disk, and how soon a restarted replica catches up");
+const PROMPT_STEP_DOWN: Tunable = Tunable::flag("prompt_step_down_flag", false)
+    .about("1: a leader that was removed hands over at once; 0: after the library's 150 ms")
+    .trades("whether followers hear from the old leader that its removal is committed");
 
 /// Followers grant a leader half of the longest time-out as a lease, in which it has to be heard from again.
 const LEASE: Constraint = Constraint {
@@ -105,10 +108,12 @@ impl Protocol for Openraft {
                 WINDOW_REQUESTS,
                 SNAPSHOT_INTERVAL_ENTRIES,
                 KEPT_ENTRIES,
+                PROMPT_STEP_DOWN,
                 Timing::HEARTBEAT,
                 Timing::ELECTION_MIN,
                 Timing::ELECTION_MAX,
                 StorageSpec::GROUP_COMMIT,
+                StorageSpec::COMPACTION,
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
@@ -200,7 +205,7 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         )));
     }
     let (shortest, longest) = election_timeouts(timing);
-    let config = Config {
+    let mut config = Config {
         cluster_name: "consensus-bench".to_string(),
         heartbeat_interval: millis("heartbeat", heartbeat)?,
         election_timeout_min: shortest,
@@ -224,6 +229,9 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         quorum_loss_probe_interval: Some(2 * longest),
         ..Config::default()
     };
+    if settings.get(&PROMPT_STEP_DOWN) != 0.0 {
+        config.removed_leader_step_down = StepDownPolicy::After(0);
+    }
     config.validate().map_err(|error| LaunchError::Settings(error.to_string()))
 }
 

@@ -16,7 +16,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use protocol_core::{CounterCell, FaultyDisk, Recovered, ReplicaId, Wal, Wire, WireError, locked};
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use crate::environment::{Environment, Journal, RealTime};
 use crate::marks::Marks;
@@ -75,6 +75,11 @@ struct Log<E: Environment> {
     vote: Option<Vote>,
     snapshot: Option<SavedSnapshot>,
     disk: Disk<E::Journal>,
+    /// Bytes of entries written since the log on disk was last rewritten, and how many make it due again.
+    appended_bytes: usize,
+    compaction_bytes: usize,
+    /// Told when a rewrite is due, and when the log is closed.
+    watcher: Option<Arc<Notify>>,
 }
 
 impl<E: Environment> Default for Log<E> {
@@ -86,6 +91,9 @@ impl<E: Environment> Default for Log<E> {
             vote: None,
             snapshot: None,
             disk: Disk::Memory,
+            appended_bytes: 0,
+            compaction_bytes: 0,
+            watcher: None,
         }
     }
 }
@@ -164,14 +172,37 @@ impl<E: Environment> LogStore<E> {
         let open = std::mem::replace(&mut self.log().disk, Disk::Closed);
         // Dropped here, without the lock: this waits for the log's thread.
         drop(open);
+        self.log().wake_watcher();
+    }
+
+    /// Has a log on disk rewritten only after this many bytes, and not whenever it can be shortened. Returns what is told when
+    /// that [is due](LogStore::needs_snapshot); none in memory.
+    pub(crate) fn compact_every(&self, bytes: usize) -> Option<Arc<Notify>> {
+        let mut log = self.log();
+        log.compaction_bytes = bytes;
+        log.watcher = matches!(log.disk, Disk::Wal(_)).then(Arc::default);
+        log.watcher.clone()
+    }
+
+    /// Has the log on disk rewritten with the next snapshot, however short it is.
+    pub(crate) fn compact_soon(&self) {
+        let mut log = self.log();
+        log.appended_bytes = log.appended_bytes.max(log.compaction_bytes);
+    }
+
+    /// Whether the log on disk waits for a snapshot to be rewritten with; none once it is closed.
+    pub(crate) fn needs_snapshot(&self) -> Option<bool> {
+        let log = self.log();
+        matches!(log.disk, Disk::Wal(_)).then(|| log.is_due())
     }
 
     pub(crate) fn snapshot(&self) -> Option<SavedSnapshot> {
         self.log().snapshot.clone()
     }
 
-    /// Keeps a snapshot, durably, replacing an older one.
-    pub(crate) async fn save_snapshot(&self, snapshot: SavedSnapshot) -> io::Result<()> {
+    /// Keeps a snapshot, durably, replacing an older one. One that was `built_here` covers the beginning of this very log,
+    /// and takes its place on disk if a rewrite is due.
+    pub(crate) async fn save_snapshot(&self, snapshot: SavedSnapshot, built_here: bool) -> io::Result<()> {
         {
             let mut log = self.log();
             // One that was being built may come after one from the leader that covers more.
@@ -179,15 +210,27 @@ impl<E: Environment> LogStore<E> {
                 return Ok(());
             }
             log.snapshot = Some(snapshot.clone());
+            if built_here && log.is_due() {
+                self.rewrite(&mut log, snapshot.meta.last_log_id);
+            } else {
+                self.write(&log, Record::Snapshot(snapshot));
+            }
         }
-        self.write_durably(Record::Snapshot(snapshot)).await
+        self.sync().await
     }
 
-    async fn write_durably(&self, record: Record) -> io::Result<()> {
+    /// Writes the log on disk anew, without the entries up to `covered`. Only that gives their space back.
+    fn rewrite(&self, log: &mut Log<E>, covered: Option<LogId>) {
+        if let Disk::Wal(wal) = &log.disk {
+            self.counters.logged(wal.replace(log.records(covered)));
+            log.appended_bytes = 0;
+        }
+    }
+
+    async fn sync(&self) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         {
             let log = self.log();
-            self.write(&log, record);
             self.counters.synced();
             match &log.disk {
                 Disk::Memory => return Ok(()),
@@ -311,12 +354,31 @@ impl<E: Environment> Log<E> {
         Ok(())
     }
 
-    /// The records that a restart needs, and no more.
-    fn records(&self) -> Vec<Record> {
+    fn is_due(&self) -> bool {
+        self.appended_bytes >= self.compaction_bytes
+    }
+
+    fn grew(&mut self, bytes: usize) {
+        self.appended_bytes += bytes;
+        if self.is_due() {
+            self.wake_watcher();
+        }
+    }
+
+    fn wake_watcher(&self) {
+        if let Some(watcher) = &self.watcher {
+            watcher.notify_one();
+        }
+    }
+
+    /// The records that a restart needs, if the snapshot covers the entries up to this one.
+    fn records(&self, covered: Option<LogId>) -> Vec<Record> {
         let vote = self.vote.map(Record::Vote);
         let snapshot = self.snapshot.clone().map(Record::Snapshot);
-        let purged = self.purged.map(Record::Purge);
-        let entries = Record::Entries(self.entries.range(self.doomed..).cloned().collect());
+        let covered = covered.max(self.purged);
+        let rest = self.positions(&(covered.map_or(0, |last| last.index + 1)..));
+        let purged = covered.map(Record::Purge);
+        let entries = Record::Entries(self.entries.range(rest).cloned().collect());
         vote.into_iter().chain(snapshot).chain(purged).chain([entries]).collect()
     }
 }
@@ -349,8 +411,12 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.log().vote = Some(*vote);
-        self.write_durably(Record::Vote(*vote)).await
+        {
+            let mut log = self.log();
+            log.vote = Some(*vote);
+            self.write(&log, Record::Vote(*vote));
+        }
+        self.sync().await
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig<E>>) -> Result<(), io::Error>
@@ -371,7 +437,8 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
                 callback.io_completed(Ok(()));
             }
             Disk::Wal(wal) => {
-                self.counters.logged(wal.append(Record::Entries(added.cloned().collect())));
+                let bytes = wal.append(Record::Entries(added.cloned().collect()));
+                self.counters.logged(bytes);
                 let flushed = self.flushed.clone();
                 wal.sync(move |result| {
                     if let (true, Some(last)) = (E::NOTES_PHASES, proposed) {
@@ -379,6 +446,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
                     }
                     callback.io_completed(result);
                 });
+                log.grew(bytes);
             }
             Disk::Closed => callback.io_completed(Err(closed())),
         }
@@ -396,10 +464,11 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let mut log = self.log();
         log.purge(upto);
-        match &log.disk {
-            // Only writing the log anew gives the space back.
-            Disk::Wal(wal) => self.counters.logged(wal.replace(log.records())),
-            _ => self.write(&log, Record::Purge(upto)),
+        // A log that is watched is rewritten with a snapshot, which covers more than a purge does.
+        if log.watcher.is_none() {
+            self.rewrite(&mut log, None);
+        } else {
+            self.write(&log, Record::Purge(upto));
         }
         Ok(())
     }

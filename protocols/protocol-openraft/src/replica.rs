@@ -125,6 +125,7 @@ pub(crate) struct Origin {
     pub(crate) client: Arc<SharedClient>,
     /// Whether logs are flushed in groups.
     pub(crate) group_commit: bool,
+    pub(crate) compaction_bytes: usize,
     pub(crate) reads: Reads,
 }
 
@@ -179,7 +180,9 @@ impl Life {
             log.flushed(),
         ));
         let (sender, requests) = mpsc::unbounded_channel();
-        *locked(&node.changes) = Some(Changes::new(raft.clone(), application.clone()));
+        let changes = Changes::new(raft.clone(), application.clone(), log.clone());
+        changes.compact_every(origin.compaction_bytes, &endpoint.tasks);
+        *locked(&node.changes) = Some(changes);
         *locked(&node.application) = application;
         *locked(&node.failure) = None;
         *locked(&node.raft) = Some(raft.clone());

@@ -110,7 +110,7 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.note_members();
-        self.log.save_snapshot(SavedSnapshot { meta: meta.clone(), state }).await
+        self.log.save_snapshot(SavedSnapshot { meta: meta.clone(), state }, false).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
@@ -129,7 +129,7 @@ impl<E: Environment> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<E> {
     type SnapshotData = Bytes;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        self.log.save_snapshot(self.snapshot.clone()).await?;
+        self.log.save_snapshot(self.snapshot.clone(), true).await?;
         let SavedSnapshot { meta, state } = self.snapshot.clone();
         Ok(Snapshot { meta, snapshot: state })
     }

@@ -37,24 +37,27 @@ pub use records::Record;
 pub use replica::PbftReplica;
 pub use setup::Setup;
 
-const TUNABLES: &[Tunable] = &[
-    setup::LARGEST_BATCH,
-    setup::WINDOW,
-    setup::CHECKPOINT_INTERVAL,
-    setup::LOG_WINDOW,
-    setup::TENTATIVE,
-    setup::CLIENT_SIGNATURES,
-    Timing::HEARTBEAT,
-    Timing::ELECTION_MIN,
-    DriverOptions::LINGER,
-    StorageSpec::GROUP_COMMIT,
-    Operation::READ_PERCENT_OF_LOG,
-];
+const fn tunables(authentication: Authentication) -> [Tunable; 12] {
+    [
+        setup::LARGEST_BATCH,
+        setup::WINDOW,
+        setup::CHECKPOINT_INTERVAL,
+        setup::LOG_WINDOW,
+        setup::TENTATIVE,
+        setup::client_signatures(authentication),
+        Timing::HEARTBEAT,
+        Timing::ELECTION_MIN,
+        DriverOptions::LINGER,
+        StorageSpec::GROUP_COMMIT,
+        StorageSpec::COMPACTION,
+        Operation::READ_PERCENT_OF_LOG,
+    ]
+}
 
 const CONSTRAINTS: &[Constraint] =
     &[setup::ROOM_FOR_A_CHECKPOINT, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT];
 
-/// The protocols `pbft`, whose replicas authenticate votes by codes, and `pbft-signed`, where they sign them.
+/// The protocols `pbft`, whose replicas and clients authenticate by codes, and `pbft-signed`, where both sign.
 #[derive(Clone, Copy, Debug)]
 pub struct Pbft {
     authentication: Authentication,
@@ -127,7 +130,10 @@ impl Protocol for Pbft {
                 Authentication::Mac => floors_with_codes,
                 Authentication::Signature => floors_with_signatures,
             },
-            tunables: TUNABLES,
+            tunables: match self.authentication {
+                Authentication::Mac => &const { tunables(Authentication::Mac) },
+                Authentication::Signature => &const { tunables(Authentication::Signature) },
+            },
             constraints: CONSTRAINTS,
             particulars: Particulars {
                 behaviours: &Behaviour::LIES,
@@ -171,12 +177,11 @@ fn floors_with_codes(replicas: usize) -> Floors {
     }
 }
 
-/// Every replica signs twice, the primary PRE-PREPARE and COMMIT, a backup PREPARE and COMMIT.
+/// Every replica signs twice, the primary PRE-PREPARE and COMMIT, a backup PREPARE and COMMIT. Checks of signatures have no
+/// floor for a batch, because they grow with its commands.
 fn floors_with_signatures(replicas: usize) -> Floors {
     Floors {
         signatures_per_batch: 2.0 * replicas as f64,
-        verifications_per_batch: least_checks(replicas),
-        macs_per_command: replicas as f64,
         ..Floors::without_cryptography(messages_per_batch(replicas), 3.0)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol_core::{Constraint, LaunchError, Role, Settings, Situation, Timing, Tunable};
+use protocol_core::{Constraint, LaunchError, Role, Seal, Settings, Situation, StorageSpec, Timing, Tunable};
 
 use crate::authenticator::{Authentication, KeySource};
 use crate::quorums::Quorums;
@@ -27,9 +27,14 @@ pub(crate) const LOG_WINDOW: Tunable = Tunable::logarithmic("log_window_batches"
 pub(crate) const TENTATIVE: Tunable = Tunable::flag("tentative_flag", false)
     .about("1: answers are given once a batch is prepared, and clients wait for 2f + 1 of them")
     .trades("answers that a change of view may have to take back");
-pub(crate) const CLIENT_SIGNATURES: Tunable = Tunable::flag("client_signatures_flag", false)
-    .about("1: clients sign their commands; 0: they put a code for each replica on them")
-    .trades("whether clients can deny what they sent");
+
+/// Clients authenticate as replicas do, unless this setting says otherwise.
+pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
+    match replicas {
+        Authentication::Mac => Seal::CLIENT_SIGNATURES,
+        Authentication::Signature => Seal::CLIENTS_SIGN_TOO,
+    }
+}
 
 /// Otherwise the log is full before a checkpoint frees any of it.
 pub(crate) const ROOM_FOR_A_CHECKPOINT: Constraint = Constraint {
@@ -59,6 +64,8 @@ pub(crate) struct Options {
     pub(crate) tentative: bool,
     /// Whether records survive a crash.
     pub(crate) durable: bool,
+    /// Bytes appended to a log on disk before it is rewritten without what is void.
+    pub(crate) compaction_bytes: usize,
     /// Between two statuses.
     pub(crate) tick: Duration,
     /// How long a request may take before the primary is suspected.
@@ -107,14 +114,16 @@ impl Setup {
             log_window: whole(&LOG_WINDOW),
             tentative: flag(&TENTATIVE),
             durable,
+            compaction_bytes: StorageSpec::compaction_bytes(settings),
             tick: timing.heartbeat,
             patience: timing.election_min,
         };
         if let Some(broken) = no_room_for_a_checkpoint(settings) {
             return Err(LaunchError::Settings(broken));
         }
+        let clients_sign = settings.get(&client_signatures(authentication)) != 0.0;
         let client_authentication =
-            if flag(&CLIENT_SIGNATURES) { Authentication::Signature } else { Authentication::Mac };
+            if clients_sign { Authentication::Signature } else { Authentication::Mac };
         Ok(Setup { options, quorums: Quorums::of(keys.replicas()), keys, client_authentication })
     }
 

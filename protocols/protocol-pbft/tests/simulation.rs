@@ -99,7 +99,9 @@ fn a_batch_costs_what_the_paper_says() {
         let most = |floor: f64| 50.0 * (floor + if floor > n as f64 { n as f64 } else { 0.0 });
         // Batches of one command.
         let macs = floors.macs_per_batch + floors.macs_per_command;
-        for (count, floor) in [(cost.verifications, floors.verifications_per_batch), (cost.macs, macs)] {
+        // The votes that quorums take, and the client's signature at each replica.
+        let checks = if cost.signatures > 0 { (4 * ((n - 1) / 3) * n + n) as f64 } else { 0.0 };
+        for (count, floor) in [(cost.verifications, checks), (cost.macs, macs)] {
             // A vote may be checked before this replica's own one makes it unnecessary.
             assert!(count as f64 >= 50.0 * floor && count as f64 <= most(floor), "{count} against {floor}");
         }

@@ -102,6 +102,8 @@ impl Protocol for RaftRs {
                 Timing::ELECTION_MAX,
                 DriverOptions::LINGER,
                 StorageSpec::GROUP_COMMIT,
+                StorageSpec::COMPACTION,
+                StorageSpec::MESSAGES_WAIT,
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
@@ -124,9 +126,11 @@ impl Protocol for RaftRs {
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let ClusterSpec { timing, settings, durable, seed, virtual_time, .. } = spec;
         let options = driver_options(&settings);
-        let elections = if virtual_time { Elections::Fixed { seed } } else { Elections::Random };
-        let setup = RaftSetup { timing, settings, durable, elections };
-        Ok(Replicas::new(options, move |boot| RaftReplica::new(boot, &setup)))
+        let setup = RaftSetup { timing, settings, durable, elections: Elections::Random };
+        Ok(Replicas::new(options, move |boot| {
+            let replica = RaftReplica::new(boot, &setup)?;
+            Ok(if virtual_time { replica.drawing_from(seed) } else { replica })
+        }))
     }
 }
 

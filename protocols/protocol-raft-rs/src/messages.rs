@@ -50,6 +50,11 @@ pub enum Record {
 impl Record {
     const TAG_BYTES: usize = 1;
     const LENGTH_BYTES: usize = 4;
+
+    /// Bytes that entries take in a record.
+    pub(crate) fn entries_len(entries: &[Entry]) -> usize {
+        entries.iter().map(|entry| Self::LENGTH_BYTES + entry.compute_size() as usize).sum()
+    }
 }
 
 impl Wire for Record {
@@ -100,9 +105,7 @@ impl Wire for Record {
     fn encoded_len(&self) -> usize {
         Self::TAG_BYTES
             + match self {
-                Record::Entries(entries) => {
-                    entries.iter().map(|entry| Self::LENGTH_BYTES + entry.compute_size() as usize).sum()
-                }
+                Record::Entries(entries) => Self::entries_len(entries),
                 Record::HardState(state) => state.compute_size() as usize,
                 Record::Snapshot(snapshot) => snapshot.compute_size() as usize,
             }

@@ -4,11 +4,12 @@
 //! (`advance_append_async`, `on_persist_ready`), so that a slow disk delays acknowledgements and
 //! nothing else.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use protocol_core::{
     Application, Boot, Change, Command, CommandId, Effects, Input, LaunchError, Members, Operation,
-    Rejection, Replica, ReplicaId, Settings, Slot, SyncToken, Time, TimerId, Timing, View,
+    Rejection, Replica, ReplicaId, Settings, Slot, StorageSpec, SyncToken, Time, TimerId, Timing, View,
 };
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Config, INVALID_ID, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole};
@@ -26,8 +27,6 @@ const TICK: TimerId = TimerId(0);
 /// Entries applied between two compactions of the log in memory, and entries kept behind.
 const COMPACT_EVERY: u64 = 20_000;
 const KEEP_BEHIND: u64 = 1_000;
-/// Bytes appended to a log on disk before it is rewritten as a snapshot and what follows it.
-const CHECKPOINT_BYTES: usize = 64 << 20;
 
 /// What every replica of a cluster is made with.
 #[derive(Clone, Debug)]
@@ -48,7 +47,7 @@ pub enum Elections {
     /// The library draws them anew each time, from the thread's own random numbers.
     Random,
     /// Each replica has its own, between the shortest and the longest; the seed decides who has
-    /// which. The library has no other way to be repeatable.
+    /// which. For time-outs that are both random and repeatable see [`RaftReplica::drawing_from`].
     Fixed {
         /// The seed.
         seed: u64,
@@ -87,7 +86,13 @@ pub struct RaftReplica {
     /// Whether reads are entries of the log.
     reads_in_log: bool,
     tick: Duration,
+    /// Election time-outs, in ticks.
+    timeouts: Range<usize>,
+    /// What time-outs are drawn from, if not from the library's own random numbers.
+    seed: Option<u64>,
     durable: bool,
+    /// Whether a leader's messages wait for its log, as a follower's do.
+    messages_wait: bool,
     last_sync: SyncToken,
     durable_up_to: SyncToken,
     /// Set while a snapshot is being made durable: until then the library may not count it applied.
@@ -96,6 +101,7 @@ pub struct RaftReplica {
     applied: u64,
     compacted_at: u64,
     bytes_since_checkpoint: usize,
+    compaction_bytes: usize,
     application: Application,
     boot_snapshot: Option<bytes::Bytes>,
 }
@@ -144,7 +150,10 @@ impl RaftReplica {
             wanted: None,
             reads_in_log: settings.get(&Operation::LOG_READS) != 0.0,
             tick,
+            timeouts: config.min_election_tick()..config.max_election_tick(),
+            seed: None,
             durable,
+            messages_wait: durable && settings.get(&StorageSpec::MESSAGES_WAIT) != 0.0,
             last_sync: SyncToken(0),
             durable_up_to: SyncToken(0),
             snapshot_sync: None,
@@ -152,12 +161,24 @@ impl RaftReplica {
             applied,
             compacted_at: applied,
             bytes_since_checkpoint: 0,
+            compaction_bytes: StorageSpec::compaction_bytes(settings),
             application: boot.application,
             boot_snapshot,
         })
     }
 
+    /// The same replica, whose election time-out of each term is drawn from this seed, so that runs repeat.
+    pub fn drawing_from(self, seed: u64) -> Self {
+        RaftReplica { seed: Some(seed), ..self }
+    }
+
     fn tick(&mut self) {
+        // The library reads its time-out only in a tick, so what it has drawn itself never counts.
+        if let Some(seed) = self.seed {
+            let drawn = [self.id.0.into(), self.node.raft.term].into_iter().fold(mixed(0, seed), mixed);
+            let ticks = self.timeouts.start + (drawn % self.timeouts.len() as u64) as usize;
+            self.node.raft.set_randomized_election_timeout(ticks);
+        }
         // The library panics when it stands for election before it counts a snapshot as applied.
         if self.snapshot_sync.is_none() {
             self.node.tick();
@@ -220,8 +241,9 @@ impl RaftReplica {
     }
 
     fn handle_ready(&mut self, mut ready: Ready, effects: &mut Effects<Self>) {
+        let wait = self.leader_waits_for(&ready);
         for message in ready.take_messages() {
-            self.send(message, None, effects);
+            self.send(message, wait, effects);
         }
         if !ready.snapshot().is_empty() {
             let snapshot = ready.snapshot().clone();
@@ -235,7 +257,7 @@ impl RaftReplica {
         self.deliver(ready.take_committed_entries(), effects);
         let entries = ready.take_entries();
         if self.durable && !entries.is_empty() {
-            self.bytes_since_checkpoint += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+            self.bytes_since_checkpoint += Record::entries_len(&entries);
             effects.persist(Record::Entries(entries.clone()));
         }
         self.node.mut_store().append(entries);
@@ -255,6 +277,12 @@ impl RaftReplica {
         if self.snapshot_sync.is_none() {
             self.node.advance_apply_to(self.applied);
         }
+    }
+
+    /// The flush that a leader's messages wait for. The library lets them go at once.
+    fn leader_waits_for(&self, ready: &Ready) -> Option<SyncToken> {
+        let token = if ready.must_sync() { SyncToken(ready.number()) } else { self.last_sync };
+        (self.messages_wait && self.durable_up_to < token).then_some(token)
     }
 
     /// A tunable that changes live has another value, for this replica as it leads now and as it will.
@@ -326,13 +354,21 @@ impl RaftReplica {
             let applied = self.applied;
             self.node.mut_store().compact(applied.saturating_sub(KEEP_BEHIND));
         }
-        if self.bytes_since_checkpoint >= CHECKPOINT_BYTES
+        if self.bytes_since_checkpoint >= self.compaction_bytes
             && let Some(records) = self.node.store().checkpoint()
         {
             self.bytes_since_checkpoint = 0;
             effects.checkpoint(records);
         }
     }
+}
+
+/// One step of SplitMix64 from the sum of both.
+fn mixed(state: u64, word: u64) -> u64 {
+    let sum = state.wrapping_add(word).wrapping_add(0x9E37_79B9_7F4A_7C15);
+    let once = (sum ^ (sum >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+    let twice = (once ^ (once >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+    twice ^ (twice >> 31)
 }
 
 impl Replica for RaftReplica {

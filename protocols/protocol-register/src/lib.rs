@@ -148,6 +148,7 @@ impl Protocol for Abd {
                 Timing::ELECTION_MIN,
                 DriverOptions::LINGER,
                 StorageSpec::GROUP_COMMIT,
+                StorageSpec::COMPACTION,
             ],
             constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("abd", Family::Quorum)
@@ -182,6 +183,7 @@ impl Protocol for Dynamo {
                 Timing::ELECTION_MIN,
                 DriverOptions::LINGER,
                 StorageSpec::GROUP_COMMIT,
+                StorageSpec::COMPACTION,
             ],
             constraints: &[POSSIBLE_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("dynamo", Family::Quorum)

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use protocol_core::{
-    Boot, Command, CommandId, Effects, Input, Operation, Rejection, Replica, ReplicaId, Slot, SyncToken,
-    Time, TimerId, Timing, Wire,
+    Boot, Command, CommandId, Effects, Input, Operation, Rejection, Replica, ReplicaId, Slot, StorageSpec,
+    SyncToken, Time, TimerId, Timing, Wire,
 };
 
 use crate::messages::{Found, Query, Record, RegisterMessage, Stored};
@@ -21,8 +21,6 @@ use crate::trip::{Finishing, Trip};
 const RETRY: TimerId = TimerId(0);
 /// A question is asked again after a heartbeat, then after twice as long, up to this many heartbeats.
 const LONGEST_RETRY_HEARTBEATS: u32 = 8;
-/// Bytes appended to the log before it is rewritten as the registers alone.
-const CHECKPOINT_BYTES: usize = 64 << 20;
 
 /// What is known of another replica as one that answers.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,6 +52,7 @@ pub struct RegisterReplica {
     /// The replica's answers to itself that wait for a sync.
     own: VecDeque<(SyncToken, u64, Vec<Found>)>,
     log_bytes: usize,
+    compaction_bytes: usize,
 }
 
 impl RegisterReplica {
@@ -69,6 +68,7 @@ impl RegisterReplica {
         RegisterReplica {
             me: boot.id,
             replicas: boot.replicas,
+            compaction_bytes: StorageSpec::compaction_bytes(&setup.settings),
             setup,
             incarnation: incarnation + 1,
             store,
@@ -422,10 +422,10 @@ impl Replica for RegisterReplica {
         if !std::mem::take(&mut self.dirty) {
             return;
         }
-        if self.log_bytes >= CHECKPOINT_BYTES {
+        if self.log_bytes >= self.compaction_bytes {
             let mut records = vec![Record::Incarnation(self.incarnation)];
             records.extend(self.store.records());
-            self.log_bytes = records.iter().map(Wire::encoded_len).sum();
+            self.log_bytes = 0;
             effects.checkpoint(records);
         }
         self.asked = SyncToken(self.asked.0 + 1);

@@ -7,7 +7,7 @@ use malachitebft_core_consensus::{
     ConsensusMsg, Effect, Input, LivenessMsg, MisbehaviorEvidence, Resumable, Resume, SignedConsensusMsg,
 };
 use malachitebft_core_types::{CommitCertificate, LinearTimeouts, Round, SignedMessage, Value};
-use protocol_core::{Command, Misbehaviour, Pool, ReplicaId, SyncToken, Time, View};
+use protocol_core::{Command, Misbehaviour, Pool, ReplicaId, SyncToken, Time, View, Wire};
 
 use crate::certificates::{check_commit, check_polka, check_round};
 use crate::context::{Batch, BatchId, Chain, Height, Proposal};
@@ -27,6 +27,8 @@ pub(crate) struct Host {
     pub(crate) me: ReplicaId,
     pub(crate) replicas: usize,
     pub(crate) durable: bool,
+    /// Appended to the log since it was last rewritten.
+    pub(crate) log_bytes: usize,
     pub(crate) timers: Timers,
     pub(crate) now: Time,
     pub(crate) keys: Keyring,
@@ -64,6 +66,7 @@ impl Host {
             me,
             replicas,
             durable,
+            log_bytes: 0,
             timers: Timers::new(timeouts),
             now: Time(0),
             keys,
@@ -199,12 +202,21 @@ impl Host {
             effects.sync(self.asked);
         }
         let (made, checked) = self.keys.take_counts();
+        let (signatures, codes) = self.keys.take_seal_counts();
         match self.keys.authentication() {
             Authentication::Signatures | Authentication::IdealSignatures => {
                 effects.signed(made);
-                effects.verified(checked);
+                effects.verified(checked + signatures);
+                if codes > 0 {
+                    effects.maced(codes);
+                }
             }
-            Authentication::Codes => effects.maced(made + checked),
+            Authentication::Codes => {
+                effects.maced(made + checked + codes);
+                if signatures > 0 {
+                    effects.verified(signatures);
+                }
+            }
         }
     }
 
@@ -224,6 +236,14 @@ impl Host {
         }
         if let Some(record) = Record::of_input(height, input).filter(|record| !self.replayed.contains(record))
         {
+            self.persist(record, effects);
+        }
+    }
+
+    /// Appends to the log, if there is one.
+    pub(crate) fn persist(&mut self, record: Record, effects: &mut Queues) {
+        if self.durable {
+            self.log_bytes += record.encoded_len();
             effects.persist(record);
         }
     }

@@ -82,8 +82,29 @@ fn same(a: &[u8], b: &[u8]) -> bool {
 }
 
 enum Keys {
-    Signatures { own: Signer, replicas: Vec<Verifier>, clients: Box<Verifier> },
-    Codes { replicas: Vec<Key>, clients: Key },
+    Signatures { own: Signer, replicas: Vec<Verifier> },
+    Codes { replicas: Vec<Key> },
+}
+
+/// What a replica checks the seals of clients with.
+enum ClientKey {
+    Signature(Box<Verifier>),
+    Code { key: Key, replicas: usize },
+}
+
+impl ClientKey {
+    fn new(authentication: Authentication, me: ReplicaId, replicas: usize, seed: u64) -> Self {
+        let signature = |signer: fn(&Key) -> Signer| {
+            ClientKey::Signature(Box::new(signer(&signing_key(seed, Party::Clients)).verifier()))
+        };
+        match authentication {
+            Authentication::Signatures => signature(Signer::ed25519),
+            Authentication::IdealSignatures => signature(Signer::ideal),
+            Authentication::Codes => {
+                ClientKey::Code { key: shared_key(seed, Party::Replica(me), Party::Clients), replicas }
+            }
+        }
+    }
 }
 
 /// The keys of one replica, and how many proofs it made and checked since it was last asked.
@@ -91,30 +112,51 @@ pub struct Keyring {
     me: ReplicaId,
     authentication: Authentication,
     keys: Keys,
+    clients: ClientKey,
     /// The latest own proof and what it is of: the library has own messages checked too.
     latest: (Vec<u8>, Bytes),
     made: u64,
     checked: u64,
+    seals_checked: u64,
 }
 
 impl Keyring {
     /// The keys of replica `me` of this many in the run with this seed.
     pub fn new(authentication: Authentication, me: ReplicaId, replicas: usize, seed: u64) -> Self {
+        Keyring::with_clients(authentication, authentication, me, replicas, seed)
+    }
+
+    /// The same where clients authenticate in a way of their own.
+    pub(crate) fn with_clients(
+        authentication: Authentication,
+        clients: Authentication,
+        me: ReplicaId,
+        replicas: usize,
+        seed: u64,
+    ) -> Self {
+        let clients = ClientKey::new(clients, me, replicas, seed);
         let all = || ReplicaId::all(replicas).map(Party::Replica);
         let signatures = |signer: fn(&Key) -> Signer| Keys::Signatures {
             own: signer(&signing_key(seed, Party::Replica(me))),
             replicas: all().map(|party| signer(&signing_key(seed, party)).verifier()).collect(),
-            clients: Box::new(signer(&signing_key(seed, Party::Clients)).verifier()),
         };
         let keys = match authentication {
             Authentication::Signatures => signatures(Signer::ed25519),
             Authentication::IdealSignatures => signatures(Signer::ideal),
             Authentication::Codes => Keys::Codes {
                 replicas: all().map(|party| shared_key(seed, Party::Replica(me), party)).collect(),
-                clients: shared_key(seed, Party::Replica(me), Party::Clients),
             },
         };
-        Keyring { me, authentication, keys, latest: (Vec::new(), Bytes::new()), made: 0, checked: 0 }
+        Keyring {
+            me,
+            authentication,
+            keys,
+            clients,
+            latest: (Vec::new(), Bytes::new()),
+            made: 0,
+            checked: 0,
+            seals_checked: 0,
+        }
     }
 
     /// Which kind of proofs these keys make.
@@ -165,7 +207,10 @@ impl Keyring {
 
     /// Bytes of a client's seal.
     pub fn seal_bytes(&self) -> usize {
-        self.proof_bytes()
+        match self.clients {
+            ClientKey::Signature(_) => SIGNATURE_BYTES,
+            ClientKey::Code { replicas, .. } => CODE_BYTES * replicas,
+        }
     }
 
     /// Bytes of a proof: a signature, or a code for each replica.
@@ -179,17 +224,23 @@ impl Keyring {
     /// Whether a client sealed this command.
     pub fn is_sealed(&mut self, command: &Command) -> bool {
         let Ok((bare, seal)) = command.unsealed(self.seal_bytes()) else { return false };
-        self.checked += 1;
-        match &self.keys {
-            Keys::Signatures { clients, .. } => clients.verify(bare.encoded(), &seal),
-            Keys::Codes { clients, .. } => {
+        self.seals_checked += 1;
+        match &self.clients {
+            ClientKey::Signature(key) => key.verify(bare.encoded(), &seal),
+            ClientKey::Code { key, .. } => {
                 let own = seal.chunks_exact(CODE_BYTES).nth(self.me.index());
-                own.is_some_and(|own| same(own, &code(clients, bare.encoded())))
+                own.is_some_and(|own| same(own, &code(key, bare.encoded())))
             }
         }
     }
 
-    /// Proofs made and checked since the last call.
+    /// Signatures and codes of clients that were checked since the last call.
+    pub(crate) fn take_seal_counts(&mut self) -> (u64, u64) {
+        let checked = std::mem::take(&mut self.seals_checked);
+        if matches!(self.clients, ClientKey::Signature(_)) { (checked, 0) } else { (0, checked) }
+    }
+
+    /// Proofs of replicas made and checked since the last call.
     pub(crate) fn take_counts(&mut self) -> (u64, u64) {
         (std::mem::take(&mut self.made), std::mem::take(&mut self.checked))
     }

@@ -33,6 +33,7 @@ pub(crate) struct Ledger {
     history: VecDeque<Arc<Decision>>,
     snapshot: Option<Snapshot>,
     since_checkpoint: (usize, usize),
+    checkpoint_bytes: usize,
 }
 
 impl Ledger {
@@ -48,7 +49,13 @@ impl Ledger {
             history: VecDeque::new(),
             snapshot: None,
             since_checkpoint: (0, 0),
+            checkpoint_bytes: CHECKPOINT_BYTES,
         }
+    }
+
+    /// The same with a checkpoint at least once in this many bytes, which has to be the same for all replicas.
+    pub(crate) fn checkpointing_within(self, bytes: usize) -> Self {
+        Ledger { checkpoint_bytes: bytes.min(CHECKPOINT_BYTES), ..self }
     }
 
     /// The height to be decided next.
@@ -84,7 +91,7 @@ impl Ledger {
 
     /// Whether nothing more may be executed before a checkpoint is taken.
     pub(crate) fn is_checkpoint_due(&self) -> bool {
-        self.since_checkpoint.0 >= CHECKPOINT_HEIGHTS || self.since_checkpoint.1 >= CHECKPOINT_BYTES
+        self.since_checkpoint.0 >= CHECKPOINT_HEIGHTS || self.since_checkpoint.1 >= self.checkpoint_bytes
     }
 
     /// Takes the checkpoint that is due, once the driver has applied what was delivered.

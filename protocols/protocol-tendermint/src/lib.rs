@@ -26,7 +26,7 @@ use malachitebft_core_types::{ThresholdParam, ThresholdParams, VotingPower};
 use protocol_core::{
     Behaviour, ClientRule, ClusterSpec, Descriptor, DriverOptions, Family, FaultModel, Floors, LaunchError,
     Operation, Particulars, Protocol, Quorums, Replicas, Role, Settings, Simulation, SimulationSpec,
-    SizeRule, Timing, Tunable, check_size,
+    SizeRule, StorageSpec, Timing, Tunable, check_size,
 };
 
 pub use context::{
@@ -65,20 +65,35 @@ impl Tendermint {
         spec: &SimulationSpec,
     ) -> Result<Box<dyn Simulation>, LaunchError> {
         check_size(&self.descriptor(), spec.replicas)?;
-        self.replicas_with(spec.into(), self.authentication).simulate(spec)
+        self.replicas_with(spec.into(), false).simulate(spec)
     }
 
-    fn replicas_with(&self, spec: ClusterSpec, authentication: Authentication) -> Replicas {
+    fn replicas_with(&self, spec: ClusterSpec, ideal: bool) -> Replicas {
         let ClusterSpec { replicas, timing, settings, durable, seed, .. } = spec;
+        let in_use = |kind: Authentication| if ideal { kind.ideal() } else { kind };
+        let setup =
+            TendermintSetup { authentication: in_use(self.authentication), timing, settings, durable, seed };
+        let clients = in_use(setup.clients());
         let options = DriverOptions {
             largest_proposal: host::MOST_COMMANDS,
             clients: ClientRule::Everyone { matching: answers(replicas) },
-            seal: Some(client_seal(authentication, replicas, seed)),
+            seal: Some(client_seal(clients, replicas, seed)),
             ..DriverOptions::of(&self.descriptor())
         };
-        let setup = TendermintSetup { authentication, timing, settings, durable, seed };
-        Replicas::new(options, move |boot| setup.replica(boot))
+        Replicas::new(options, move |boot| setup.replica_for(clients, boot))
     }
+}
+
+/// Its proposals begin with a height and not with a request: there is nothing to linger for.
+const fn tunables(authentication: Authentication) -> [Tunable; 6] {
+    [
+        LARGEST_BATCH,
+        setup::client_signatures(authentication),
+        Timing::HEARTBEAT,
+        Timing::ELECTION_MIN,
+        StorageSpec::COMPACTION,
+        Operation::READ_PERCENT_OF_LOG,
+    ]
 }
 
 /// A proposal to all others, and from each replica two votes to all others.
@@ -129,13 +144,12 @@ impl Protocol for Tendermint {
                 },
                 Authentication::Codes => logical_floors,
             },
-            // Its proposals begin with a height and not with a request: there is nothing to linger for.
-            tunables: &[
-                LARGEST_BATCH,
-                Timing::HEARTBEAT,
-                Timing::ELECTION_MIN,
-                Operation::READ_PERCENT_OF_LOG,
-            ],
+            tunables: match self.authentication {
+                Authentication::Signatures | Authentication::IdealSignatures => {
+                    &const { tunables(Authentication::Signatures) }
+                }
+                Authentication::Codes => &const { tunables(Authentication::Codes) },
+            },
             constraints: &[
                 Timing::WHOLE_HEARTBEAT,
                 Timing::ELECTION_AFTER_HEARTBEAT,
@@ -159,8 +173,7 @@ impl Protocol for Tendermint {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let in_use = self.authentication;
-        let authentication = if spec.virtual_time { in_use.ideal() } else { in_use };
-        Ok(self.replicas_with(spec, authentication))
+        let ideal = spec.virtual_time;
+        Ok(self.replicas_with(spec, ideal))
     }
 }

@@ -30,11 +30,12 @@ impl Recovery {
         let mut proposed: BTreeMap<BatchId, Batch> = BTreeMap::new();
         for record in records {
             match record {
+                // A snapshot may come before what was written in the same round.
+                Record::Snapshot(Snapshot { height, .. }) if recovery.is_before(height) => {}
                 Record::Snapshot(snapshot) => {
                     recovery =
                         Recovery { snapshot: Some(snapshot), decisions: Vec::new(), records: Vec::new() };
                 }
-                // A snapshot may come before what was written in the same round.
                 Record::Decided { height, .. } if recovery.is_before(height) => {}
                 Record::Learned(Decision { height, .. }) if recovery.is_before(height) => {}
                 Record::Decided { height, round, batch, certificate } => {

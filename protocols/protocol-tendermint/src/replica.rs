@@ -14,14 +14,14 @@ use malachitebft_core_types::{
     VoteExtensionPolicy, VotingPower,
 };
 use protocol_core::{
-    Boot, Byzantine, Command, Effects, Input, LaunchError, Rejection, Replica, ReplicaId, SyncToken, Time,
-    TimerId, View,
+    Boot, Byzantine, Command, Effects, Input, LaunchError, Rejection, Replica, ReplicaId, StorageSpec,
+    SyncToken, Time, TimerId, View,
 };
 
 use crate::LARGEST_BATCH;
 use crate::context::{Address, Chain, Height, Validators, proposer};
 use crate::host::Host;
-use crate::keys::{Keyring, proposal_bytes};
+use crate::keys::{Authentication, Keyring, proposal_bytes};
 use crate::ledger::{Ledger, Queues};
 use crate::messages::{Decision, Snapshot, TendermintMessage};
 use crate::records::Record;
@@ -49,6 +49,7 @@ pub struct TendermintReplica {
     active: Vec<Height>,
     heartbeat: Duration,
     largest_batch: usize,
+    compaction_bytes: usize,
     recovery: Option<Recovery>,
     /// Whether a wake-up for the checkpoint that is due was asked for.
     awaits_checkpoint: bool,
@@ -57,20 +58,39 @@ pub struct TendermintReplica {
 impl TendermintSetup {
     /// A replica that can be made Byzantine.
     pub fn replica(&self, boot: Boot<Record>) -> Result<Byzantine<TendermintReplica>, LaunchError> {
+        self.replica_for(self.clients(), boot)
+    }
+
+    /// The same for clients that authenticate so.
+    pub(crate) fn replica_for(
+        &self,
+        clients: Authentication,
+        boot: Boot<Record>,
+    ) -> Result<Byzantine<TendermintReplica>, LaunchError> {
         let (me, replicas) = (boot.id, boot.replicas);
         // Most of what others wait for a proposal; the rest is the way there.
         let slow_by = self.timing.election_min * 4 / 5;
-        Ok(Byzantine::new(TendermintReplica::new(boot, self)?, me, replicas, slow_by))
+        Ok(Byzantine::new(TendermintReplica::with_clients(boot, self, clients)?, me, replicas, slow_by))
     }
 }
 
 impl TendermintReplica {
     /// A replica that continues where its records end.
     pub fn new(boot: Boot<Record>, setup: &TendermintSetup) -> Result<Self, LaunchError> {
+        TendermintReplica::with_clients(boot, setup, setup.clients())
+    }
+
+    fn with_clients(
+        boot: Boot<Record>,
+        setup: &TendermintSetup,
+        clients: Authentication,
+    ) -> Result<Self, LaunchError> {
         let Boot { id, replicas, application, records } = boot;
-        let keys = Keyring::new(setup.authentication, id, replicas, setup.seed);
+        let keys = Keyring::with_clients(setup.authentication, clients, id, replicas, setup.seed);
         let quorum = ThresholdParam::TWO_F_PLUS_ONE.min_expected(replicas as VotingPower) as usize;
-        let ledger = Ledger::new(application, keys.seal_bytes(), quorum * keys.proof_bytes());
+        let compaction_bytes = StorageSpec::compaction_bytes(&setup.settings);
+        let ledger = Ledger::new(application, keys.seal_bytes(), quorum * keys.proof_bytes())
+            .checkpointing_within(compaction_bytes);
         let recovery = Recovery::of(records)?;
         let validators = Validators::new(replicas);
         let params = Params {
@@ -89,6 +109,7 @@ impl TendermintReplica {
             active: vec![Height(0); replicas],
             heartbeat: setup.timing.heartbeat,
             largest_batch: setup.settings.get(&LARGEST_BATCH) as usize,
+            compaction_bytes,
             recovery,
             awaits_checkpoint: false,
         })
@@ -250,9 +271,7 @@ impl TendermintReplica {
             Ok(state) => effects.restore(state),
             Err(_) => return self.host.accuse(from, "an invalid snapshot", effects),
         }
-        if self.host.durable {
-            effects.checkpoint(vec![Record::Snapshot(snapshot)]);
-        }
+        self.save(snapshot, effects);
         let ledger = &self.host.ledger;
         self.host.pool.retain(|id| !ledger.has_executed(id));
         self.leave_height(effects);
@@ -286,7 +305,7 @@ impl TendermintReplica {
             let next = self.host.ledger.next();
             if let Some(decision) = self.sync.take(next) {
                 learned = true;
-                self.persist(Record::Learned((*decision).clone()), effects);
+                self.host.persist(Record::Learned((*decision).clone()), effects);
                 self.execute(decision, effects);
             } else if self.host.decided.is_some() {
                 // An answer to a client must not be lost with the promises that it rests on.
@@ -307,7 +326,10 @@ impl TendermintReplica {
 
     fn take_checkpoint(&mut self, effects: &mut Queues) -> bool {
         match self.host.ledger.take_checkpoint() {
-            Some(snapshot) => self.cut_log(snapshot, effects),
+            Some(snapshot) => {
+                self.save(snapshot, effects);
+                true
+            }
             None if !self.awaits_checkpoint => {
                 // The driver applies what was delivered before it hands over anything else.
                 self.awaits_checkpoint = true;
@@ -318,11 +340,14 @@ impl TendermintReplica {
         }
     }
 
-    fn cut_log(&mut self, snapshot: Snapshot, effects: &mut Queues) -> bool {
-        if self.host.durable {
+    /// A restart begins at the last snapshot. One takes the place of a log that grew long.
+    fn save(&mut self, snapshot: Snapshot, effects: &mut Queues) {
+        if self.host.log_bytes >= self.compaction_bytes {
+            self.host.log_bytes = 0;
             effects.checkpoint(vec![Record::Snapshot(snapshot)]);
+        } else {
+            self.host.persist(Record::Snapshot(snapshot), effects);
         }
-        true
     }
 
     /// Proposes what waits here, if the library wants something to propose.
@@ -356,7 +381,7 @@ impl TendermintReplica {
         let proofs = commit_signatures.into_iter().map(|commit| (commit.address.0, commit.signature));
         let certificate: Vec<_> = proofs.collect();
         let record = Record::Decided { height, round, batch: value_id, certificate: certificate.clone() };
-        self.persist(record, effects);
+        self.host.persist(record, effects);
         self.execute(Arc::new(Decision { height, round, batch, certificate }), effects);
     }
 
@@ -376,12 +401,6 @@ impl TendermintReplica {
         effects.new_view(View(self.host.failed_rounds), Some(next));
         self.host.end_height(effects);
         self.sync.forget_before(self.host.ledger.next());
-    }
-
-    fn persist(&self, record: Record, effects: &mut Queues) {
-        if self.host.durable {
-            effects.persist(record);
-        }
     }
 }
 

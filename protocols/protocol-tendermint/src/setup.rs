@@ -1,7 +1,7 @@
 //! What replicas are made with.
 
 use malachitebft_core_types::LinearTimeouts;
-use protocol_core::{Settings, Timing};
+use protocol_core::{Seal, Settings, Timing, Tunable};
 
 use crate::keys::Authentication;
 
@@ -20,7 +20,24 @@ pub struct TendermintSetup {
     pub seed: u64,
 }
 
+/// Clients authenticate as replicas do, unless this setting says otherwise.
+pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
+    match replicas {
+        Authentication::Codes => Seal::CLIENT_SIGNATURES,
+        Authentication::Signatures | Authentication::IdealSignatures => Seal::CLIENTS_SIGN_TOO,
+    }
+}
+
 impl TendermintSetup {
+    /// How clients authenticate their commands.
+    pub(crate) fn clients(&self) -> Authentication {
+        match (self.settings.get(&client_signatures(self.authentication)) != 0.0, self.authentication) {
+            (false, _) => Authentication::Codes,
+            (true, Authentication::Codes) => Authentication::Signatures,
+            (true, signatures) => signatures,
+        }
+    }
+
     /// The library's time-outs. Whoever does not propose in time is suspected as early as a silent leader
     /// is elsewhere.
     pub fn timeouts(&self) -> LinearTimeouts {

@@ -7,8 +7,11 @@ use crate::store::reason_not_to_compare;
 
 mod blocks;
 mod curves;
+mod effort;
 mod ranking;
 mod scalability;
+
+use effort::Effort;
 
 pub use scalability::{Rounds, scalability};
 
@@ -38,8 +41,13 @@ pub fn rankings<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Ve
     groups(results).iter().flat_map(ranking::rankings).collect()
 }
 
-/// Whether two rows may be set against each other: the same scenario, as it ran, and the same promise.
+/// Whether two rows may be set against each other: the same scenario, as it ran, the same promise, the same
+/// authentication of clients, and the same compaction of logs.
 pub fn are_peers(a: &ScenarioResult, b: &ScenarioResult) -> bool {
+    have_one_task(a, b) && Effort::of(a) == Effort::of(b)
+}
+
+fn have_one_task(a: &ScenarioResult, b: &ScenarioResult) -> bool {
     a.promise == b.promise && is_same_scenario(&a.scenario, &b.scenario)
 }
 
@@ -60,6 +68,10 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
+    fn size(&self) -> usize {
+        self.rows.len() + self.not_ranked.len()
+    }
+
     fn scenario(&self) -> &Scenario {
         &self.first.scenario
     }
@@ -86,8 +98,25 @@ fn groups<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Grou
             None => groups[index].rows.push(result),
         }
     }
-    groups.retain(|group| group.rows.len() + group.not_ranked.len() > 1);
+    name_unequal_work(&mut groups);
+    groups.retain(|group| group.size() > 1);
     groups
+}
+
+/// A row that has no peers only because it does other work is named, with the reason, in the first of the largest groups of
+/// its task.
+fn name_unequal_work(groups: &mut [Group]) {
+    let rows: Vec<usize> = groups.iter().map(|group| group.rows.len()).collect();
+    let alone: Vec<usize> = (0..groups.len()).filter(|&index| groups[index].size() == 1).collect();
+    for index in alone {
+        let row = groups[index].first;
+        let of_task = (0..groups.len()).filter(|&other| have_one_task(groups[other].first, row));
+        let Some(largest) = of_task.rev().max_by_key(|&other| rows[other]) else { continue };
+        if let Some(unequal) = Effort::of(row).beside(Effort::of(groups[largest].first)) {
+            let reason = reason_not_to_compare(row).unwrap_or(unequal);
+            groups[largest].not_ranked.push(NotRanked { protocol: row.row_name(), reason });
+        }
+    }
 }
 
 fn costs(group: &Group) -> Vec<Costs> {

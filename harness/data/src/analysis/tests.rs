@@ -291,6 +291,43 @@ fn rows_that_promise_something_else_are_ranked_apart() {
 }
 
 #[test]
+fn rows_that_do_other_work_are_not_ranked_against_each_other() {
+    let of = |name: &str, implementation: &str, settings: &[(&str, f64)]| {
+        let mut row = with(row(name), "crash_leader_unavailability_ns", 10.0, None);
+        row.scenario.storage = crate::scenario::StorageConfig::Wal;
+        ScenarioResult {
+            family: protocol_core::Family::Byzantine.name().into(),
+            implementation: implementation.into(),
+            settings: settings.iter().map(|&(name, value)| (name.into(), value)).collect(),
+            ..row
+        }
+    };
+    let short = |name: &str| name.split(' ').next().unwrap().to_string();
+    let ranked = |rows: &[ScenarioResult]| -> Vec<Vec<String>> {
+        let lines = |ranking: &Ranking| {
+            let left =
+                ranking.not_ranked.iter().map(|row| format!("{}: {}", short(&row.protocol), row.reason));
+            ranking.places.iter().map(|place| short(&place.protocol)).chain(left).collect()
+        };
+        rankings(rows).iter().map(lines).collect()
+    };
+    let (a, b) = (of("a", "codes", &[]), of("b", "Ed25519", &[("client_signatures_flag", 0.0)]));
+    let (c, d) = (of("c", "Ed25519", &[]), of("d", "codes", &[("client_signatures_flag", 1.0)]));
+    assert_eq!(ranked(&[a.clone(), c.clone(), b.clone(), d]), [["a", "b"], ["c", "d"]]);
+    let signs = "c: its clients sign their commands, and those of the ranked rows do not";
+    assert_eq!(ranked(&[c.clone(), a.clone(), b]), [["a", "b", signs]]);
+    assert_eq!(ranked(&[a.clone(), c]), [["a", signs]]);
+
+    let (same, rare) =
+        (of("e", "codes", &[("compaction_mib", 64.0)]), of("f", "codes", &[("compaction_mib", 128.0)]));
+    let compacts = "f: its log is compacted every 128 MiB, and those of the ranked rows every 64 MiB";
+    let mut rows = [a, same, rare];
+    assert_eq!(ranked(&rows), [["a", "e", compacts]]);
+    rows.iter_mut().for_each(|row| row.scenario.storage = crate::scenario::StorageConfig::Memory);
+    assert_eq!(ranked(&rows), [["a", "e", "f"]], "no log is compacted in memory");
+}
+
+#[test]
 fn what_is_0_for_all_or_has_no_better_side_is_not_ranked() {
     let of = |name: &str, syncs: f64| {
         let mut result = with(row(name), "syncs_per_commit", syncs, Some((syncs, syncs)));

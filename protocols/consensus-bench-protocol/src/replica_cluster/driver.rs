@@ -270,7 +270,7 @@ impl<R: Replica> Driver<R> {
         let (checkpoint, records) = (self.effects.checkpoint.take(), &mut self.effects.records);
         if let Some(wal) = &self.wal {
             if let Some(checkpoint) = checkpoint {
-                self.node.counters.logged(wal.replace(&checkpoint));
+                self.node.counters.logged(wal.replace_owned(checkpoint));
             }
             if !records.is_empty() {
                 self.node.counters.logged(wal.append(records));

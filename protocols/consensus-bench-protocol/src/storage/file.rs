@@ -52,7 +52,8 @@ impl OpenLog for FileLog {
         if let Some(folder) = self.path.parent() {
             File::open(folder)?.sync_all()?;
         }
-        (self.file, self.bytes) = (file, records.0.len() as u64);
+        self.bytes = records.0.len() as u64;
+        close_aside(std::mem::replace(&mut self.file, file));
         Ok(())
     }
 
@@ -63,6 +64,14 @@ impl OpenLog for FileLog {
     fn file_bytes(&self) -> Option<u64> {
         Some(self.bytes)
     }
+}
+
+/// Closing a file that has no name any more frees its pages and blocks, which takes about a millisecond for each MiB. No
+/// flush is to wait for that.
+#[allow(clippy::disallowed_methods, reason = "a thread of the real-time driver, not a replica")]
+fn close_aside(file: File) {
+    // Where no thread can be started, the file is closed here.
+    drop(std::thread::Builder::new().name("wal-close".into()).spawn(move || drop(file)));
 }
 
 /// The intact records and the bytes they take.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk_fault::{DiskFault, DiskFaultError};
 use crate::replica::ReplicaId;
 use crate::role::Role;
+use crate::settings::Settings;
 use crate::tunable::Tunable;
 
 pub use faulty::FaultyDisk;
@@ -38,6 +39,23 @@ impl StorageSpec {
             "with a log on disk, 1: appends that queue up behind a flush share the next; 0: each has its own",
         )
         .role(Role::GroupCommit);
+
+    /// How often a log on disk is compacted: one rule for all protocols, so that none does less of this work than another.
+    pub const COMPACTION: Tunable = Tunable::logarithmic("compaction_mib", (0.001, 65_536.0), 64.0)
+        .about("with a log on disk, MiB appended before it is rewritten as a snapshot and what follows it")
+        .trades("disk space, and how long a restart reads");
+
+    /// For libraries that leave it to their user whether a leader with a stalled disk is still heard.
+    pub const MESSAGES_WAIT: Tunable = Tunable::flag("messages_wait_flag", false)
+        .about(
+            "with a log on disk, 1: all messages, heartbeats included, wait for the sender's pending flush",
+        )
+        .trades("whether a leader whose disk stalls is replaced");
+
+    /// [`COMPACTION`](StorageSpec::COMPACTION) in bytes.
+    pub fn compaction_bytes(settings: &Settings) -> usize {
+        (settings.get(&StorageSpec::COMPACTION) * f64::from(1 << 20)) as usize
+    }
 
     /// Where a replica's log is; nowhere in memory.
     pub fn log_of(&self, id: ReplicaId) -> Option<PathBuf> {

@@ -27,7 +27,8 @@ type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 enum Job {
     Append(Vec<u8>),
-    Replace(Vec<u8>),
+    /// Makes the frames that replace the log.
+    Replace(Box<dyn FnOnce() -> Vec<u8> + Send>),
     Sync(Done),
     /// Whether syncs that queue up share a flush from now on.
     Group(bool),
@@ -95,7 +96,14 @@ impl Wal {
     pub fn replace<R: Wire>(&self, records: &[R]) -> usize {
         let frames = frames(records);
         let bytes = frames.len();
-        self.send(Job::Replace(frames));
+        self.send(Job::Replace(Box::new(move || frames)));
+        bytes
+    }
+
+    /// The same, but the records are encoded on the log's thread: the caller does not copy a large snapshot.
+    pub fn replace_owned<R: Wire>(&self, records: Vec<R>) -> usize {
+        let bytes = framed_len(&records);
+        self.send(Job::Replace(Box::new(move || frames(&records))));
         bytes
     }
 
@@ -148,7 +156,7 @@ impl Writer {
             for job in std::iter::once(first).chain(queue.try_iter()) {
                 let written = match job {
                     Job::Append(frames) => self.append(&frames),
-                    Job::Replace(frames) => self.replace(&frames),
+                    Job::Replace(frames) => self.replace(&frames()),
                     Job::Sync(done) => {
                         waiting.push(done);
                         if !self.group {
@@ -204,9 +212,12 @@ impl Writer {
     }
 }
 
+fn framed_len<R: Wire>(records: &[R]) -> usize {
+    records.iter().map(Wire::encoded_len).sum::<usize>() + HEADER_BYTES * records.len()
+}
+
 fn frames<R: Wire>(records: &[R]) -> Vec<u8> {
-    let payload: usize = records.iter().map(Wire::encoded_len).sum();
-    let mut buffer = Vec::with_capacity(payload + HEADER_BYTES * records.len());
+    let mut buffer = Vec::with_capacity(framed_len(records));
     for record in records {
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
@@ -275,7 +286,8 @@ mod tests {
         let path = folder.path().join("replica-0.wal");
         let (wal, _) = Wal::open::<Command>(&path).unwrap();
         wal.append(&commands(0..10));
-        wal.replace(&commands(8..10));
+        let bytes = wal.replace(&commands(6..8));
+        assert_eq!(wal.replace_owned(commands(8..10)), bytes);
         wal.append(&commands(10..12));
         synced(&wal).unwrap();
         drop(wal);

@@ -34,6 +34,7 @@ pub(super) struct Origin {
     pub(super) world: Arc<World>,
     pub(super) config: Arc<Config>,
     pub(super) carriage: Carriage,
+    pub(super) compaction_bytes: usize,
     pub(super) reads: Reads,
 }
 
@@ -76,7 +77,7 @@ impl Life {
             .guard(Box::pin(build))
             .await
             .map_err(|error| LaunchError::Library(error.to_string()))?;
-        let changes = Changes::new(raft.clone(), application.clone());
+        let changes = Changes::new(raft.clone(), application.clone(), log.clone());
         {
             let mut state = origin.world.state();
             let now = state.now;
@@ -86,6 +87,7 @@ impl Life {
         }
         endpoint.serve_with(raft.clone());
         here.enter(|| raft.run());
+        changes.compact_every(origin.compaction_bytes, &here);
         let (requests, queue) = mpsc::unbounded_channel();
         here.run(take_up(here.clone(), raft.clone(), queue));
         // The first replica is given the members, and leads first. It is given them again when it crashed

@@ -24,7 +24,8 @@ use openraft_rt_sim::{SimInstant, SimRuntime};
 use protocol_core::simulation::{Disk, Pending};
 use protocol_core::{
     Answered, AppliedLog, Change, ChangeError, Command, Degradation, DiskFault, DiskFaultError, DiskSeen,
-    Fault, FaultError, LaunchError, Observation, ReplicaId, Simulation, SimulationSpec, Standing, Time, View,
+    Fault, FaultError, LaunchError, Observation, ReplicaId, Simulation, SimulationSpec, Standing,
+    StorageSpec, Time, View,
 };
 
 use crate::network::Carriage;
@@ -51,6 +52,7 @@ impl OpenraftSimulation {
             world: World::new(spec),
             config: Arc::new(config),
             carriage,
+            compaction_bytes: StorageSpec::compaction_bytes(&spec.settings),
             reads: Reads::of(&spec.settings),
         };
         let cluster = SimulatedReplicas {

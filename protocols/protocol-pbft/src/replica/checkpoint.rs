@@ -15,9 +15,6 @@ use crate::messages::Body;
 use crate::records::Record;
 use crate::replica::{Out, PbftReplica};
 
-/// Bytes appended to a log on disk before it is rewritten without what is void.
-const REWRITE_BYTES: usize = 64 << 20;
-
 /// Checkpoints of this replica and of others.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
@@ -187,7 +184,7 @@ impl PbftReplica {
         self.checkpoints.stable = Some((certificate.clone(), snapshot.clone()));
         self.checkpoints.ahead.take_if(|ahead| ahead.seq <= seq);
         self.next = self.next.max(seq + 1);
-        if self.durability.bytes > REWRITE_BYTES {
+        if self.durability.bytes >= self.options.compaction_bytes {
             self.rewrite_log(out);
         } else {
             self.persist(out, || Record::Stable(certificate, snapshot));

@@ -1,0 +1,144 @@
+//! Protocols that are set against each other do the same work, and a choice of an adapter that decides a number is a setting.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use protocol_core::{
+    Change, Command, CommandId, DiskFault, Fault, LaunchSpec, Members, Protocol, ReplicaId, Settings,
+    Simulation, SimulationSpec, StorageSpec, Time, Timing, submit_and_wait,
+};
+
+const MILLISECOND: Duration = Duration::from_millis(1);
+const WITH_A_LOG: [&str; 7] =
+    ["raft-rs", "openraft", "omnipaxos", "pbft", "pbft-signed", "tendermint-mac", "tendermint"];
+
+fn protocol(name: &str) -> std::sync::Arc<dyn Protocol> {
+    consensus_bench_suite::suite().get(name).unwrap().protocol.clone()
+}
+
+fn settings(name: &str, values: &[(&str, f64)]) -> Settings {
+    let values = values.iter().map(|&(name, value)| (name.to_string(), value)).collect();
+    Settings::checked(values, &protocol(name).descriptor()).unwrap()
+}
+
+/// Four replicas with logs, which have committed command 0 and are idle.
+fn simulation(name: &str, values: &[(&str, f64)], seed: u64) -> Box<dyn Simulation> {
+    let mut spec = SimulationSpec::uniform(4, MILLISECOND, seed);
+    (spec.durable, spec.costs.fsync_ns, spec.settings) = (true, 100_000.0, settings(name, values));
+    let mut simulation = protocol(name).simulate(&spec).unwrap();
+    commit(&mut *simulation, 0).unwrap();
+    rest(&mut *simulation, 100);
+    simulation
+}
+
+fn rest(simulation: &mut dyn Simulation, milliseconds: u32) {
+    simulation.run_until(simulation.now() + MILLISECOND * milliseconds);
+}
+
+/// The virtual milliseconds that a command takes; none if it takes more than three seconds.
+fn commit(simulation: &mut dyn Simulation, id: u64) -> Option<u64> {
+    let now = simulation.now();
+    simulation.submit(now, Command::new(CommandId(id), &[7; 128]), Time(u64::MAX));
+    simulation.run_until_answer(now + 3_000 * MILLISECOND).then(|| {
+        simulation.take_answers()[0].outcome.unwrap();
+        (simulation.now().0 - now.0) / 1_000_000
+    })
+}
+
+/// Commits 3 MiB, and returns the size of the largest log. The cluster has to come back from its logs.
+async fn largest_log_bytes(name: &str, compaction_mib: f64) -> u64 {
+    const COMMANDS: u64 = 96;
+    let mut values = vec![("compaction_mib", compaction_mib)];
+    // Its log is rewritten at a checkpoint.
+    values.extend(name.starts_with("pbft").then_some(("checkpoint_interval_batches", 4.0)));
+    let (protocol, folder) = (protocol(name), tempfile::tempdir().unwrap());
+    let spec = LaunchSpec {
+        storage: StorageSpec::Wal { folder: folder.path().into() },
+        settings: settings(name, &values),
+        timing: Timing::for_delay(25 * MILLISECOND),
+        ..LaunchSpec::in_memory(4)
+    };
+    for ids in [0..COMMANDS, COMMANDS..COMMANDS + 1] {
+        let cluster = protocol.launch(spec.clone()).await.unwrap();
+        for id in ids.clone() {
+            submit_and_wait(&*cluster, Command::new(CommandId(id), &[7; 1 << 15])).await.unwrap();
+        }
+        assert_eq!(cluster.audit().iter().map(|(_, log)| log.ids().len()).max(), Some(ids.end), "{name}");
+        cluster.stop().await;
+    }
+    let logs = ReplicaId::all(4).filter_map(|id| spec.storage.log_of(id));
+    logs.map(|log| log.metadata().unwrap().len()).max().unwrap()
+}
+
+#[tokio::test]
+async fn every_log_is_compacted_by_the_one_setting() {
+    for name in WITH_A_LOG {
+        let (often, never) = (largest_log_bytes(name, 0.5).await, largest_log_bytes(name, 64.0).await);
+        assert!(often < 2 << 20 && never >= 3 << 20, "{name}: {often} and {never} bytes");
+    }
+}
+
+#[test]
+fn replicas_that_sign_check_the_signatures_of_clients_too() {
+    // Signatures that are checked for ten batches of one command.
+    let checked = |name: &str, values: &[(&str, f64)]| {
+        let mut simulation = simulation(name, values, 1);
+        let before = simulation.observe().total();
+        for id in 1..=10 {
+            commit(&mut *simulation, id).unwrap();
+            rest(&mut *simulation, 50);
+        }
+        (simulation.observe().total() - before).verifications
+    };
+    for (name, signs) in
+        [("pbft", false), ("pbft-signed", true), ("tendermint-mac", false), ("tendermint", true)]
+    {
+        let [off, on] = [0.0, 1.0].map(|flag| checked(name, &[("client_signatures_flag", flag)]));
+        assert_eq!(on - off, 10 * 4, "{name}: once for each command and replica");
+        assert_eq!(checked(name, &[]), if signs { on } else { off }, "{name}");
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_stalls_is_replaced_only_if_its_messages_wait() {
+    for name in ["raft-rs", "omnipaxos"] {
+        let after_stall = |flag: f64| {
+            let mut simulation = simulation(name, &[("messages_wait_flag", flag)], 1);
+            let leader = simulation.observe().leader.unwrap();
+            simulation.break_disk(leader, DiskFault::Stall).unwrap();
+            (commit(&mut *simulation, 1), simulation.observe().leader == Some(leader))
+        };
+        assert_eq!(after_stall(0.0), (None, true), "{name}");
+        let (took, still_leads) = after_stall(1.0);
+        assert!(!still_leads && took.is_some_and(|ms| (250..1_000).contains(&ms)), "{name}: {took:?}");
+    }
+}
+
+#[test]
+fn a_removed_leader_of_openraft_hands_over_as_set() {
+    let handed_over_ms = |flag: f64| {
+        let mut simulation = simulation("openraft", &[("prompt_step_down_flag", flag)], 1);
+        let leader = simulation.observe().leader.unwrap();
+        let others: Members = ReplicaId::all(4).filter(|&id| id != leader).collect();
+        simulation.change(leader, Change::Members(others.clone())).unwrap();
+        let has_another = |_: &u32| {
+            rest(&mut *simulation, 1);
+            simulation.observe().leader.is_some_and(|leader| others.contains(&leader))
+        };
+        (1..1_000).find(has_another).unwrap()
+    };
+    let (usual, prompt) = (handed_over_ms(0.0), handed_over_ms(1.0));
+    assert!(prompt < 20 && (150..170).contains(&usual), "{usual} and {prompt} ms");
+}
+
+#[test]
+fn election_time_outs_of_raft_rs_are_drawn_from_the_seed() {
+    let outage_ms = |seed| {
+        let mut simulation = simulation("raft-rs", &[], seed);
+        simulation.inject(Fault::Crash(simulation.observe().leader.unwrap())).unwrap();
+        commit(&mut *simulation, 1).unwrap()
+    };
+    let outages = || (0..20).map(outage_ms).collect::<Vec<_>>();
+    assert_eq!(outages(), outages());
+    assert!(BTreeSet::from_iter(outages()).len() >= 8, "{:?}", outages());
+}

@@ -1,0 +1,43 @@
+//! Work that settings decide and protocols do not: rows that do different amounts of it are not set against each other.
+
+use protocol_core::{Family, Seal, StorageSpec};
+
+use crate::results::ScenarioResult;
+use crate::scenario::StorageConfig;
+
+/// What a row does beside agreeing.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Effort {
+    /// Whether every replica checks a signature on every command.
+    clients_sign: bool,
+    /// None without a log on disk.
+    compaction_mib: Option<f64>,
+}
+
+impl Effort {
+    pub(super) fn of(row: &ScenarioResult) -> Effort {
+        let set = |name: &str| row.settings.get(name).copied();
+        // Results hold only the settings that were given. By default clients sign where replicas do.
+        let replicas_sign = row.family == Family::Byzantine.name()
+            && ["Ed25519", "signatures"].iter().any(|word| row.implementation.contains(word));
+        let compaction = set(StorageSpec::COMPACTION.name).unwrap_or(StorageSpec::COMPACTION.default);
+        Effort {
+            clients_sign: set(Seal::CLIENT_SIGNATURES.name).map_or(replicas_sign, |flag| flag != 0.0),
+            compaction_mib: (row.scenario.storage != StorageConfig::Memory).then_some(compaction),
+        }
+    }
+
+    /// How this differs from what another row does, as a sentence about this one; none where it does not.
+    pub(super) fn beside(self, other: Effort) -> Option<String> {
+        let clients = (self.clients_sign != other.clients_sign).then(|| {
+            let (own, others) = if self.clients_sign { ("sign", "do not") } else { ("do not sign", "do") };
+            format!("its clients {own} their commands, and those of the ranked rows {others}")
+        });
+        let differing = self.compaction_mib.zip(other.compaction_mib).filter(|(own, others)| own != others);
+        let compaction = differing.map(|(own, others)| {
+            format!("its log is compacted every {own} MiB, and those of the ranked rows every {others} MiB")
+        });
+        let all: Vec<String> = clients.into_iter().chain(compaction).collect();
+        (!all.is_empty()).then(|| all.join("; "))
+    }
+}
