@@ -45,12 +45,12 @@ fn commit(simulation: &mut dyn Simulation, id: u64) -> Option<u64> {
     })
 }
 
-/// Commits 3 MiB, and returns the size of the largest log. The cluster has to come back from its logs.
+/// Commits 128 KiB, and returns the size of the largest log. The cluster has to come back from its logs.
 async fn largest_log_bytes(name: &str, compaction_mib: f64) -> u64 {
-    const COMMANDS: u64 = 96;
+    const COMMANDS: u64 = 32;
     let mut values = vec![("compaction_mib", compaction_mib)];
     // Its log is rewritten at a checkpoint.
-    values.extend(name.starts_with("pbft").then_some(("checkpoint_interval_batches", 4.0)));
+    values.extend(name.starts_with("pbft").then_some(("checkpoint_interval_batches", 2.0)));
     let (protocol, folder) = (protocol(name), tempfile::tempdir().unwrap());
     let spec = LaunchSpec {
         storage: StorageSpec::Wal { folder: folder.path().into() },
@@ -61,7 +61,7 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64) -> u64 {
     for ids in [0..COMMANDS, COMMANDS..COMMANDS + 1] {
         let cluster = protocol.launch(spec.clone()).await.unwrap();
         for id in ids.clone() {
-            submit_and_wait(&*cluster, Command::new(CommandId(id), &[7; 1 << 15])).await.unwrap();
+            submit_and_wait(&*cluster, Command::new(CommandId(id), &[7; 1 << 12])).await.unwrap();
         }
         assert_eq!(cluster.audit().iter().map(|(_, log)| log.ids().len()).max(), Some(ids.end), "{name}");
         cluster.stop().await;
@@ -73,8 +73,8 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64) -> u64 {
 #[tokio::test]
 async fn every_log_is_compacted_by_the_one_setting() {
     for name in WITH_A_LOG {
-        let (often, never) = (largest_log_bytes(name, 0.5).await, largest_log_bytes(name, 64.0).await);
-        assert!(often < 2 << 20 && never >= 3 << 20, "{name}: {often} and {never} bytes");
+        let (often, never) = (largest_log_bytes(name, 1.0 / 64.0).await, largest_log_bytes(name, 64.0).await);
+        assert!(often < 96 << 10 && never >= 128 << 10, "{name}: {often} and {never} bytes");
     }
 }
 

@@ -176,7 +176,8 @@ impl RaftReplica {
         // The library reads its time-out only in a tick, so what it has drawn itself never counts.
         if let Some(seed) = self.seed {
             let drawn = [self.id.0.into(), self.node.raft.term].into_iter().fold(mixed(0, seed), mixed);
-            let ticks = self.timeouts.start + (drawn % self.timeouts.len() as u64) as usize;
+            let ticks =
+                self.timeouts.start + ((u128::from(drawn) * self.timeouts.len() as u128) >> 64) as usize;
             self.node.raft.set_randomized_election_timeout(ticks);
         }
         // The library panics when it stands for election before it counts a snapshot as applied.
