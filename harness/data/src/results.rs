@@ -15,6 +15,7 @@ mod scalability;
 mod throughput;
 pub(crate) mod topic;
 mod trial;
+mod verdict;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +44,7 @@ pub use resources::{Bottleneck, MemoryLevel, Resource, ResourceSample, ResourceU
 pub use scalability::{Estimate, NotFitted, Scalability, ScalabilityCell, UslFit};
 pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
 pub use trial::{Goal, Sample, SettingValues};
+pub use verdict::{Verdict, Writes, is_only_loss, may_lose_writes, verdict_of};
 
 use crate::scenario::{PhaseKind, Scenario};
 use crate::topology::Topology;

@@ -4,7 +4,7 @@
 //! changed a row stands below its table, so that no number is seen without it.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{Metric, Outcome, ScenarioResult, head_of};
+use consensus_bench_data::results::{Metric, Outcome, ScenarioResult, head_of, verdict_of};
 use consensus_bench_data::scenario::{Arrivals, Measure, Scenario};
 
 pub mod advice;
@@ -125,6 +125,10 @@ fn no_numbers(result: &ScenarioResult) -> Option<NoNumbers> {
     match &result.outcome {
         // Each fault has a cluster of its own, and so has its numbers whatever became of the others.
         Outcome::Unsafe | Outcome::Failed { .. } if has_measured_fault(result) => None,
+        // Older versions kept no numbers of a documented loss.
+        Outcome::Unsafe if verdict_of(result).is_documented_loss() => {
+            Some(NoNumbers::Withheld("writes were lost, as documented"))
+        }
         Outcome::Unsafe => Some(NoNumbers::Withheld("safety violation")),
         Outcome::Failed { reason } => Some(NoNumbers::Failed(reason.clone())),
         Outcome::Completed | Outcome::Interrupted if !result.safety.violations.is_empty() => {

@@ -1,7 +1,8 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, guarantee_in_words, quorums_in_words,
+    ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, guarantee_in_words,
+    quorums_in_words, verdict_of,
 };
 
 use super::quantity::{self, NOTHING};
@@ -51,6 +52,13 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
         if let Some(reason) = missing_numbers(result) {
             note(format!("{name}: {reason}"));
             result.safety.violations.iter().for_each(|broken| note(format!("  - {broken}")));
+        }
+        let verdict = verdict_of(result);
+        if verdict.broke_promise() || verdict.source().is_some() {
+            note(format!("{name}: {verdict}"));
+        }
+        if verdict.is_documented_loss() && result.outcome != Outcome::Unsafe {
+            note(format!("{name}: its outages and response times count the lost writes as served"));
         }
         if let Some(registers) = &result.safety.registers {
             note(format!("{name}: {}", linearizability(registers)));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus_bench::progress::Progress;
-use consensus_bench::results::Outcome;
+use consensus_bench::results::{Outcome, verdict_of};
 use consensus_bench::run::Limits;
 use consensus_bench::scenario;
 use consensus_bench_servers::acknowledgement::observe;
@@ -44,6 +44,24 @@ fn acknowledgements_are_worth_what_is_said() {
             Err(why) => panic!("{name}: {why}"),
         }
     }
+}
+
+/// A master that is cut off goes on acknowledging, and drops those writes when it is back.
+#[test]
+fn what_redis_loses_behind_a_cut_is_documented_and_keeps_its_numbers() {
+    const CUT: &str = "[[scenario]]\nname = 'cut'\nstorage = 'wal'\nnetwork = { kind = 'tcp' }\ntimeout_ms = 5000\n\
+        [scenario.measure]\nkind = 'fault_tolerance'\nrate_per_s = 100\nbefore_s = 0.5\nfor_s = 8\nafter_s = 0.5\n\
+        cycles = 1\nfault = [{ kind = 'cut', target = 'leader' }]";
+    let Ok(suite) = consensus_bench_servers::installed().unwrap().select(&["redis".into()]) else {
+        eprintln!("not tested: Redis is not installed");
+        return;
+    };
+    let pairs = suite.pairs(&scenario::parse("test", CUT).unwrap(), Limits::default()).unwrap();
+    let result = pairs[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
+    assert!(result.metric("cut_leader_unavailability_ns").is_some());
+    // On a busy machine the sentinels may not get to replace it, and then nothing is lost.
+    assert_eq!(verdict_of(&result).is_documented_loss(), result.safety.lost > 0, "{:?}", result.safety);
 }
 
 #[test]

@@ -233,7 +233,7 @@ fn advice_answer(material: &Material) -> Markup {
 }
 
 /// A line for each protocol, with its targets.
-pub(super) fn protocols(story: &Story, looks: &Looks) -> Markup {
+pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Markup {
     let mut table =
         Table::new(&["protocol", "verdict", "targets"]).of_class("protocols").scrolling("Protocols");
     for one in &story.protocols {
@@ -243,7 +243,8 @@ pub(super) fn protocols(story: &Story, looks: &Looks) -> Markup {
         let verdict = Cell::from(&one.verdict).on_page(html! {
             (one.verdict) "."
             @if !one.promise.is_empty() { br; span.muted { "Promises " (one.promise) "." } }
-            @for line in &one.unsafe_in { br; span.bad { "✗ unsafe: " (line) } }
+            @for line in &one.unsafe_in { br; span.bad { "✗ " (line) } }
+            @for line in story::documented_losses(material, &one.protocol) { br; span.warn { "! " (line) } }
             (remarks("* disturbed", "warn", &one.disturbed_in))
             (remarks("† interrupted", "warn", &one.interrupted_in))
             (remarks("✗ failed", "bad", &one.failed_in))

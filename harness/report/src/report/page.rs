@@ -30,7 +30,7 @@ pub fn page(material: &Material) -> String {
         let looks = Looks::of(material.protocols());
         let sections = [
             section("overview", "At a glance", overview::glance(material, &story, &looks)),
-            section("protocols", "Protocol by protocol", overview::protocols(&story, &looks)),
+            section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
             section("results", "Every protocol under every scenario", overview::matrix(&story, &looks)),
             section("series", "Disks, members and groups", sheets::section(material, &looks)),
             section("hosts", "Host by host", hosts::section(material, &looks)),

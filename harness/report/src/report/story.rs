@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{
-    Better, Class, Metric, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
+    Better, Class, Metric, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words, verdict_of,
 };
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -331,6 +331,9 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
             parts.push("reads missed acknowledged writes".into());
         }
         Some(0) => parts.push("no acknowledged command lost".into()),
+        Some(lost) if results.iter().all(|result| boards::loses_only_as_documented(result)) => {
+            parts.push(format!("{lost} acknowledged writes lost, as documented"));
+        }
         Some(lost) => parts.push(format!("{lost} commands lost or applied twice")),
         None => {}
     }
@@ -344,8 +347,8 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         verdict: if parts.is_empty() { NOTHING.into() } else { parts.join("; ") },
         targets: Targets::of(&results),
         unsafe_in: named(&|result| {
-            let broken = !result.safety.violations.is_empty() || result.outcome == Outcome::Unsafe;
-            broken.then(|| format!("{}: {}", result.scenario.name, result.safety.violations.join("; ")))
+            let (verdict, found) = (verdict_of(result), result.safety.violations.join("; "));
+            verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.scenario.name))
         }),
         disturbed_in: named(&|result| {
             let disturbed = !result.disturbed.is_empty();
@@ -359,6 +362,15 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
             Some(matrix::without_numbers(result).filter(|found| !found.failed)?.why)
         }),
     }
+}
+
+/// A line for each scenario in which a protocol lost writes in a way that its makers document.
+pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<String> {
+    let line = |result: &ScenarioResult| {
+        let verdict = verdict_of(result);
+        verdict.is_documented_loss().then(|| format!("{}: {verdict}", result.scenario.name))
+    };
+    material.results().filter(|result| result.protocol == protocol).filter_map(line).collect()
 }
 
 fn value_only(metric: &Metric) -> String {

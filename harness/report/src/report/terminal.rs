@@ -10,7 +10,7 @@ use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
-use super::story::{Board, Group, ProtocolStory, Story};
+use super::story::{Board, Group, ProtocolStory, Story, documented_losses};
 
 /// Width of the summary.
 const COLUMNS: usize = 80;
@@ -195,7 +195,10 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
     }
     for one in protocols {
         for line in &one.unsafe_in {
-            say(format!("✗ {} violated safety: {line}", one.protocol));
+            say(format!("✗ {} in {line}", one.protocol));
+        }
+        for line in documented_losses(material, &one.protocol) {
+            say(format!("! {} in {line}", one.protocol));
         }
         for line in &one.failed_in {
             say(format!("✗ {} failed: {line}", one.protocol));

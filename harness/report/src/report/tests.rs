@@ -132,7 +132,7 @@ fn no_name_becomes_a_part_of_the_page() {
     let other = Material::of_runs("b", vec![samples::run()]);
     let comparison = compare(&recorded(material.runs.clone()), &recorded(other.runs.clone()));
     let alone = page(&material);
-    assert!(alone.contains("✗ unsafe"), "what is unsafe is marked");
+    assert!(alone.contains("✗ broke its promise"), "what is unsafe is marked");
     for page in [alone, compare_page(&material, &other, &comparison)] {
         assert!(page.contains("&lt;script&gt;"));
         assert_eq!(page.matches("<script>").count(), 1, "the page's own");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::analysis::are_peers;
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words};
+use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words, verdict_of};
 
 use super::{Board, Group, is_rising, matrix, row};
 use crate::report::charts::ids;
@@ -158,6 +158,11 @@ fn in_order(mut group: Group, better: Better) -> Group {
     group
 }
 
+/// Whether a row lost nothing, or only what its makers document.
+pub(super) fn loses_only_as_documented(result: &ScenarioResult) -> bool {
+    result.commands_lost().unwrap_or(0) == 0 || verdict_of(result).is_documented_loss()
+}
+
 /// What became of acknowledged commands: of all rows, for one that lost some has no numbers to show.
 fn losses(rows: &Rows) -> String {
     let (unknown, known): (Vec<&ScenarioResult>, Vec<&ScenarioResult>) =
@@ -170,6 +175,9 @@ fn losses(rows: &Rows) -> String {
         0 => said.push(format!(
             "No acknowledged command was lost or applied twice, in {cycles} faults of all kinds."
         )),
+        some if known.iter().all(|result| loses_only_as_documented(result)) => {
+            said.push(format!("{some} acknowledged writes were lost, as documented, in {cycles} faults."));
+        }
         some => {
             said.push(format!("{some} acknowledged commands were lost or applied twice, in {cycles} faults."))
         }

@@ -2,7 +2,9 @@
 
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::{Topic, groups_in};
-use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of};
+use consensus_bench_data::results::{
+    ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of, verdict_of,
+};
 use consensus_bench_data::scenario::Measure;
 
 use super::{is_rising, metric_of, shown};
@@ -123,9 +125,10 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
         return Cell { text: "–".into(), ..Cell::default() };
     };
     let disturbed = result.disturbed.clone();
-    let is_unsafe = result.outcome == Outcome::Unsafe || !result.safety.violations.is_empty();
-    if is_unsafe {
-        return Cell { text: "unsafe".into(), is_unsafe, disturbed, ..Cell::default() };
+    let verdict = verdict_of(result);
+    let is_unsafe = verdict.broke_promise();
+    if is_unsafe || verdict.is_documented_loss() {
+        return Cell { text: verdict.label().into(), is_unsafe, disturbed, ..Cell::default() };
     }
     if let Some(NoNumbers { why, failed }) = without_numbers(result) {
         let text = if failed { "✗ failed" } else { "not measured" };

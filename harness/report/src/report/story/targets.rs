@@ -7,6 +7,9 @@ use consensus_bench_table::{quantity, shows_numbers};
 
 /// Share of the machine's CPU that a load may take, at most.
 const CPU_AT_MOST: f64 = 0.8;
+/// Commands after which a log has been compacted a few times: no system waits for more than 100,000 entries by default.
+/// Until the first time, a log in memory grows like a leak.
+const COMPACTED_AFTER: u64 = 300_000;
 
 /// One target and what became of it.
 #[derive(Clone, Debug, PartialEq)]
@@ -76,6 +79,9 @@ fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str
     };
     let why = match judged.met {
         Kept::Unknown if !judged.result.disturbed.is_empty() => ", but something disturbed it",
+        Kept::Unknown if judged.limit.is_infinite() => {
+            ", which is too short to tell a leak from a log before its compaction"
+        }
         Kept::Unknown => ", and the limit is within its interval",
         Kept::Yes | Kept::No => "",
     };
@@ -118,11 +124,12 @@ fn cpu(steady: &[&ScenarioResult]) -> Held {
 fn memory(steady: &[&ScenarioResult]) -> Held {
     let grows = |result: &ScenarioResult| {
         let found = result.resources.iter().flat_map(|resources| &resources.bottlenecks);
-        found.into_iter().any(|found| found.resource == Resource::Memory)
+        found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };
     let judged = worst(steady, "memory_growth_bytes_per_s", |result, _| {
         let met = match (result.disturbed.is_empty(), grows(result)) {
             (false, _) => Kept::Unknown,
+            (true, true) if result.safety.acknowledged < COMPACTED_AFTER => Kept::Unknown,
             (true, true) => Kept::No,
             (true, false) => Kept::Yes,
         };

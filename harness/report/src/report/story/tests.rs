@@ -1,6 +1,6 @@
 //! Verdicts: who won, by how much, how sure.
 
-use consensus_bench_data::results::RunResults;
+use consensus_bench_data::results::{Bottleneck, Resource, RunResults, Severity};
 use consensus_bench_data::threshold::Kept;
 
 use super::*;
@@ -79,10 +79,51 @@ fn what_is_unsafe_has_no_number_and_what_was_disturbed_is_marked() {
         let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
         row.1[0].clone()
     };
-    assert!(cell(&first).is_unsafe && cell(&first).text == "unsafe");
+    assert!(cell(&first).is_unsafe && cell(&first).text == "broke its promise");
     assert_eq!(cell(&second).disturbed, ["a noisy neighbour"]);
     let reported = story.protocols.iter().find(|one| one.protocol == first).unwrap();
     assert!(reported.unsafe_in[0].contains("two orders"));
+}
+
+#[test]
+fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
+    let mut results: Vec<_> =
+        samples::run().results.into_iter().filter(|row| !row.faults.is_empty()).collect();
+    results.truncate(1);
+    let row = &mut results[0];
+    (row.protocol, row.implementation) = ("redis".into(), "redis 7.0.15".into());
+    (row.outcome, row.faults[0].lost, row.safety.lost) = (Outcome::Unsafe, 1, 1);
+    let lacks = |id| format!("cut_leader: replica {id} did not apply acknowledged command 7");
+    row.safety.violations = (0..row.safety.replicas).map(lacks).collect();
+    row.withhold();
+    let material = alone(results);
+    let story = Story::of(&material);
+    assert_eq!(story.protocols[0].unsafe_in, [""; 0]);
+    assert_eq!(story.matrix.rows[0].1[0].text, "lost, as documented");
+    assert!(documented_losses(&material, "redis")[0].contains("as documented: https://redis.io/"));
+}
+
+#[test]
+fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
+    let mut row = of_scenario("resources").remove(0);
+    row.disturbed.clear();
+    row.metrics.push(Metric::measured("memory_growth_bytes_per_s", 9e6, None, 60));
+    row.resources.get_or_insert_default().bottlenecks = vec![Bottleneck {
+        resource: Resource::Memory,
+        severity: Severity::Medium,
+        value: 7e6,
+        threshold: 1e6,
+        unit: "bytes/s".into(),
+        evidence: String::new(),
+        rule: "resource-constraint".into(),
+        impact: None,
+    }];
+    for (commands, met) in [(70_000, Kept::Unknown), (1_200_000, Kept::No)] {
+        row.safety.acknowledged = commands;
+        let Targets([.., memory]) = Targets::of(&[&row]);
+        assert_eq!(memory.met, Some(met), "{memory:?}");
+        assert_eq!(memory.evidence.contains("too short"), met == Kept::Unknown, "{memory:?}");
+    }
 }
 
 #[test]

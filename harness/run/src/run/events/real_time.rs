@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
-use consensus_bench_data::results::{FsyncCalibration, Safety};
+use consensus_bench_data::results::{FsyncCalibration, Safety, is_only_loss, may_lose_writes};
 use consensus_bench_data::scenario::{DiskTrouble, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Ended};
@@ -15,7 +15,7 @@ use protocol_core::{
     Action, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing, patient,
 };
 
-use super::super::observed::is_led;
+use super::super::observed::{is_led, most_delivered};
 use super::super::{Pair, RunError, Stage};
 use super::cycle::{Cycle, Seen};
 use super::error::{EventError, failed};
@@ -25,9 +25,12 @@ use super::operator::time_for_state;
 use super::real_load::under_load;
 use super::scene::{Pace, Scene};
 use super::tolerance::Tolerance;
+use crate::safety::{self, Claims, settled};
 
 /// How often a sleep looks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Replicas that hold the same for so long without load have no more to come.
+const AT_REST: Duration = Duration::from_secs(1);
 
 /// Runs cycles on one new cluster, with its logs below `folder`, and checks it.
 pub(super) fn run(
@@ -60,7 +63,10 @@ pub(super) fn run(
         scene.cycles(tolerance, cycles, bandwidth, progress)
     })?;
     let seen = seen?;
-    let mut safety = if seen.is_empty() { Safety::default() } else { stage.check(load.claims.clone())? };
+    let may_lose = may_lose_writes(pair.protocol.descriptor().implementation, &episode.name);
+    let check =
+        |claims: Claims| if may_lose { check_allowing_loss(&stage, claims) } else { stage.check(claims) };
+    let mut safety = if seen.is_empty() { Safety::default() } else { check(load.claims.clone())? };
     // An interrupt left no whole cycle, or no time for the check. Earlier clusters keep their numbers.
     if !safety.checked {
         return Err(failed("interrupted"));
@@ -70,7 +76,7 @@ pub(super) fn run(
         progress.step(&format!("{}, restart of all", episode.name));
         restart_all(&stage, pace)?;
         // The same commands again: what is missing now was in memory only.
-        safety = stage.check(load.claims)?;
+        safety = check(load.claims)?;
     }
     if let Some(registers) = load.registers {
         registers.judge(&mut safety);
@@ -82,6 +88,43 @@ pub(super) fn run(
         write_failover(pair, &episode.name, folder, (&judged, &sights, &requests))?;
     }
     Ok(ClusterRun { judged, safety })
+}
+
+/// Checks a system whose makers document that a fault can take acknowledged writes. Such a loss is counted, but it is no
+/// violation, and the lost writes are not waited for. Anything else gets the full wait before it is held against the system.
+fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError> {
+    let mut early = None;
+    if rests_short_of(stage, claims.acknowledged.len())? {
+        let (cluster, limits) = (stage.cluster().clone(), stage.limits());
+        let reading = async move { (cluster.observe(), cluster.audit()) };
+        let (now, logs) = stage.call("safety check", limits.settle + limits.grace, reading)?;
+        early = Some(safety::check(&logs, &now, &claims)).filter(is_only_loss);
+    }
+    let mut found = early.map_or_else(|| stage.check(claims), Ok)?;
+    if is_only_loss(&found) {
+        found.violations.clear();
+    }
+    Ok(found)
+}
+
+/// Whether all replicas came to rest at the same point, with fewer commands than these.
+fn rests_short_of(stage: &Stage, commands: u64) -> Result<bool, RunError> {
+    let began = Instant::now();
+    let (mut held, mut moved) = (None, began);
+    while began.elapsed() < stage.limits().settle && !interrupt::requested() {
+        let now = stage.observe()?;
+        if settled(&now, commands) {
+            break;
+        }
+        let level = settled(&now, 0).then(|| most_delivered(&now));
+        if level.is_none() || level != held {
+            (held, moved) = (level, Instant::now());
+        } else if moved.elapsed() >= AT_REST {
+            return Ok(true);
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+    Ok(false)
 }
 
 /// Restarts all running replicas at once: what only their memory held is gone then.
