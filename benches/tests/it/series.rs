@@ -60,3 +60,63 @@ fn groups_have_their_numbers_or_say_what_they_would_need() {
     let said = place.says("run --file s.toml --protocol openraft");
     assert!(said.contains("not run") && said.contains("needs "), "{said}");
 }
+
+/// openraft reserves its queues at once, and touches little of them.
+#[test]
+#[cfg(target_os = "linux")]
+fn memory_of_a_group_is_taken_from_allocator_and_kernel() {
+    let row = &rows(&Place::new(), "--scenario groups --size 30 --protocol openraft")[0];
+    let [heap, resident] =
+        ["heap", "resident"].map(|of| value(row, &format!("groups_30_{of}_bytes_per_group")));
+    assert!(resident > 1e4 && resident != heap, "{resident} B resident, {heap} B reserved");
+}
+
+#[test]
+fn the_floor_of_a_transfer_is_its_time_on_the_link_between_replicas() {
+    let place = Place::new();
+    let thin = "name = 'thin'\nregions = ['a']\none_way_ms = [[10.0]]\nbandwidth_bytes_per_s = 1.25e6";
+    let scenario = "[[scenario]]\nname = 's'\nstorage = 'wal'\nmeasure = { kind = 'virtual_joining', state_mb = [20], \
+                    topology = 'thin.toml', rate_per_s = 100, clients = 1, seeds = 1 }";
+    std::fs::write(place.path().join("thin.toml"), thin).unwrap();
+    std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+    let row = &rows(&place, "--file s.toml --protocol raft-rs")[0];
+    assert_eq!(value(row, "join_20mb_changed_ns_floor"), 16e9);
+    assert!((16e9..17e9).contains(&value(row, "join_20mb_changed_ns")));
+}
+
+#[test]
+fn on_long_links_a_change_does_not_spoil_the_time_before_it_and_its_failures_are_shown() {
+    let place = Place::new();
+    let scenario = "[[scenario]]\nname = 's'\nreplicas = 5\nstorage = 'wal'\n\
+                    measure = { kind = 'virtual_members', topology = 'wan5', rate_per_s = 200, seeds = 2 }";
+    std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+    let row = &rows(&place, "--file s.toml --protocol raft-rs")[0];
+    for change in &row.faults {
+        let before_ms = value(row, &format!("{}_response_ns_p99_before", change.fault)) / 1e6;
+        assert_eq!(before_ms.round(), 142.0, "{}", change.fault);
+    }
+    let failed = value(row, "add_with_crash_failed_requests");
+    assert!(failed > 1_000.0, "{failed}");
+    let said = place.says("run --file s.toml --protocol raft-rs");
+    let line = said.lines().find(|line| line.contains("add_with_crash")).unwrap();
+    assert!(line.contains(&format!(" {failed} ")), "{said}");
+}
+
+#[test]
+fn proposers_that_take_turns_are_not_replaced() {
+    let place = Place::new();
+    let scenario = "[[scenario]]\nname = 's'\nreplicas = 4\nstorage = 'wal'\n\
+                    [scenario.measure]\nkind = 'virtual_fault_tolerance'\nrate_per_s = 200\nseeds = 1\n\
+                    event = [{ kind = 'disk_stall', target = 'leader' }]";
+    std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+    for row in rows(&place, "--file s.toml --protocol raft-rs,tendermint-mac") {
+        let has = |name: &str| row.faults[0].metrics.iter().any(|metric| metric.name == name);
+        let rotates = row.protocol != "raft-rs";
+        assert_eq!(
+            (has("leader_rotates_share"), has("replaced_share")),
+            (rotates, !rotates),
+            "{}",
+            row.protocol
+        );
+    }
+}

@@ -55,6 +55,11 @@ pub fn free_memory_bytes() -> u64 {
     system.available_memory().min(of_group).min(left_by_limits())
 }
 
+/// Memory that this process can still reserve without using it; only its own limits (`ulimit -v` and `-d`) bound that.
+pub fn reservable_memory_bytes() -> u64 {
+    left_by_limits()
+}
+
 /// What the limits of this process on its address space and its data leave.
 #[cfg(target_os = "linux")]
 fn left_by_limits() -> u64 {

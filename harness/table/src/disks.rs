@@ -16,11 +16,12 @@ const HEADS: [&str; 7] = [
     "flushes held\nor failed",
 ];
 
-const LEGEND: &str = "Medians over the cycles, from the fault on. Another leads: until replicas named another leader; never:\n\
-                      none did before the fault ended. It answers reads: of what it holds itself, at the end of the fault. The\n\
-                      replica: goes on when its disk works again, stops by itself, or runs but takes part only once it is\n\
-                      restarted; commands missing: acknowledged, and not on every replica in the end. Control: the same without\n\
-                      a fault.";
+const LEGEND: &str = "Medians over the cycles, from the fault on. Another leads: until replicas named another leader; never: none did\n\
+                      before the fault ended; rotates: proposers take turns anyway, so none is replaced. It answers reads: of what it\n\
+                      holds itself, at the end of the fault. The replica: goes on when its disk works again; stops by itself; stays\n\
+                      dead: runs, but its copy stands still until it is restarted; ignores errors: keeps writing while every flush\n\
+                      fails; runs on after error: neither stops nor needs a restart, though a failed flush may have dropped data;\n\
+                      commands missing: acknowledged, and not on every replica in the end. Control: the same without a fault.";
 
 pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",
@@ -64,11 +65,14 @@ impl DiskSights {
         let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
         DiskSights {
             unavailable: time("unavailability_ns"),
-            another_leads: time("new_leader_ns")
+            another_leads: metric("leader_rotates_share")
+                .map(|_| "rotates".into())
+                .or_else(|| time("new_leader_ns"))
                 .or_else(|| metric("replaced_share").map(|share| answer(share, "yes", "never"))),
             answers_reads: metric("reads_answered_share").map(|share| answer(share, "yes", "no")),
             replica: violation(fault)
-                .unwrap_or_else(|| replica(metric("stopped_share"), metric("restart_needed_share"))),
+                .or_else(|| replica(metric("stopped_share"), metric("restart_needed_share")))
+                .unwrap_or_else(|| survivor(fault, metric("flushes_failed")).into()),
             witness: (witness > 0.0).then(|| quantity::count(witness)),
         }
     }
@@ -84,13 +88,26 @@ fn answer(share: &Metric, all: &str, none: &str) -> String {
     }
 }
 
-fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> String {
+/// None when it neither stopped nor had to be restarted.
+fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> Option<String> {
     let of = |share: Option<&Metric>, what: &str| {
         share.map(|share| answer(share, what, "")).filter(|said| !said.is_empty())
     };
-    let said = [of(stopped, "stops"), of(restart_needed, "needs a restart")];
+    let said = [of(stopped, "stops"), of(restart_needed, "stays dead")];
     let said = said.into_iter().flatten().collect::<Vec<_>>().join(", ");
-    if said.is_empty() { "goes on".into() } else { said }
+    (!said.is_empty()).then_some(said)
+}
+
+/// What a replica did that stayed in service. One that reacts to an error tries a few flushes; one that ignores it goes on
+/// flushing for the writes that follow, though it may put several into one flush.
+fn survivor(fault: &FaultResult, flushes_failed: Option<&Metric>) -> &'static str {
+    const WRITES_PER_FLUSH: f64 = 10.0;
+    let writes = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).max().unwrap_or(0) as f64;
+    match flushes_failed.map_or(0.0, |failed| failed.value) {
+        0.0 => "goes on",
+        failed if failed * WRITES_PER_FLUSH >= writes && failed > WRITES_PER_FLUSH => "ignores errors",
+        _ => "runs on after error",
+    }
 }
 
 #[cfg(test)]
@@ -101,6 +118,25 @@ mod tests {
 
     use super::*;
     use crate::series::series_table;
+
+    fn sights(metrics: &[(&str, f64)]) -> DiskSights {
+        let metrics = metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 3)).collect();
+        DiskSights::of(&FaultResult { metrics, ..FaultResult::empty("flush_error_leader".into(), true) })
+    }
+
+    #[test]
+    fn a_replica_that_outlives_failed_flushes_does_not_simply_go_on() {
+        assert_eq!(sights(&[("flushes_held", 1.0), ("flushes_failed", 0.0)]).replica, "goes on");
+        assert_eq!(sights(&[("flushes_failed", 1.0)]).replica, "runs on after error");
+        assert_eq!(sights(&[("flushes_failed", 3_880.0)]).replica, "ignores errors");
+        assert_eq!(sights(&[("flushes_failed", 1.0), ("restart_needed_share", 1.0)]).replica, "stays dead");
+    }
+
+    #[test]
+    fn a_proposer_whose_turn_is_over_was_not_replaced() {
+        let seen = sights(&[("leader_rotates_share", 1.0), ("new_leader_ns", 2.46e6)]);
+        assert_eq!(seen.another_leads.as_deref(), Some("rotates"));
+    }
 
     #[test]
     fn what_never_happened_is_said() {

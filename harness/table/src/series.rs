@@ -1,7 +1,7 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
 use consensus_bench_data::plan::{Topic, groups_in, work_of};
-use consensus_bench_data::results::{FaultResult, Metric, OF_GROUPS, ScenarioResult};
+use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
 
 use super::Table;
@@ -13,7 +13,8 @@ use super::sheet::{Line, Sheet, by_fault, violation, with_interval};
 const MEMBERS: Sheet = Sheet {
     title: "When members change",
     legend: "Medians over the cycles. Done after: until one of the new members leads and has applied the change. Outage: the\n\
-             longest time without a commit. Messages: of the change alone, without load. Floor: of Raft without catching up.",
+             longest time without a commit. Messages: of the change alone, without load. Floor: of Raft without catching up.\n\
+             Failed: requests that were refused or timed out from the change on, in all cycles.",
     heads: &[
         "change",
         "protocol",
@@ -22,6 +23,7 @@ const MEMBERS: Sheet = Sheet {
         "outage",
         "p99\nbefore",
         "p99\nduring",
+        "failed",
         "messages",
         "floor",
         "snapshots\nsent",
@@ -34,16 +36,18 @@ const MEMBERS: Sheet = Sheet {
 const JOINING: Sheet = Sheet {
     title: "When a replica needs the whole state",
     legend: "Medians over the cycles. Done after: from the replica's start until it votes and has caught up. Floor: the time\n\
-             of the state on the link. Outage: the longest time without a commit.",
+             of the state on the fastest link. Outage: the longest time without a commit. Failed: requests that were refused\n\
+             or timed out meanwhile, in all cycles.",
     ..MEMBERS
 };
 
 const GROUPS: Sheet = Sheet {
     title: "Many groups in one process",
-    legend: "Memory, and CPU time per second, of each idle group. Busy: commands of the one group that works. Idle: single\n\
-             commands to others meanwhile.",
+    legend: "Of each idle group: the heap that it reserves, the memory that is resident for it, and its CPU time per second.\n\
+             Busy: commands of the one group that works. Idle: single commands to others meanwhile.",
     heads: &[
-        "groups", "protocol", "memory", "CPU time", "busy p50", "busy p99", "idle p50", "idle p99", "not run",
+        "groups", "protocol", "heap", "resident", "CPU time", "busy p50", "busy p99", "idle p50", "idle p99",
+        "not run",
     ],
     lines: groups,
 };
@@ -98,17 +102,13 @@ pub(super) fn series_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> String {
 
 fn procedure(fault: &FaultResult) -> Vec<Option<String>> {
     let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let others = [
-        "changed_ns_floor",
-        "unavailability_ns",
-        "response_ns_p99_before",
-        "response_ns_p99_during",
-        "messages_per_change",
-        "messages_per_change_floor",
-        "snapshot_bytes_sent",
-        "leader_cpu_ns",
-    ];
-    let others = others.map(|name| metric(name).map(|metric| in_unit(metric.value, &metric.unit)));
+    let shown = |name: &str| metric(name).map(|metric| in_unit(metric.value, &metric.unit));
+    let times = ["changed_ns_floor", "unavailability_ns", "response_ns_p99_before", "response_ns_p99_during"];
+    let costs = ["messages_per_change", "messages_per_change_floor", "snapshot_bytes_sent", "leader_cpu_ns"];
+    let failed =
+        metric("failed_requests").map(|_| fault.cycles.iter().map(|cycle| cycle.failed).sum::<u64>());
+    let others =
+        times.map(shown).into_iter().chain([failed.map(|all| all.to_string())]).chain(costs.map(shown));
     let safety = violation(fault).unwrap_or_else(|| "ok".into());
     [metric("changed_ns").map(with_interval)].into_iter().chain(others).chain([Some(safety)]).collect()
 }
@@ -116,12 +116,13 @@ fn procedure(fault: &FaultResult) -> Vec<Option<String>> {
 fn groups(result: &ScenarioResult) -> Vec<Line> {
     let line = |count: u64| {
         let metric = |name: &str| result.metric(&format!("groups_{count}_{name}"));
-        let needs = |each: &Metric| match metric("idle_cpu_ns_per_group_and_s") {
-            Some(idle) => format!("needs {:.1} cores", idle.value * count as f64 / 1e9),
-            None => format!("needs {}", in_unit(each.value * count as f64, "bytes")),
-        };
-        let too_large =
-            metric("heap_bytes_per_group").filter(|_| metric("busy_response_ns_p50").is_none()).map(needs);
+        let of_all = |name: &str| metric(name).map(|each| each.value * count as f64);
+        let cores = of_all("idle_cpu_ns_per_group_and_s").map(|ns| format!("needs {:.1} cores", ns / 1e9));
+        let memory = |verb: &str, name: &str| Some(format!("{verb} {}", in_unit(of_all(name)?, "bytes")));
+        let too_large = cores
+            .or_else(|| memory("needs", "resident_bytes_per_group"))
+            .or_else(|| memory("reserves", "heap_bytes_per_group"))
+            .filter(|_| metric("busy_response_ns_p50").is_none());
         let cells: Vec<_> =
             OF_GROUPS.iter().map(|known| metric(known.name).map(with_interval)).chain([too_large]).collect();
         cells.iter().any(Option::is_some).then(|| (count.to_string(), cells))

@@ -168,6 +168,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     lower("reads_failed_requests", "1"),
     // Faults of disks: shares of the cycles, and the witnesses.
     describes("replaced_share", "1"),
+    describes("leader_rotates_share", "1"),
     describes("stopped_share", "1"),
     lower("restart_needed_share", "1"),
     describes("reads_answered_share", "1"),
@@ -183,6 +184,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
 /// Metrics of many groups in one process, whose number comes before them.
 pub const OF_GROUPS: &[KnownMetric] = &[
     lower("heap_bytes_per_group", "bytes"),
+    lower("resident_bytes_per_group", "bytes"),
     lower("idle_cpu_ns_per_group_and_s", "ns").of_cpu(),
     lower("busy_response_ns_p50", "ns"),
     lower("busy_response_ns_p99", "ns"),

@@ -5,11 +5,13 @@ mod linux;
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
 mod reading;
+mod resident;
 mod sampler;
 mod servers;
 mod summary;
 
 pub use consensus_bench_load::resources::{CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts};
+pub(crate) use resident::resident_bytes_in_use;
 pub use sampler::Sampler;
 pub use summary::{MemoryGrowth, memory_growth, resource_metrics, within};
 

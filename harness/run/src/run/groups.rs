@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::machine::{CpuTimes, free_memory_bytes};
+use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
 use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_load::interrupt;
@@ -17,7 +17,7 @@ use protocol_core::{Cluster, LaunchError, Order};
 use super::{Pair, RunError};
 use crate::host::Host;
 use crate::place::is_server;
-use crate::resources::HeapCounts;
+use crate::resources::{HeapCounts, resident_bytes_in_use};
 use crate::safety::{Claims, settle_and_check};
 
 /// How long all groups are watched while none has work.
@@ -97,6 +97,8 @@ struct Groups<'a> {
     host: Host,
     /// The live heap with the first group, which also pays for what all share.
     heap_of_first: Option<f64>,
+    /// Resident memory at the same time.
+    resident_of_first: Option<f64>,
 }
 
 /// What a few groups show of many.
@@ -120,8 +122,10 @@ impl<'a> Groups<'a> {
             loops: Vec::new(),
             host,
             heap_of_first: None,
+            resident_of_first: None,
         };
         groups.grow_to(1)?;
+        groups.resident_of_first = resident_bytes();
         groups.heap_of_first = live_bytes();
         Ok(groups)
     }
@@ -154,10 +158,18 @@ impl<'a> Groups<'a> {
         Ok(())
     }
 
-    fn heap_of_each(&self) -> Option<Metric> {
-        let further = Some(self.loops.len() as u64 - 1).filter(|&further| further > 0)?;
-        let bytes = (live_bytes()? - self.heap_of_first?) / further as f64;
-        Some(Metric::measured("heap_bytes_per_group", bytes, None, further))
+    /// What each group but the first has reserved on the heap, and what it added to resident memory.
+    fn memory_of_each(&self) -> [Option<Metric>; 2] {
+        let further = self.loops.len() as u64 - 1;
+        let each = |name: &str, now: Option<f64>, of_first: Option<f64>| {
+            // The kernel counts pages, so a few small groups may not show.
+            let added = Some(now? - of_first?).filter(|&added| further > 0 && added > 0.0)?;
+            Some(Metric::measured(name, added / further as f64, None, further))
+        };
+        [
+            each("heap_bytes_per_group", live_bytes(), self.heap_of_first),
+            each("resident_bytes_per_group", resident_bytes(), self.resident_of_first),
+        ]
     }
 
     fn idle_time_of_each(&self) -> Option<Metric> {
@@ -167,15 +179,23 @@ impl<'a> Groups<'a> {
 
     /// Launches as many groups as show whether `count` fit.
     fn sample(&mut self, count: usize) -> Result<Sample, RunError> {
-        let room = free_memory_bytes() as f64 * MOST_OF_MEMORY;
+        let [room, reservable] =
+            [free_memory_bytes(), reservable_memory_bytes()].map(|bytes| bytes as f64 * MOST_OF_MEMORY);
         self.grow_to(count.min(FIRST))?;
-        let mut metrics = Vec::from_iter(self.heap_of_each());
-        let memory_bytes = metrics.first().map_or(0.0, |each| each.value * count as f64);
+        let each = self.memory_of_each();
+        let [reserved, resident] = each.each_ref().map(|each| Some(each.as_ref()?.value * count as f64));
+        let (memory_bytes, reserved) = (resident.or(reserved).unwrap_or(0.0), reserved.unwrap_or(0.0));
+        let mut metrics: Vec<Metric> = each.into_iter().flatten().collect();
         let mut misfit = None;
         if memory_bytes > room {
             let [needed, room] = [memory_bytes, room].map(|bytes| in_unit(bytes, "bytes"));
             misfit =
                 Some(format!("{count} groups need {needed} of memory, and may take {room} here: take fewer"));
+        } else if reserved > reservable {
+            let [needed, room] = [reserved, reservable].map(|bytes| in_unit(bytes, "bytes"));
+            misfit = Some(format!(
+                "{count} groups need {needed} of address space, and may take {room} here: take fewer, or raise `ulimit -v` and `-d`"
+            ));
         } else if count > STEP {
             self.grow_to(STEP)?;
             let idle = self.idle_time_of_each();
@@ -194,7 +214,7 @@ impl<'a> Groups<'a> {
             self.grow_to(count.min(self.loops.len() + STEP))?;
         }
         let mut metrics: Vec<Metric> =
-            self.heap_of_each().into_iter().chain(self.idle_time_of_each()).collect();
+            self.memory_of_each().into_iter().flatten().chain(self.idle_time_of_each()).collect();
         let (busy, idle) = self.host.call(
             "work of a group",
             LONGEST,
@@ -229,6 +249,10 @@ impl<'a> Groups<'a> {
 
 fn live_bytes() -> Option<f64> {
     HeapCounts::now().map(|counts| counts.live_bytes as f64)
+}
+
+fn resident_bytes() -> Option<f64> {
+    resident_bytes_in_use().map(|bytes| bytes as f64)
 }
 
 /// Cores that this process takes while it is left alone.

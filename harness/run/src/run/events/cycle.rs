@@ -15,6 +15,9 @@ use crate::measure::{ChangeCycle, DiskCycle, FaultMarks, Succession};
 
 /// Requests count as due during a procedure for at least so long: most are over before the next request.
 const DURING_NS: u64 = 100_000_000;
+/// Looks at the leader in the undisturbed time, and at how many of them it has changed where proposers take turns.
+const LOOKS: u32 = 24;
+const TURNS: usize = 6;
 
 /// What differs between cycles and clocks.
 #[derive(Clone, Copy)]
@@ -32,6 +35,8 @@ pub(super) struct Seen {
     pub(super) marks: FaultMarks,
     /// Of the first fault that hit a leader.
     pub(super) succession: Succession,
+    /// Whether the lead moved on all the time without a fault. Then no leader is replaced because of one.
+    pub(super) leader_rotates: bool,
     pub(super) disks: Vec<DiskCycle>,
     /// None without procedures.
     pub(super) change: Option<ChangeCycle>,
@@ -53,12 +58,13 @@ impl Cycle {
         let operator = Operator::new(timeline, self.bandwidth);
         let planned = operator.prepare(timeline)?;
         let calm_ns = timeline.scene.now_ns();
-        timeline.pass(Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
+        let leader_rotates =
+            pass_calm(timeline, Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
         let limit = timeline.scene.pace().limit;
         let before = wait(timeline, None, limit, |_, now| (tolerance.leaderless || is_led(now), 0))?;
         let before = before.ok_or(RunError::NoLeader(limit))?;
         let zero_ns = timeline.scene.now_ns();
-        timeline.start(before.leader);
+        timeline.start(before.leader, leader_rotates);
         let mut steps: Vec<Step> = Vec::new();
         for one in planned {
             timeline.pass(Duration::from_nanos(
@@ -99,6 +105,7 @@ impl Cycle {
                 views,
             },
             succession: over.iter().find_map(|given| given.succession).unwrap_or_default(),
+            leader_rotates,
             disks: over.iter().flat_map(|given| &given.disks).map(|(_, disk)| *disk).collect(),
             change: steps.first().zip(steps.last()).map(|(first, last)| ChangeCycle {
                 took_ns: last.done_ns - first.began_ns,
@@ -108,6 +115,24 @@ impl Cycle {
             caught_up_ns,
         })
     }
+}
+
+/// Lets the undisturbed time pass, and tells whether the lead rotates. That is looked at only where a successor is
+/// reported: in real time, and for faults of disks.
+fn pass_calm(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError> {
+    let has_disks = timeline.tolerance.episode.faults().any(|event| event.disk_trouble().is_some());
+    if !timeline.scene.pace().is_real && !has_disks {
+        return timeline.pass(calm).map(|()| false);
+    }
+    let (began_ns, mut leaders) = (timeline.scene.now_ns(), Vec::new());
+    for look in 1..=LOOKS {
+        // Steps of equal length could meet the same proposer every time.
+        let due_ns = began_ns + (calm * (look * look) / (LOOKS * LOOKS)).as_nanos() as u64;
+        timeline.pass(Duration::from_nanos(due_ns.saturating_sub(timeline.scene.now_ns())))?;
+        leaders.extend(timeline.scene.observe()?.leader);
+    }
+    leaders.dedup();
+    Ok(!timeline.tolerance.leaderless && leaders.len() > TURNS)
 }
 
 /// Waits until the cluster serves again and its members have caught up, and watches it. Returns how long catching up

@@ -4,11 +4,12 @@ use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{Ended, Trace};
+use consensus_bench_stats::nearest_rank;
 
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
 use crate::measure::{
-    change_metrics, disk_metrics, fault_cycle, fault_metrics, read_metrics, restart_metric,
+    FaultMarks, change_metrics, disk_metrics, fault_cycle, fault_metrics, read_metrics, restart_metric,
     succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
 };
 
@@ -32,10 +33,10 @@ impl Judged {
     /// A leader may answer reads alone when it can't write any more. So writes are what counts there, with reads beside them.
     pub(super) fn of(tolerance: &Tolerance, seen: Vec<Seen>, trace: Trace, seed: Option<u64>) -> Judged {
         let cycles_of = |ends: &[Ended]| {
-            let cycle = |one: &Seen| FaultCycle {
-                seed,
-                caught_up_ns: one.caught_up_ns,
-                ..fault_cycle(ends, &one.marks)
+            let cycle = |one: &Seen| {
+                let found = fault_cycle(ends, &one.marks);
+                let p99_before_ns = p99_undisturbed(ends, &one.marks).unwrap_or(found.p99_before_ns);
+                FaultCycle { seed, caught_up_ns: one.caught_up_ns, p99_before_ns, ..found }
             };
             seen.iter().map(cycle).collect()
         };
@@ -61,6 +62,15 @@ impl Judged {
         let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
         let mut others = change_metrics(episode.state_bytes().is_some(), &changes, seed);
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
+        let rotating = seen.iter().filter(|one| one.leader_rotates).count();
+        others.extend((rotating > 0).then(|| {
+            Metric::measured(
+                "leader_rotates_share",
+                rotating as f64 / seen.len() as f64,
+                None,
+                seen.len() as u64,
+            )
+        }));
         if !self.of_reads.is_empty() {
             others.extend(read_metrics(&self.of_reads, seed));
         }
@@ -90,4 +100,13 @@ impl Judged {
         metrics.extend(virtual_disk_metrics(&disks));
         metrics
     }
+}
+
+/// The 99th percentile of requests that began and ended before the first event. Those that were still under way met the
+/// event, and on long links they are more than one in a hundred.
+fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
+    let before = ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns);
+    let mut times: Vec<u64> = before.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
+    times.sort_unstable();
+    nearest_rank(&times, 0.99)
 }

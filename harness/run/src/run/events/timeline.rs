@@ -28,6 +28,8 @@ pub(super) struct Timeline<'a> {
     in_force: Vec<Given>,
     /// The latest leader that was seen.
     leader: Option<ReplicaId>,
+    /// Whether the lead moves on by itself, so that another leader is no successor.
+    leader_rotates: bool,
     /// Since when a fault that is due has found no replica to hit.
     postponed_ns: Option<u64>,
 }
@@ -67,16 +69,17 @@ impl<'a> Timeline<'a> {
             pending,
             in_force,
             leader: None,
+            leader_rotates: false,
             postponed_ns: None,
         }
     }
 
     /// Makes the faults due, with now as the time zero.
-    pub(super) fn start(&mut self, leader: Option<ReplicaId>) {
+    pub(super) fn start(&mut self, leader: Option<ReplicaId>, leader_rotates: bool) {
         let (episode, now_ns) = (self.tolerance.episode, self.scene.now_ns());
         self.pending =
             episode.faults().map(|event| (now_ns + nanos(episode.span_s(event).0), *event)).collect();
-        self.leader = leader;
+        (self.leader, self.leader_rotates) = (leader, leader_rotates);
     }
 
     /// Lets time pass.
@@ -214,7 +217,9 @@ impl<'a> Timeline<'a> {
             held_ns,
             end_ns: held_ns + nanos(end_s - begin_s),
             ended_ns: held_ns,
-            succession: leader_before.filter(|_| self.tolerance.tolerated).map(|_| Succession::default()),
+            succession: leader_before
+                .filter(|_| self.tolerance.tolerated && !self.leader_rotates)
+                .map(|_| Succession::default()),
             disks: Vec::new(),
             view_before: view(&now),
             during: now,

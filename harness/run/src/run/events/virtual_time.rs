@@ -41,8 +41,10 @@ pub(super) struct Simulated<'a> {
     tolerance: &'a Tolerance<'a>,
     spec: SimulationSpec,
     clients: usize,
-    /// Of the links on which a state travels.
+    /// Of the fastest link between two replicas, where a state travels: no transfer beats it.
     pub(super) bandwidth: Option<f64>,
+    /// Of the slowest one, which decides how long a transfer is waited for.
+    least_bandwidth: Option<f64>,
     /// Events of all simulations so far.
     pub(super) events: u64,
 }
@@ -55,9 +57,17 @@ impl<'a> Simulated<'a> {
     ) -> Result<Self, RunError> {
         let episode = tolerance.episode;
         let mut spec = spec(pair, topology, episode.replicas(), pair.scenario.seed)?;
-        let links = spec.links.iter_mut().flatten().filter(|_| episode.state_bytes().is_some());
-        let bandwidth = links.map(|link| *link.bandwidth.get_or_insert(BANDWIDTH)).max_by(f64::total_cmp);
-        Ok(Simulated { pair, tolerance, spec, clients, bandwidth, events: 0 })
+        let mut rates = Vec::new();
+        for (from, links) in spec.links.iter_mut().enumerate().filter(|_| episode.state_bytes().is_some()) {
+            for (to, link) in links.iter_mut().enumerate() {
+                let rate = *link.bandwidth.get_or_insert(BANDWIDTH);
+                // No state travels from a replica to itself.
+                rates.extend((from != to).then_some(rate));
+            }
+        }
+        rates.sort_by(f64::total_cmp);
+        let (least_bandwidth, bandwidth) = (rates.first().copied(), rates.last().copied());
+        Ok(Simulated { pair, tolerance, spec, clients, bandwidth, least_bandwidth, events: 0 })
     }
 
     /// Why its simulation can't be given one of the faults; none when it takes all.
@@ -87,7 +97,7 @@ impl<'a> Simulated<'a> {
         if !is_loaded {
             load.stop_sending();
         }
-        let seen = Cycle { index, offset, bandwidth: self.bandwidth }.run(&mut load, self.tolerance)?;
+        let seen = Cycle { index, offset, bandwidth: self.least_bandwidth }.run(&mut load, self.tolerance)?;
         let safety = load.end()?;
         self.events += load.clients.simulation.events();
         Ok(ClusterRun { judged: Judged::of(self.tolerance, vec![seen], load.trace(), Some(seed)), safety })

@@ -1,0 +1,29 @@
+//! Memory of this process as the kernel counts it. The allocator counts what was reserved, touched or not.
+
+#[cfg(target_os = "linux")]
+use super::linux::SystemReader;
+#[cfg(not(target_os = "linux"))]
+use super::portable::SystemReader;
+
+/// Resident bytes, after the allocator gave back its free pages: what is allocated later would otherwise reuse them, and
+/// seem to cost nothing.
+pub(crate) fn resident_bytes_in_use() -> Option<u64> {
+    release_free_pages();
+    SystemReader::new().read().rss_bytes
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[expect(
+    unsafe_code,
+    reason = "declares a function of glibc that takes no pointer and may be called at any time"
+)]
+fn release_free_pages() {
+    unsafe extern "C" {
+        safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+    }
+    malloc_trim(0);
+}
+
+/// Other allocators have no such call.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+fn release_free_pages() {}
