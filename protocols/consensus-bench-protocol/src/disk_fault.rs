@@ -16,7 +16,7 @@ pub enum DiskFault {
     Stall,
     /// Each flush takes this much longer.
     Slow(Duration),
-    /// The next flush fails, and what it was to save is lost with the power.
+    /// The next flush fails, and what it was to save is lost.
     FailOnce,
     /// Every flush fails.
     Fail,

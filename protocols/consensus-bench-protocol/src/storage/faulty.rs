@@ -26,6 +26,17 @@ struct State {
     seen: DiskSeen,
     /// How much of the log a power failure leaves, where that can be imitated.
     saved_bytes: Option<u64>,
+    /// How many records a failure left of a log that could not be cut, until it is opened again.
+    surviving_records: Option<usize>,
+}
+
+/// Why something was not written or flushed.
+#[derive(Debug)]
+pub(super) enum WriteError {
+    /// The disk's fault made it fail, and what no flush has saved is lost.
+    Injected(io::Error),
+    /// The store failed, or the log was closed first.
+    Other(io::Error),
 }
 
 impl FaultyDisk {
@@ -58,19 +69,34 @@ impl FaultyDisk {
         file.sync_data()
     }
 
+    /// Takes from a closed log all that no flush has saved. A log in one file is cut now; any other keeps this many records
+    /// when it is opened again.
+    pub(super) fn lose_unflushed(&self, log: &Path, flushed_records: usize) {
+        let mut state = self.state();
+        let cut = |bytes| OpenOptions::new().write(true).open(log).and_then(|file| file.set_len(bytes));
+        if state.saved_bytes.is_none_or(|bytes| cut(bytes).is_err()) {
+            state.surviving_records = Some(flushed_records);
+        }
+    }
+
+    /// How many records the log that is being opened may keep; none if it has lost nothing.
+    pub(super) fn take_surviving_records(&self) -> Option<usize> {
+        self.state().surviving_records.take()
+    }
+
     /// That so much of the log outlives a power failure.
     pub(super) fn saved(&self, bytes: Option<u64>) {
         self.state().saved_bytes = bytes;
     }
 
     /// An error where nothing can be written.
-    pub(super) fn room(&self) -> io::Result<()> {
+    pub(super) fn room(&self) -> Result<(), WriteError> {
         let mut state = self.state();
         if state.fault != Some(DiskFault::Full) {
             return Ok(());
         }
         state.seen.failed += 1;
-        Err(io::Error::new(io::ErrorKind::StorageFull, "no space left on device"))
+        Err(WriteError::Injected(io::Error::new(io::ErrorKind::StorageFull, "no space left on device")))
     }
 
     /// Flushes as this disk does. A log that is closing waits for nothing.
@@ -78,28 +104,30 @@ impl FaultyDisk {
         &self,
         closing: &AtomicBool,
         flush: impl FnOnce() -> io::Result<()>,
-    ) -> io::Result<()> {
+    ) -> Result<(), WriteError> {
         let mut state = self.state();
         let given = state.fault;
         let longest = match given {
             Some(DiskFault::Fail | DiskFault::FailOnce) => {
                 state.seen.failed += 1;
                 state.fault = given.filter(|fault| *fault == DiskFault::Fail);
-                return Err(io::Error::other("input/output error"));
+                return Err(WriteError::Injected(io::Error::other("input/output error")));
             }
             Some(DiskFault::Stall) => None,
             Some(DiskFault::Slow(by)) => Some(by),
             _ => {
                 drop(state);
-                return flush();
+                return flush().map_err(WriteError::Other);
             }
         };
         state.seen.held += 1;
         self.wait(state, given, closing, longest);
         if closing.load(SeqCst) {
-            return Err(io::Error::other("the log was closed before its disk had flushed"));
+            return Err(WriteError::Other(io::Error::other(
+                "the log was closed before its disk had flushed",
+            )));
         }
-        flush()
+        flush().map_err(WriteError::Other)
     }
 
     /// Waits until the disk has another fault or none, the log is closing, or the time is over.

@@ -16,6 +16,9 @@ pub trait Store: Send + Sync + 'static {
 }
 
 /// A log that is open, in the hands of one thread. After an error nothing more is asked of it.
+///
+/// It is dropped when its replica crashes. A store that tidies up then starts as after a clean shutdown, and its recovery is
+/// not measured: it should write nothing while it is dropped.
 pub trait OpenLog: Send + 'static {
     /// Appends records. They have to outlast a crash from the next flush on.
     fn append(&mut self, records: Records<'_>) -> io::Result<()>;

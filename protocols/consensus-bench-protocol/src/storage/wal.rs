@@ -10,6 +10,7 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 
 use super::FaultyDisk;
+use super::faulty::WriteError;
 use super::file::FileLog;
 use super::store::{HEADER_BYTES, OpenLog, Records, Store};
 use crate::wire::Wire;
@@ -52,7 +53,7 @@ impl Wal {
     /// The same on a disk that can be given faults.
     pub fn open_on<R: Wire>(disk: &FaultyDisk, path: &Path) -> io::Result<(Wal, Recovered<R>)> {
         let (log, records, dropped_bytes) = FileLog::open(path)?;
-        Ok((Wal::start(Box::new(log), disk, path)?, Recovered { records: decoded(records)?, dropped_bytes }))
+        Wal::recover(Box::new(log), Recovered { records, dropped_bytes }, disk, path)
     }
 
     /// The same with a log in this store.
@@ -62,16 +63,34 @@ impl Wal {
         path: &Path,
     ) -> io::Result<(Wal, Recovered<R>)> {
         let (log, records) = store.open(path)?;
-        Ok((Wal::start(log, disk, path)?, Recovered { records: decoded(records)?, dropped_bytes: 0 }))
+        Wal::recover(log, Recovered { records, dropped_bytes: 0 }, disk, path)
+    }
+
+    /// Starts a log without the records that a failure of its disk has lost.
+    fn recover<R: Wire>(
+        mut log: Box<dyn OpenLog>,
+        found: Recovered<Bytes>,
+        disk: &FaultyDisk,
+        path: &Path,
+    ) -> io::Result<(Wal, Recovered<R>)> {
+        let mut records = decoded(found.records)?;
+        if let Some(surviving) = disk.take_surviving_records().filter(|&count| count < records.len()) {
+            records.truncate(surviving);
+            log.replace(Records(&frames(&records)))?;
+        }
+        let wal = Wal::start(log, records.len(), disk, path)?;
+        Ok((wal, Recovered { records, dropped_bytes: found.dropped_bytes }))
     }
 
     #[allow(clippy::disallowed_methods, reason = "a thread of the real-time driver, not a replica")]
-    fn start(log: Box<dyn OpenLog>, disk: &FaultyDisk, path: &Path) -> io::Result<Wal> {
+    fn start(log: Box<dyn OpenLog>, records: usize, disk: &FaultyDisk, path: &Path) -> io::Result<Wal> {
         let (jobs, queue) = channel();
         let closing = Arc::new(AtomicBool::new(false));
         disk.saved(log.file_bytes());
         let writer = Writer {
-            log,
+            log: Some(log),
+            written_records: records,
+            flushed_records: records,
             path: path.to_path_buf(),
             failed: None,
             group: true,
@@ -130,7 +149,10 @@ impl Drop for Wal {
 }
 
 struct Writer {
-    log: Box<dyn OpenLog>,
+    /// Closed by the first error: a record that is written after a lost one would hide the gap.
+    log: Option<Box<dyn OpenLog>>,
+    written_records: usize,
+    flushed_records: usize,
     path: PathBuf,
     /// Once a write failed nothing after it may be called durable.
     failed: Option<(io::ErrorKind, String)>,
@@ -172,9 +194,9 @@ impl Writer {
         if waiting.is_empty() {
             return;
         }
-        let synced = self.disk.flush(&self.closing, || self.log.flush());
+        let synced = self.disk.flush(&self.closing, || self.log.as_mut().map_or(Ok(()), |log| log.flush()));
         if synced.is_ok() {
-            self.disk.saved(self.log.file_bytes());
+            self.saved();
         }
         self.note(synced);
         for done in waiting.drain(..) {
@@ -185,21 +207,38 @@ impl Writer {
         }
     }
 
-    fn note(&mut self, result: io::Result<()>) {
-        if let (None, Err(error)) = (&self.failed, result) {
-            self.failed = Some((error.kind(), format!("{}: {error}", self.path.display())));
+    /// Notes that all that was written is durable.
+    fn saved(&mut self) {
+        if let Some(log) = &self.log {
+            self.disk.saved(log.file_bytes());
+            self.flushed_records = self.written_records;
         }
     }
 
-    fn append(&mut self, frames: &[u8]) -> io::Result<()> {
-        self.disk.room()?;
-        self.log.append(Records(frames))
+    fn note(&mut self, result: Result<(), WriteError>) {
+        let (None, Err(failure)) = (&self.failed, result) else { return };
+        // Closed first, as a store may write what it has buffered when it closes.
+        self.log = None;
+        if let WriteError::Injected(_) = failure {
+            self.disk.lose_unflushed(&self.path, self.flushed_records);
+        }
+        let (WriteError::Injected(error) | WriteError::Other(error)) = failure;
+        self.failed = Some((error.kind(), format!("{}: {error}", self.path.display())));
     }
 
-    fn replace(&mut self, frames: &[u8]) -> io::Result<()> {
+    fn append(&mut self, frames: &[u8]) -> Result<(), WriteError> {
         self.disk.room()?;
-        self.disk.flush(&self.closing, || self.log.replace(Records(frames)))?;
-        self.disk.saved(self.log.file_bytes());
+        let Some(log) = &mut self.log else { return Ok(()) };
+        self.written_records += Records(frames).iter().count();
+        log.append(Records(frames)).map_err(WriteError::Other)
+    }
+
+    fn replace(&mut self, frames: &[u8]) -> Result<(), WriteError> {
+        self.disk.room()?;
+        self.disk
+            .flush(&self.closing, || self.log.as_mut().map_or(Ok(()), |log| log.replace(Records(frames))))?;
+        self.written_records = Records(frames).iter().count();
+        self.saved();
         Ok(())
     }
 }
@@ -240,7 +279,9 @@ mod tests {
 
     fn writer(file: File, path: &Path) -> Writer {
         Writer {
-            log: Box::new(FileLog { file, path: path.into(), bytes: 0 }),
+            log: Some(Box::new(FileLog { file, path: path.into(), bytes: 0 })),
+            written_records: 0,
+            flushed_records: 0,
             path: path.into(),
             failed: None,
             group: true,

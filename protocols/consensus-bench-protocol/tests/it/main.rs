@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod clients;
+mod failed_flushes;
 mod held_messages;
 mod links;
 mod start;
