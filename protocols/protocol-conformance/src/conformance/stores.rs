@@ -1,10 +1,18 @@
 //! What a store has to keep of the logs that replicas trust it with.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
+mod page_cache;
+
+use std::io::Write;
 use std::path::Path;
 use std::sync::mpsc::channel;
 
 use protocol_core::{Command, CommandId, FaultyDisk, Recovered, Store, Wal};
+
+use page_cache::Files;
+
+/// Large against what a store writes for its own bookkeeping.
+const NOISE_BYTES: usize = 256 * 1024;
 
 /// Records of all sizes that replicas write.
 fn records(ids: std::ops::Range<u64>) -> Vec<Command> {
@@ -18,7 +26,7 @@ fn flush(log: &Wal) {
     flushed.recv().unwrap().expect("the store flushes");
 }
 
-/// What a log holds after its machine lost its power now: all that lies beside it is copied while it is open.
+/// What a log holds if its process is killed now: all that lies beside it is copied while it is open.
 fn after_a_crash(store: &dyn Store, folder: &Path) -> Vec<u64> {
     let copy = tempfile::tempdir().unwrap();
     copy_all(folder, copy.path());
@@ -51,6 +59,8 @@ fn held(store: &dyn Store, folder: &Path) -> Vec<u64> {
 
 /// What was flushed is there after a crash, in its order; what was not may be, from the first record on. Records that were
 /// replaced do not come back, and a log that is opened again goes on where it ended.
+///
+/// Includes [`flushes_reach_the_disk`], and says on standard error where that is not checked.
 pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     let folder = tempfile::tempdir().unwrap();
     let ids = |range: std::ops::Range<u64>| range.collect::<Vec<u64>>();
@@ -78,28 +88,79 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     log.append(&records(60..61));
     flush(&log);
     assert_eq!(after_a_crash(store, folder.path()), ids(45..61), "a log that was opened again");
+    if let Err(why) = flushes_reach_the_disk(store) {
+        // Not `eprintln!`, of which a test that passes shows nothing.
+        writeln!(std::io::stderr(), "not checked whether the store's flushes reach the disk: {why}").ok();
+    }
+}
+
+/// After a flush the records are no longer only in the system's memory, where a killed process finds them and a power
+/// failure does not. Panics if they are; the error says why this machine can't tell.
+///
+/// A record of random bytes can't be compressed. So at least as many bytes of the store's files have to be new and
+/// written back, whatever its format. Whether the device's own cache and the folder were flushed is not seen.
+pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
+    let folder = tempfile::tempdir().unwrap();
+    page_cache::check_visible(folder.path())?;
+    let (log, _) = open(store, folder.path());
+    // Several times, as the system may write back by itself just then.
+    for round in 0..8 {
+        let before = Files::read(folder.path());
+        let record = [Command::new(CommandId(round), &noise(round))];
+        let (what, _) = if round % 4 == 3 {
+            ("replaced", log.replace(&record))
+        } else {
+            ("appended", log.append(&record))
+        };
+        flush(&log);
+        let saved = before.new_bytes_on_disk(folder.path());
+        assert!(
+            saved >= NOISE_BYTES,
+            "{NOISE_BYTES} bytes were {what} and flushed, but only {saved} reached the disk: the store has to call \
+             `fsync` or `fdatasync` before its flush returns"
+        );
+    }
+    Ok(())
+}
+
+/// By Marsaglia's xorshift.
+fn noise(seed: u64) -> Vec<u8> {
+    let mut state = (seed + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    let next = || {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        state.to_le_bytes()
+    };
+    std::iter::repeat_with(next).flatten().take(NOISE_BYTES).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{File, OpenOptions};
     use std::io;
-    use std::panic::{AssertUnwindSafe, catch_unwind};
-    use std::sync::{Arc, Mutex};
+    use std::panic::catch_unwind;
 
     use bytes::Bytes;
     use protocol_core::{OpenLog, Records};
 
     use super::*;
 
-    /// Keeps a log in a file of its own form, and may forget.
-    struct Simple {
-        forgets: bool,
+    /// Keeps a log in a file of its own form, with a flaw or without.
+    #[derive(Clone, Copy, PartialEq)]
+    enum Simple {
+        Sound,
+        ForgetsTheLastRecord,
+        NeverSyncs,
+        SyncsAnotherFile,
     }
 
     struct OpenSimple {
-        path: std::path::PathBuf,
-        records: Arc<Mutex<Vec<Vec<u8>>>>,
-        forgets: bool,
+        kind: Simple,
+        log: File,
+        /// What a store writes about itself, and need not sync.
+        diary: File,
+        unwritten: Vec<Vec<u8>>,
     }
 
     impl Store for Simple {
@@ -108,40 +169,67 @@ mod tests {
             let mut rest = &text[..];
             let mut records = Vec::new();
             while let Some((length, after)) = rest.split_first_chunk::<8>() {
-                let (record, after) = after.split_at(u64::from_le_bytes(*length) as usize);
-                records.push(record.to_vec());
+                let length = u64::from_le_bytes(*length) as usize;
+                let Some((record, after)) = after.split_at_checked(length) else { break };
+                records.push(Bytes::copy_from_slice(record));
                 rest = after;
             }
-            let held = records.iter().cloned().map(Bytes::from).collect();
-            let records = Arc::new(Mutex::new(records));
-            Ok((Box::new(OpenSimple { path: path.into(), records, forgets: self.forgets }), held))
+            let open = |path: &Path| OpenOptions::new().append(true).create(true).open(path);
+            let (log, diary) = (open(path)?, open(&path.with_extension("diary"))?);
+            Ok((Box::new(OpenSimple { kind: *self, log, diary, unwritten: Vec::new() }), records))
         }
     }
 
     impl OpenLog for OpenSimple {
         fn append(&mut self, records: Records<'_>) -> io::Result<()> {
-            self.records.lock().unwrap().extend(records.iter().map(<[u8]>::to_vec));
+            self.unwritten.extend(records.iter().map(<[u8]>::to_vec));
             Ok(())
         }
 
         fn replace(&mut self, records: Records<'_>) -> io::Result<()> {
-            self.records.lock().unwrap().clear();
+            self.unwritten.clear();
+            self.log.set_len(0)?;
             self.append(records)?;
             self.flush()
         }
 
         fn flush(&mut self) -> io::Result<()> {
-            let records = self.records.lock().unwrap();
-            let kept = records.len() - usize::from(self.forgets);
-            let framed = |record: &Vec<u8>| [&(record.len() as u64).to_le_bytes(), &record[..]].concat();
-            std::fs::write(&self.path, records[..kept].iter().flat_map(framed).collect::<Vec<u8>>())
+            if self.kind == Simple::ForgetsTheLastRecord {
+                self.unwritten.pop();
+            }
+            for record in self.unwritten.drain(..) {
+                self.log.write_all(&[&(record.len() as u64).to_le_bytes(), &record[..]].concat())?;
+            }
+            self.diary.write_all(b"flushed\n")?;
+            match self.kind {
+                Simple::NeverSyncs => Ok(()),
+                Simple::SyncsAnotherFile => self.diary.sync_data(),
+                _ => self.log.sync_data(),
+            }
         }
+    }
+
+    fn failure(store: Simple) -> String {
+        *catch_unwind(|| what_was_flushed_outlasts_a_crash(&store)).unwrap_err().downcast().unwrap()
+    }
+
+    #[test]
+    fn a_sound_store_passes() {
+        what_was_flushed_outlasts_a_crash(&Simple::Sound);
     }
 
     #[test]
     fn a_store_that_forgets_the_last_record_is_found() {
-        what_was_flushed_outlasts_a_crash(&Simple { forgets: false });
-        let forgetful = || what_was_flushed_outlasts_a_crash(&Simple { forgets: true });
-        assert!(catch_unwind(AssertUnwindSafe(forgetful)).is_err());
+        assert!(failure(Simple::ForgetsTheLastRecord).contains("records that were flushed"));
+    }
+
+    #[test]
+    fn a_store_that_does_not_sync_its_records_is_found() {
+        if let Err(why) = flushes_reach_the_disk(&Simple::Sound) {
+            return eprintln!("not tested: {why}");
+        }
+        for store in [Simple::NeverSyncs, Simple::SyncsAnotherFile] {
+            assert!(failure(store).contains("reached the disk"));
+        }
     }
 }
