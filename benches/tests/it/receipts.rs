@@ -1,6 +1,6 @@
 //! A receipt is written in one folder, and run again in another one that has nothing else.
 
-use consensus_bench::receipt::Receipt;
+use consensus_bench::receipt::{Bounded, Receipt};
 
 use crate::place::Place;
 
@@ -20,6 +20,14 @@ fn of_a_stranger(receipt: &mut Receipt, command: &str) {
     receipt.manifest.command = vec![command.into()];
 }
 
+/// Calls the counts of the first row times of its machine, and makes them a hundred times better.
+fn with_counts_moved(receipt: &mut Receipt) {
+    let row = &mut receipt.rows[0];
+    for (name, count) in std::mem::take(&mut row.equal) {
+        row.own.insert(name, Bounded(count / 100.0, count / 100.0, count / 100.0));
+    }
+}
+
 #[test]
 fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
     let (there, here) = (Place::with("s.toml", SCENARIOS), Place::new());
@@ -29,6 +37,8 @@ fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
     there.says("receipt --output r.json");
     let receipt = Receipt::read(&there.path().join("r.json")).unwrap();
     assert!(receipt.program.is_some() && receipt.rows[1].histogram.as_ref().unwrap().starts_with("HIST"));
+    let text = std::fs::read_to_string(there.path().join("r.json")).unwrap();
+    assert!(!text.contains("\"/") && !text.contains(there.path().to_str().unwrap()), "{text}");
     let expect = |alter: fn(&mut Receipt), code: i32, expected: &str| {
         let mut altered = receipt.clone();
         alter(&mut altered);
@@ -39,6 +49,10 @@ fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
         assert!(!said.contains("`sh evil"), "{said}");
     };
     expect(|_| {}, 0, "\nreproduced: ");
+    expect(|_| {}, 0, "only safety is checked of timed/raft-rs");
+    expect(with_counts_moved, 3, "not reproduced");
+    expect(|one| _ = one.rows[0].equal.pop_first(), 4, "not in the receipt");
+    expect(|one| _ = one.rows.remove(0), 4, "no count, ratio or verdict to check");
     expect(|one| *one.rows[0].equal.values_mut().next().unwrap() += 0.001, 3, "not reproduced");
     expect(|one| one.rows[0].settings.clear(), 3, "not reproduced");
     expect(|one| one.rows[0].protocol = "theirs".into(), 2, "no protocol `theirs`");

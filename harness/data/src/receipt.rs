@@ -1,16 +1,22 @@
 //! A receipt: what a stranger needs to run a result again, and which of its numbers should then hold.
 
 mod check;
+mod comparison;
 mod file;
+mod paths;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 pub use check::{Checked, Expectation, Holds};
+pub use comparison::{Compared, Comparison, Finding, Kind, Value};
+pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use file::digest;
+pub use verdicts::Tally;
 
 use crate::results::{Class, Manifest, Metric, Outcome, RunResults, Safety, ScenarioResult};
 use crate::scenario::plan::Work;
@@ -67,6 +73,9 @@ pub struct ReceiptRow {
     pub equal: BTreeMap<String, f64>,
     /// Ratios that should hold on another machine: by the protocol that they are to, and by metric.
     pub ratios: BTreeMap<String, BTreeMap<String, Bounded>>,
+    /// What the cycles of faults in real time should show on another machine too, by fault and question.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub verdicts: BTreeMap<String, Tally>,
     /// Times and rates, which are this machine's own.
     pub own: BTreeMap<String, Bounded>,
     /// Response times of the measured phase in nanoseconds, encoded as in an HdrHistogram log.
@@ -83,7 +92,10 @@ impl Receipt {
         let mut manifest = run.manifest.clone();
         manifest.command.truncate(1);
         let rows = run.results.iter().map(|result| ReceiptRow::of(result, &run.results)).collect();
-        Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows }
+        let mut receipt =
+            Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
+        receipt.drop_folders();
+        receipt
     }
 }
 
@@ -92,6 +104,7 @@ impl ReceiptRow {
         let checked = result.metrics.iter().filter(|_| result.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
+        let named = |metric: &&Metric| Some((metric.name.clone(), number(result, &metric.name)?));
         // Each ratio is to the first of those that promise the same.
         let peers = all
             .iter()
@@ -101,7 +114,8 @@ impl ReceiptRow {
             .filter(|base| base.protocol != result.protocol && takes_turns(base) && takes_turns(result));
         let ratios_to = |base: &ScenarioResult| {
             let ratio = |name: &&str| {
-                Some((name.to_string(), Bounded::ratio(result.headline(name)?, base.headline(name)?)?))
+                let headline = |row: &ScenarioResult| number(row, &row.headline(name)?.name);
+                Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?)?))
             };
             (base.protocol.clone(), IN_RATIOS.iter().filter_map(ratio).collect())
         };
@@ -114,12 +128,10 @@ impl ReceiptRow {
             outcome: result.outcome.clone(),
             disturbed: result.disturbed.clone(),
             safety: result.safety.clone(),
-            equal: exact
-                .iter()
-                .map(|metric| (metric.name.clone(), rounded(metric.value, EXACT_DIGITS)))
-                .collect(),
+            equal: exact.iter().filter_map(named).map(|(name, count)| (name, count.0)).collect(),
             ratios: base.map(ratios_to).collect(),
-            own: timed.iter().map(|metric| (metric.name.clone(), Bounded::of(metric))).collect(),
+            verdicts: verdicts::of(result),
+            own: timed.iter().filter_map(named).collect(),
             histogram: None,
         }
     }
@@ -128,6 +140,16 @@ impl ReceiptRow {
     pub fn id(&self) -> String {
         format!("{}/{}", self.scenario.name, self.protocol)
     }
+}
+
+/// A metric of a row as a receipt holds it. No other place takes the value of a metric.
+fn number(result: &ScenarioResult, name: &str) -> Option<Bounded> {
+    let &Metric { value, lower, upper, class, .. } = result.metric(name)?;
+    if class == Class::Exact {
+        let count = rounded(value, EXACT_DIGITS);
+        return Some(Bounded(count, count, count));
+    }
+    Some(Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)]))
 }
 
 /// Whether it ran in turns with others, at a fixed rate: a rising one ends where the machine does.
@@ -144,14 +166,8 @@ impl Bounded {
         Bounded(value, lower.min(value), upper.max(value))
     }
 
-    fn of(&Metric { value, lower, upper, .. }: &Metric) -> Bounded {
-        Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)])
-    }
-
     /// What the intervals of both leave possible.
-    fn ratio(above: &Metric, below: &Metric) -> Option<Bounded> {
-        let (Bounded(value, lower, upper), Bounded(base, least, most)) =
-            (Bounded::of(above), Bounded::of(below));
+    fn ratio(Bounded(value, lower, upper): Bounded, Bounded(base, least, most): Bounded) -> Option<Bounded> {
         (least > 0.0)
             .then(|| Bounded::new([value / base, lower / most / BETWEEN_RUNS, upper / least * BETWEEN_RUNS]))
     }

@@ -1,5 +1,7 @@
 //! `consensus-bench reproduce`: runs a receipt again, and says which of its numbers hold.
 
+mod findings;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,7 +11,7 @@ use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{printable, quoted, say};
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::receipt::{Bounded, Checked, Expectation, Holds, Receipt, ReceiptRow};
+use consensus_bench_data::receipt::{Finding, Receipt, ReceiptRow};
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
@@ -17,8 +19,6 @@ use consensus_bench_run::job::{Admission, Job, jobs_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_study::calibration::check_costs;
-use consensus_bench_table::Table;
-use consensus_bench_table::quantity::{NOTHING, count};
 
 use super::admit::{admit, estimate, time_of};
 use super::budget;
@@ -28,17 +28,6 @@ use crate::session::{Session, SessionOptions};
 
 /// The programs that we recommend for a receipt. The command that a receipt names is a stranger's text, and never advice.
 const PROGRAMS: [&str; 3] = ["consensus-bench", "consensus-bench-extra", "consensus-bench-servers"];
-const KINDS: [(Expectation, &str); 3] = [
-    (Expectation::Equal, "counts and safety, must be equal"),
-    (Expectation::Ratio, "ratios, should hold"),
-    (Expectation::Own, "times and rates, may differ"),
-];
-const VERDICTS: [(Holds, &str); 4] = [
-    (Holds::Equal, "equal"),
-    (Holds::Within, "within interval"),
-    (Holds::Differs, "differs"),
-    (Holds::Missing, "missing"),
-];
 
 #[derive(Args)]
 pub(super) struct Reproduce {
@@ -50,7 +39,7 @@ pub(super) struct Reproduce {
     /// Refuses a receipt that takes longer than this, as in 30m or 3d
     #[arg(long, value_name = "TIME", default_value = "2h")]
     budget: String,
-    /// Prints every number, not only ratios and counts that differ
+    /// Prints every number, not only ratios, verdicts and what does not agree
     #[arg(long, short)]
     verbose: bool,
 }
@@ -78,20 +67,13 @@ impl Reproduce {
             return Ok(ended);
         }
         found.lock_file = found.manifest.commit.as_deref().and_then(lock_file_of);
-        let checked = claimed.check(&found);
-        self.print(&checked);
+        let comparison = claimed.compare(&found);
+        findings::print(&comparison, self.verbose);
         claimed.differences(&found).iter().for_each(|line| say!("{}", printable(line)));
-        let fails = |kind| {
-            checked
-                .iter()
-                .any(|one| one.expectation == kind && matches!(one.holds(), Holds::Differs | Holds::Missing))
-        };
-        let (verdict, code) = match (fails(Expectation::Equal), fails(Expectation::Ratio)) {
-            (true, _) => ("not reproduced: counts or safety differ", EXIT_REGRESSION),
-            (false, true) => {
-                ("inconclusive: counts and safety are equal, but not all ratios hold", EXIT_INCONCLUSIVE)
-            }
-            (false, false) => ("reproduced: all holds that should on another machine", EXIT_OK),
+        let (verdict, code) = match comparison.finding() {
+            Finding::Agrees => ("reproduced: all counts, ratios and verdicts agree".into(), EXIT_OK),
+            Finding::Undecided(why) => (format!("undecided: {why}"), EXIT_INCONCLUSIVE),
+            _ => ("not reproduced: counts, ratios, verdicts or safety differ".into(), EXIT_REGRESSION),
         };
         say!("{verdict}");
         Ok(if ended == EXIT_OK { code } else { ended })
@@ -182,45 +164,5 @@ impl Reproduce {
 
     fn refused(&self, why: &str) -> Failure {
         Failure::usage(printable(&format!("{}: {why}", self.file.display())))
-    }
-
-    fn print(&self, checked: &[Checked]) {
-        let is_shown = |one: &&Checked| match one.expectation {
-            Expectation::Equal => self.verbose || one.holds() != Holds::Equal,
-            Expectation::Ratio => true,
-            Expectation::Own => self.verbose,
-        };
-        let mut numbers = Table::new(&["row", "number", "receipt", "here", "verdict"]);
-        for one in checked.iter().filter(is_shown) {
-            let verdict =
-                VERDICTS.iter().find(|(holds, _)| *holds == one.holds()).map_or("", |(_, word)| word);
-            numbers.add_row(
-                [&one.row, &one.name, &shown(one.claimed), &one.found.map_or(NOTHING.into(), shown), verdict]
-                    .map(printable),
-            );
-        }
-        if !numbers.is_empty() {
-            say!("\n{}", numbers.terminal());
-        }
-        let mut sums = Table::new(&[&["numbers"][..], &VERDICTS.map(|(_, word)| word)].concat());
-        for (kind, name) in KINDS {
-            let sum = |(holds, _)| {
-                checked
-                    .iter()
-                    .filter(|one| one.expectation == kind && one.holds() == holds)
-                    .count()
-                    .to_string()
-            };
-            sums.add_row([name.to_string()].into_iter().chain(VERDICTS.map(sum)));
-        }
-        say!("\n{}", sums.terminal());
-    }
-}
-
-fn shown(Bounded(value, lower, upper): Bounded) -> String {
-    if lower == upper {
-        value.to_string()
-    } else {
-        format!("{} ({}–{})", count(value), count(lower), count(upper))
     }
 }

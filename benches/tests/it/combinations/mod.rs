@@ -168,8 +168,12 @@ impl Trial {
                 self.place.says("receipt latest --output receipt.json");
                 let again = self.place.run("reproduce receipt.json");
                 let (said, is_stale) = (text(&again.stdout), again.status.code() == Some(EXIT_UNSAFE.into()));
+                // A short run in real time may have nothing that decides.
+                let is_undecided = !row.scenario.measure.is_virtual() && said.contains("\nundecided");
                 assert!(
-                    said.contains("\nreproduced") || is_stale && self.case.reading == Some("lease"),
+                    said.contains("\nreproduced")
+                        || is_undecided
+                        || is_stale && self.case.reading == Some("lease"),
                     "{said}{}",
                     text(&again.stderr)
                 );

@@ -59,7 +59,8 @@ impl Checked {
 }
 
 impl Receipt {
-    /// Every number of this receipt beside that of the other one.
+    /// Every number of this receipt beside that of the other one. That intervals meet does not show that two runs agree:
+    /// [`compare`](Receipt::compare) tests that.
     pub fn check(&self, other: &Receipt) -> Vec<Checked> {
         let mut all = Vec::new();
         for row in &self.rows {
@@ -151,7 +152,7 @@ impl Receipt {
         self.rows.iter_mut().for_each(|row| row.ratios.retain(|base, _| protocols.contains(base)));
     }
 
-    fn row_like(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
+    pub(super) fn row_like(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
         self.rows.iter().find(|one| one.protocol == row.protocol && one.scenario.name == row.scenario.name)
     }
 }

@@ -10,6 +10,7 @@ fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
     for (result, ns) in run.results.iter_mut().zip([first_ns, second_ns]) {
         result.scenario = scenario::profile("quick").unwrap().remove(0);
         result.scenario.phases.retain(|phase| phase.ramp.is_none());
+        result.disturbed.clear();
         result.metrics = vec![Metric::measured("response_ns_p50", ns, Some((0.98 * ns, 1.02 * ns)), 100)];
     }
     run.results[1].metrics.push(Metric::exact("messages_per_read", messages));
@@ -64,6 +65,147 @@ fn a_slower_machine_keeps_counts_and_ratios_and_a_slower_protocol_does_not() {
     other.manifest.machine.cores = 999;
     assert_eq!(verdicts(&other), [Missing; 3]);
     assert!(claimed.differences(&other)[0].contains("999 here; may change rates"));
+}
+
+/// What became of a number of the second row, which is a ratio or not.
+fn finding(claimed: &Receipt, new: &Receipt, name: &str, is_ratio: bool) -> Finding {
+    let numbers = claimed.compare(new).numbers;
+    numbers.iter().rfind(|one| one.name == name && one.base.is_some() == is_ratio).unwrap().finding
+}
+
+#[test]
+fn the_new_run_decides_what_is_compared() {
+    let new = receipt(100.0, 300.0, 4.0);
+    let altered = |alter: &dyn Fn(&mut ReceiptRow)| {
+        let mut claimed = new.clone();
+        alter(&mut claimed.rows[1]);
+        claimed
+    };
+    let moved = |count| {
+        altered(&|row| {
+            row.equal.clear();
+            row.own.insert("messages_per_read".into(), Bounded(count, count, count));
+        })
+    };
+    let of_count = |claimed: &Receipt| finding(claimed, &new, "messages_per_read", false);
+    assert_eq!(new.compare(&new).finding(), Finding::Agrees);
+    assert_eq!(moved(0.04).compare(&new).finding(), Finding::Differs);
+    assert_eq!(of_count(&moved(4.0)), Finding::Undecided("of another kind there"));
+    let without_counts = altered(&|row| row.equal.clear());
+    assert_eq!(of_count(&without_counts), Finding::Undecided("not in the receipt"));
+    assert_eq!(new.compare(&without_counts).finding(), Finding::Differs);
+    let without_ratios = altered(&|row| row.ratios.clear());
+    assert_eq!(
+        finding(&without_ratios, &new, "response_ns_p50", true),
+        Finding::Undecided("not in the receipt")
+    );
+    assert!(matches!(without_ratios.compare(&new).finding(), Finding::Undecided(_)));
+}
+
+#[test]
+fn times_may_differ_as_machines_do_and_alone_reproduce_nothing() {
+    let mut new = receipt(100_000.0, 300_000.0, 4.0);
+    assert_eq!(receipt(10_000.0, 30_000.0, 4.0).compare(&new).finding(), Finding::Agrees);
+    assert_eq!(
+        finding(&receipt(100.0, 300.0, 4.0), &new, "response_ns_p50", false),
+        Finding::Undecided("further apart than machines are")
+    );
+    assert!(new.compare(&new).unchecked_rows.is_empty());
+    new.rows.pop();
+    let comparison = new.compare(&new);
+    assert!(matches!(comparison.finding(), Finding::Undecided(why) if why.contains("no count, ratio")));
+    assert_eq!(comparison.unchecked_rows, [new.rows[0].id()]);
+}
+
+#[test]
+fn ratios_agree_only_where_the_margin_is_ruled_out() {
+    let with = |name: &str, ratio: f64, error: f64| {
+        let mut one = receipt(100.0, 300.0, 4.0);
+        let bounded = Bounded(ratio, ratio / error / BETWEEN_RUNS, ratio * error * BETWEEN_RUNS);
+        *one.rows[1].ratios.values_mut().next().unwrap() = [(name.into(), bounded)].into();
+        one
+    };
+    let crosses = Finding::Undecided("the interval crosses the margin");
+    for (name, apart, error, expected) in [
+        ("response_ns_p50", 1.2, 1.1, Finding::Agrees),
+        ("response_ns_p50", 1.5, 1.0, crosses),
+        ("response_ns_p50", 1.5, 1.3, crosses),
+        ("response_ns_p50", 1.0, 1.4, crosses),
+        ("response_ns_p50", 2.0, 1.1, Finding::Differs),
+        ("bytes_per_commit", 1.1, 1.01, Finding::Agrees),
+        ("bytes_per_commit", 1.5, 1.01, Finding::Differs),
+    ] {
+        let (one, other) = (with(name, 3.0, error), with(name, 3.0 * apart, error));
+        assert_eq!(finding(&one, &other, name, true), expected, "{name} {apart} {error}");
+        assert_eq!(finding(&other, &one, name, true), expected, "{name} {apart} {error}, reversed");
+    }
+    // Three errors of a factor of 1.1 in quadrature are 1.1 to the power of √3.
+    let (one, mut other) = (with("response_ns_p50", 3.0, 1.1), with("response_ns_p50", 3.6, 1.1));
+    let at_most = one.compare(&other).numbers.iter().find_map(|one| one.apart_at_most).unwrap();
+    assert!((at_most - 1.2 * 1.1_f64.powf(3_f64.sqrt())).abs() < 1e-9, "{at_most}");
+    other.rows[0].disturbed.push("the machine stood still".into());
+    assert_eq!(finding(&one, &other, "response_ns_p50", true), Finding::Undecided("a run was disturbed"));
+}
+
+/// One protocol whose leader is down for so long, with these outages and an election time-out of 300 to 600 ms.
+fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
+    let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    run.results.truncate(1);
+    let cycle = |outage_ms: &u64| {
+        let cycle = serde_json::json!({
+            "replicas": [0], "fault_ns": fault_ms * 1_000_000, "rate_before_per_s": 100.0,
+            "unavailability_ns": outage_ms * 1_000_000, "first_commit_ns": outage_ms * 1_000_000,
+            "p99_before_ns": 1, "p99_during_ns": 1, "failed": 0, "acknowledged_during": 1, "views": 1,
+        });
+        serde_json::from_value(cycle).unwrap()
+    };
+    let result = &mut run.results[0];
+    (result.timing.election_min_ms, result.timing.election_max_ms) = (300.0, 600.0);
+    result.metrics.clear();
+    result.faults = vec![crate::results::FaultResult::empty("crash_leader".into(), true)];
+    result.faults[0].cycles = outages_ms.iter().map(cycle).collect();
+    Receipt::of(&run)
+}
+
+#[test]
+fn one_row_of_faults_has_verdicts_that_can_fail() {
+    let claimed = with_outages(8_000, &[330, 410, 570, 400, 1_900]);
+    let verdicts =
+        Vec::from_iter(claimed.rows[0].verdicts.iter().map(|(name, one)| (name.as_str(), one.yes)));
+    assert_eq!(
+        verdicts,
+        [
+            ("crash_leader_commits_again", 5),
+            ("crash_leader_outage_over_half_a_timeout", 5),
+            ("crash_leader_outage_under_3_timeouts", 4)
+        ]
+    );
+    assert_eq!(Receipt::read(written(&claimed).0.path()).unwrap(), claimed);
+    let against = |outages_ms: &[u64]| claimed.compare(&with_outages(8_000, outages_ms)).finding();
+    assert_eq!(against(&[450; 5]), Finding::Agrees);
+    assert_eq!(against(&[5; 5]), Finding::Differs);
+    assert!(matches!(against(&[5; 2]), Finding::Undecided(_)));
+    assert!(matches!(against(&[8_000; 5]), Finding::Undecided(_)));
+    assert_eq!(with_outages(1_000, &[1_000]).rows[0].verdicts.len(), 1, "the fault's end ended this outage");
+}
+
+#[test]
+fn it_holds_no_absolute_path() {
+    let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let maps = ["/home/ann/a/map.toml", "/home/ann/b/map.toml"];
+    run.manifest.command = vec!["/home/ann/my bin/suite".into(), "/home/ann/s.toml".into()];
+    run.manifest.topologies =
+        maps.map(|path| (path.into(), crate::topology::built_in("lan").unwrap())).into();
+    let measure = serde_json::json!({ "kind": "exact", "topologies": maps });
+    run.results[0].scenario.measure = serde_json::from_value(measure).unwrap();
+    run.results[0].outcome = Outcome::Failed { reason: "`/home/ann/run/replica-0.wal`: 5 MB/s".into() };
+    run.results[0].disturbed = vec!["see /home/ann/log".into()];
+    let mut receipt = Receipt::of(&run);
+    assert!(!written(&receipt).1.contains("/home"));
+    assert_eq!(receipt.manifest.command, ["suite"]);
+    assert_eq!(receipt.rows[0].outcome, Outcome::Failed { reason: "`replica-0.wal`: 5 MB/s".into() });
+    assert_eq!(Vec::from_iter(receipt.manifest.topologies.keys()), ["1/map.toml", "2/map.toml"]);
+    assert_eq!(receipt.rows[0].scenario.measure.topologies_mut(), ["1/map.toml", "2/map.toml"]);
 }
 
 #[test]

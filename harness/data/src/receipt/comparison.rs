@@ -1,0 +1,282 @@
+//! Whether a new run bears a receipt out. The new run decides what is compared, so a receipt gains nothing by leaving a
+//! number out or by calling it its machine's own.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{BETWEEN_RUNS, Bounded, Receipt, ReceiptRow, Tally};
+
+/// Ratios of times agree when a difference of this factor is ruled out.
+pub const TIME_MARGIN: f64 = 1.5;
+/// The same for ratios of messages and bytes.
+pub const TRAFFIC_MARGIN: f64 = 1.25;
+/// Machines may differ by this factor in the times of [`PLAUSIBLE`].
+pub const MACHINE_MARGIN: f64 = 100.0;
+const PLAUSIBLE: [&str; 2] = ["response_ns_p50", "cpu_ns_per_commit"];
+/// Two runs of so many cycles give opposite answers in all of them by chance at most once in 512 times.
+const CYCLES_TO_DIFFER: u32 = 5;
+
+/// How a number is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Kind {
+    /// Whether the safety check passed.
+    Safety,
+    /// A count of virtual time: equal.
+    Count,
+    /// A ratio of two protocols: equivalent within a margin.
+    Ratio,
+    /// A question about a fault: answered alike.
+    Verdict,
+    /// A time or a rate, which is its machine's own.
+    Time,
+}
+
+/// What a comparison found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Finding {
+    /// Equal, or within its margin.
+    Agrees,
+    /// Not equal, or beyond its margin.
+    Differs,
+    /// Neither can be said, for this reason.
+    Undecided(&'static str),
+    /// A time or a rate that may differ.
+    NotChecked,
+}
+
+/// A number of a receipt.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Value {
+    /// A value with its interval.
+    Bounded(Bounded),
+    /// The answers of a fault's cycles.
+    Tally(Tally),
+}
+
+/// One number in a receipt and in a new run.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Compared {
+    /// `scenario/protocol`.
+    pub row: String,
+    /// The metric or the question.
+    pub name: String,
+    /// Of a ratio, the protocol that it is to.
+    pub base: Option<String>,
+    /// What it is in the new run, or else in the receipt.
+    pub kind: Kind,
+    /// In the receipt.
+    pub claimed: Option<Value>,
+    /// In the new run.
+    pub found: Option<Value>,
+    /// The result.
+    pub finding: Finding,
+    /// Of a ratio, the largest factor between the two that their intervals leave possible.
+    pub apart_at_most: Option<f64>,
+}
+
+/// A receipt against a new run.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// Every number that either of them has.
+    pub numbers: Vec<Compared>,
+    /// Rows that no count, ratio or verdict says anything about.
+    pub unchecked_rows: Vec<String>,
+}
+
+/// A number's metric or question, and the protocol that a ratio is to.
+type Key<'a> = (&'a str, Option<&'a str>);
+
+/// A number as one side has it.
+#[derive(Clone, Copy)]
+struct Entry {
+    kind: Kind,
+    value: Value,
+    /// Whether it rests on response or CPU times of a disturbed run.
+    is_disturbed: bool,
+}
+
+impl Comparison {
+    /// [`Finding::Agrees`] only if something could have differed, and all of it agrees.
+    pub fn finding(&self) -> Finding {
+        let any = |is: fn(&Compared) -> bool| self.numbers.iter().any(is);
+        if any(|one| one.finding == Finding::Differs) {
+            Finding::Differs
+        } else if any(|one| matches!(one.finding, Finding::Undecided(_))) {
+            Finding::Undecided("nothing is shown to differ, but not all numbers are shown to agree")
+        } else if any(Compared::is_evidence) {
+            Finding::Agrees
+        } else {
+            Finding::Undecided("the run is safe, but it has no count, ratio or verdict to check")
+        }
+    }
+}
+
+impl Compared {
+    fn is_evidence(&self) -> bool {
+        matches!(self.kind, Kind::Count | Kind::Ratio | Kind::Verdict)
+    }
+}
+
+impl Receipt {
+    /// This receipt against that of a new run of its rows.
+    pub fn compare(&self, new: &Receipt) -> Comparison {
+        let only_new = new.rows.iter().filter(|row| self.row_like(row).is_none());
+        let (mut numbers, mut rows, mut checked) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for row in self.rows.iter().chain(only_new) {
+            // A receipt may have a row twice, and neither may hide behind the other.
+            let own = Some(row).filter(|_| self.row_like(row).is_some());
+            let (claimed, found) = (self.entries(own), new.entries(new.row_like(row)));
+            for key in claimed.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
+                let Some(one) = compared(row, *key, claimed.get(key), found.get(key)) else { continue };
+                if one.is_evidence() {
+                    checked.insert(row.id());
+                    checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.scenario.name)));
+                }
+                numbers.push(one);
+            }
+            rows.push(row.id());
+        }
+        rows.retain(|row| !checked.contains(row));
+        Comparison { numbers, unchecked_rows: rows }
+    }
+
+    fn entries<'a>(&self, row: Option<&'a ReceiptRow>) -> BTreeMap<Key<'a>, Entry> {
+        let mut all = BTreeMap::new();
+        let Some(row) = row else { return all };
+        let mut note = |key, kind, value, is_disturbed| all.insert(key, Entry { kind, value, is_disturbed });
+        let point = |value: f64| Value::Bounded(Bounded(value, value, value));
+        let is_disturbed = |protocol: &str| {
+            let is_it =
+                |one: &&ReceiptRow| one.protocol == protocol && one.scenario.name == row.scenario.name;
+            self.rows.iter().filter(is_it).any(|one| !one.disturbed.is_empty())
+        };
+        for (name, &value) in &row.own {
+            note((name.as_str(), None), Kind::Time, Value::Bounded(value), !row.disturbed.is_empty());
+        }
+        for (name, &value) in &row.equal {
+            note((name, None), Kind::Count, point(value), false);
+        }
+        for (name, &tally) in &row.verdicts {
+            note((name, None), Kind::Verdict, Value::Tally(tally), false);
+        }
+        for (base, ratios) in &row.ratios {
+            let is_disturbed = is_disturbed(&row.protocol) || is_disturbed(base);
+            for (name, &ratio) in ratios {
+                note((name, Some(base)), Kind::Ratio, Value::Bounded(ratio), is_disturbed && is_time(name));
+            }
+        }
+        let passed = row.safety.checked && row.safety.violations.is_empty();
+        note(("safety_check_passed", None), Kind::Safety, point(passed.into()), false);
+        all
+    }
+}
+
+fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&Entry>) -> Option<Compared> {
+    let (name, base) = key;
+    // What the receipt promises stays a promise when the new run calls it a time.
+    let kind = found.filter(|found| found.kind != Kind::Time).or(claimed).or(found)?.kind;
+    let (finding, apart_at_most) = match comparable(kind, name, claimed, found) {
+        Ok(values) => judge(kind, name, values),
+        Err(finding) => (finding, None),
+    };
+    let [claimed, found] = [claimed, found].map(|entry| entry.map(|entry| entry.value));
+    let (name, base) = (name.into(), base.map(String::from));
+    Some(Compared { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
+}
+
+/// The two values if they may be compared, and else what follows from that. No other place decides this.
+fn comparable(
+    kind: Kind,
+    name: &str,
+    claimed: Option<&Entry>,
+    found: Option<&Entry>,
+) -> Result<[Value; 2], Finding> {
+    match (kind, claimed, found) {
+        (Kind::Time, Some(claimed), Some(found))
+            if PLAUSIBLE.contains(&name) && !(found.is_disturbed && name.starts_with("response")) =>
+        {
+            Ok([claimed.value, found.value])
+        }
+        (Kind::Time, ..) => Err(Finding::NotChecked),
+        (Kind::Safety | Kind::Count, _, None) => Err(Finding::Differs),
+        (_, _, None) => Err(Finding::Undecided("not in this run")),
+        (_, None, _) => Err(Finding::Undecided("not in the receipt")),
+        (_, Some(claimed), Some(found)) if claimed.kind != found.kind => {
+            let is_false_count = found.kind == Kind::Count && claimed.value != found.value;
+            Err(if is_false_count { Finding::Differs } else { Finding::Undecided("of another kind there") })
+        }
+        (_, Some(claimed), Some(found)) if claimed.is_disturbed || found.is_disturbed => {
+            Err(Finding::Undecided("a run was disturbed"))
+        }
+        (_, Some(claimed), Some(found)) => Ok([claimed.value, found.value]),
+    }
+}
+
+fn judge(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
+    let finding = match (kind, values) {
+        (Kind::Ratio, [Value::Bounded(claimed), Value::Bounded(found)]) => {
+            return equivalence(claimed, found, if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN });
+        }
+        (Kind::Time, [Value::Bounded(Bounded(claimed, ..)), Value::Bounded(Bounded(found, ..))]) => {
+            if claimed.max(found) > MACHINE_MARGIN * claimed.min(found) {
+                Finding::Undecided("further apart than machines are")
+            } else {
+                Finding::NotChecked
+            }
+        }
+        (_, [Value::Tally(claimed), Value::Tally(found)]) => alike(claimed, found),
+        (_, [claimed, found]) if claimed == found => Finding::Agrees,
+        _ => Finding::Differs,
+    };
+    (finding, None)
+}
+
+fn is_time(name: &str) -> bool {
+    name.contains("_ns")
+}
+
+/// A test of equivalence on the quotient of two ratios: its interval lies within the margin, beyond it, or across its end.
+/// The errors of the two runs and that between runs are independent, so their logarithms add in quadrature.
+fn equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Option<f64>) {
+    let is_interval = |Bounded(value, lower, upper)| 0.0 < lower && lower <= value && value <= upper;
+    if !is_interval(claimed) || !is_interval(found) {
+        // A protocol may send no bytes at all.
+        let both_zero = claimed == found && found == Bounded(0.0, 0.0, 0.0);
+        return (
+            if both_zero { Finding::Agrees } else { Finding::Undecided("an interval includes 0") },
+            None,
+        );
+    }
+    let [small, large] = if claimed.0 <= found.0 { [claimed, found] } else { [found, claimed] };
+    let between = BETWEEN_RUNS.ln();
+    let within = |factor: f64| (factor.ln() - between).max(0.0);
+    let error = |one: f64, other: f64| within(one).hypot(within(other)).hypot(between).exp();
+    let apart = large.0 / small.0;
+    let least = apart / error(large.0 / large.1, small.2 / small.0);
+    let most = apart * error(large.2 / large.0, small.0 / small.1);
+    let at_most = most.max(1.0 / least);
+    let finding = if at_most < margin {
+        Finding::Agrees
+    } else if least > margin {
+        Finding::Differs
+    } else {
+        Finding::Undecided("the interval crosses the margin")
+    };
+    (finding, Some(at_most))
+}
+
+fn alike(claimed: Tally, found: Tally) -> Finding {
+    let share = |tally: Tally| f64::from(tally.yes) / f64::from(tally.cycles);
+    let apart = (share(claimed) - share(found)).abs();
+    if apart < 0.5 {
+        Finding::Agrees
+    } else if apart >= 1.0 && claimed.cycles.min(found.cycles) >= CYCLES_TO_DIFFER {
+        Finding::Differs
+    } else {
+        Finding::Undecided("too few cycles to tell")
+    }
+}

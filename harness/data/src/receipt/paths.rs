@@ -1,0 +1,45 @@
+//! Takes absolute paths out of a receipt: they name users and projects, and mean nothing on another machine.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::Receipt;
+use crate::results::Outcome;
+
+impl Receipt {
+    /// Leaves the last part of each.
+    pub(super) fn drop_folders(&mut self) {
+        for program in &mut self.manifest.command {
+            *program = last_part(program).into();
+        }
+        // Files in different folders may have the same name.
+        let absolute = self.manifest.topologies.keys().filter(|name| Path::new(name).is_absolute());
+        let names: BTreeMap<String, String> = (1..)
+            .zip(absolute)
+            .map(|(number, path)| (path.clone(), format!("{number}/{}", last_part(path))))
+            .collect();
+        let renamed = |name: &String| names.get(name).cloned().unwrap_or_else(|| without_folders(name));
+        let topologies = std::mem::take(&mut self.manifest.topologies);
+        self.manifest.topologies = topologies.into_iter().map(|(name, one)| (renamed(&name), one)).collect();
+        for row in &mut self.rows {
+            row.scenario.measure.topologies_mut().into_iter().for_each(|name| *name = renamed(name));
+            let reason = match &mut row.outcome {
+                Outcome::Failed { reason } => Some(reason),
+                _ => None,
+            };
+            let texts = row.disturbed.iter_mut().chain(&mut row.safety.violations).chain(reason);
+            texts.chain([&mut row.implementation]).for_each(|text| *text = without_folders(text));
+        }
+    }
+}
+
+fn last_part(path: &str) -> &str {
+    path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
+}
+
+fn without_folders(text: &str) -> String {
+    let words = text.split_inclusive(|c: char| c.is_whitespace() || "`'\"(=[,".contains(c));
+    words
+        .map(|word| if word.starts_with('/') && word[1..].contains('/') { last_part(word) } else { word })
+        .collect()
+}

@@ -1,0 +1,91 @@
+//! What a new run showed of a receipt's numbers, and what difference it would have noticed.
+
+use consensus_bench_data::output::{printable, quoted, say};
+use consensus_bench_data::receipt::{Bounded, Compared, Comparison, Finding, Kind, Value};
+use consensus_bench_data::receipt::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
+use consensus_bench_table::Table;
+use consensus_bench_table::quantity::{NOTHING, count};
+
+const KINDS: [(Kind, &str); 5] = [
+    (Kind::Safety, "safety checks"),
+    (Kind::Count, "counts"),
+    (Kind::Ratio, "ratios"),
+    (Kind::Verdict, "verdicts on faults"),
+    (Kind::Time, "times and rates"),
+];
+const FINDINGS: [&str; 4] = ["agrees", "differs", "undecided", "not checked"];
+
+/// The numbers that matter, or all; then their sums by kind.
+pub(super) fn print(comparison: &Comparison, verbose: bool) {
+    let is_shown = |one: &&Compared| {
+        verbose
+            || matches!(one.kind, Kind::Ratio | Kind::Verdict)
+            || !matches!(one.finding, Finding::Agrees | Finding::NotChecked)
+    };
+    let mut numbers = Table::new(&["row", "number", "receipt", "here", "apart at most", "finding"]);
+    for one in comparison.numbers.iter().filter(is_shown) {
+        let name = one.base.as_ref().map_or(one.name.clone(), |base| format!("{} ÷ {base}", one.name));
+        let apart = one.apart_at_most.map_or(String::new(), |factor| format!("{factor:.2}×"));
+        let finding = match one.finding {
+            Finding::Undecided(why) => format!("undecided: {why}"),
+            finding => word(finding).into(),
+        };
+        let cells = [one.row.clone(), name, shown(one.claimed), shown(one.found), apart, finding];
+        numbers.add_row(cells.map(|cell| printable(&cell)));
+    }
+    if !numbers.is_empty() {
+        say!("\n{}", numbers.terminal());
+    }
+    let mut sums = Table::new(&[&["numbers"][..], &FINDINGS].concat());
+    let mut notes = Vec::new();
+    for (kind, name) in KINDS {
+        let all = Vec::from_iter(comparison.numbers.iter().filter(|one| one.kind == kind));
+        let sum = |finding| all.iter().filter(|one| word(one.finding) == finding).count().to_string();
+        sums.add_row([name.to_string()].into_iter().chain(FINDINGS.map(sum)));
+        notes.extend(noticed(kind).filter(|_| !all.is_empty()).map(|what| format!("  {name}: {what}")));
+    }
+    say!("\n{}", sums.terminal());
+    if !notes.is_empty() {
+        say!("what would have been noticed:\n{}", notes.join("\n"));
+    }
+    for row in &comparison.unchecked_rows {
+        // The name of a scenario is a stranger's text.
+        let is_plain = row.chars().all(|c| c.is_alphanumeric() || "-_.:@+/".contains(c));
+        say!("only safety is checked of {}", if is_plain { row.clone() } else { quoted(row) });
+    }
+}
+
+fn noticed(kind: Kind) -> Option<String> {
+    match kind {
+        Kind::Count => Some("any difference in 12 digits".into()),
+        Kind::Ratio => Some(format!(
+            "where they agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes"
+        )),
+        Kind::Verdict => Some("another answer in half of the cycles".into()),
+        Kind::Time => Some(format!(
+            "only a factor of {MACHINE_MARGIN} in CPU time per commit or in an undisturbed median response time"
+        )),
+        _ => None,
+    }
+}
+
+fn word(finding: Finding) -> &'static str {
+    let [agrees, differs, undecided, not_checked] = FINDINGS;
+    match finding {
+        Finding::Agrees => agrees,
+        Finding::Differs => differs,
+        Finding::Undecided(_) => undecided,
+        _ => not_checked,
+    }
+}
+
+fn shown(value: Option<Value>) -> String {
+    match value {
+        Some(Value::Bounded(Bounded(value, lower, upper))) if lower == upper => value.to_string(),
+        Some(Value::Bounded(Bounded(value, lower, upper))) => {
+            format!("{} [{}, {}]", count(value), count(lower), count(upper))
+        }
+        Some(Value::Tally(tally)) => format!("{} of {}", tally.yes, tally.cycles),
+        _ => NOTHING.into(),
+    }
+}
