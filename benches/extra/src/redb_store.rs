@@ -1,5 +1,7 @@
 //! Logs in [`redb`], an embedded database: what a store of one's own takes.
 
+mod killed_file;
+
 use std::io;
 use std::path::Path;
 
@@ -7,14 +9,18 @@ use bytes::Bytes;
 use protocol_core::{OpenLog, Records, Store};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableError};
 
+use killed_file::{Kill, KilledFile};
+
 /// Records by the order in which they were written.
 const RECORDS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("records");
 
-/// A database for each log.
+/// A database for each log. It is never shut down cleanly, so a restart includes redb's repair, as after a real crash.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Redb;
 
 struct OpenRedb {
+    /// Dropped before the database, which would otherwise save what spares it the repair.
+    _kill: Kill,
     database: Database,
     next: u64,
     /// Records since the last transaction.
@@ -23,7 +29,8 @@ struct OpenRedb {
 
 impl Store for Redb {
     fn open(&self, path: &Path) -> io::Result<(Box<dyn OpenLog>, Vec<Bytes>)> {
-        let database = Database::create(path).map_err(io::Error::other)?;
+        let (file, kill) = KilledFile::open(path)?;
+        let database = Database::builder().create_with_backend(file).map_err(io::Error::other)?;
         let (mut next, mut records) = (0, Vec::new());
         match database.begin_read().map_err(io::Error::other)?.open_table(RECORDS) {
             Ok(table) => {
@@ -36,7 +43,7 @@ impl Store for Redb {
             Err(TableError::TableDoesNotExist(_)) => {}
             Err(error) => return Err(io::Error::other(error)),
         }
-        Ok((Box::new(OpenRedb { database, next, unwritten: Vec::new() }), records))
+        Ok((Box::new(OpenRedb { _kill: kill, database, next, unwritten: Vec::new() }), records))
     }
 }
 

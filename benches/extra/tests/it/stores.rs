@@ -1,15 +1,49 @@
 //! A log in somebody else's store, in the suite and by itself.
 
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::mpsc::channel;
+
 use consensus_bench::progress::Progress;
 use consensus_bench::results::Outcome;
 use consensus_bench::run::Limits;
 use consensus_bench::scenario;
 use consensus_bench_extra::Redb;
 use protocol_conformance::conformance::stores;
+use protocol_core::{Command, CommandId, FaultyDisk, Wal};
 
 #[test]
 fn what_was_flushed_to_redb_outlasts_a_crash() {
     stores::what_was_flushed_outlasts_a_crash(&Redb);
+}
+
+/// Whether redb repairs a copy of this file when it opens it.
+fn needs_repair(path: &Path) -> bool {
+    let (copy, repaired) = (path.with_extension("copy"), Arc::new(AtomicBool::new(false)));
+    std::fs::copy(path, &copy).unwrap();
+    let seen = repaired.clone();
+    redb::Database::builder().set_repair_callback(move |_| seen.store(true, SeqCst)).open(copy).unwrap();
+    repaired.load(SeqCst)
+}
+
+#[test]
+fn a_crash_leaves_redb_as_a_killed_process_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("replica-0.wal");
+    let open = || Wal::open_in::<Command>(&Redb, &FaultyDisk::default(), &path).unwrap();
+    let records = Vec::from_iter((0..10).map(|id| Command::new(CommandId(id), b"record")));
+    let ((log, _), (sender, flushed)) = (open(), channel());
+    log.append(&records);
+    log.sync(move |result| sender.send(result).unwrap());
+    flushed.recv().unwrap().unwrap();
+    let while_open = std::fs::read(&path).unwrap();
+    drop(log);
+    assert!(std::fs::read(&path).unwrap() == while_open, "the file changed while the log was dropped");
+    assert!(needs_repair(&path));
+    assert_eq!(open().1.records, records);
+    drop(redb::Database::open(&path).unwrap());
+    assert!(!needs_repair(&path), "the control: a clean shutdown");
 }
 
 #[test]
