@@ -71,9 +71,10 @@ fn read_from(log: &Path, start: u64) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// A call that another thread interrupts takes two lines, and only the first one has its bracket.
+/// A call that another thread interrupts takes two lines, and the second one says that it is resumed.
 pub(crate) fn calls_in(text: &[u8]) -> u64 {
-    text.split(|&byte| byte == b'\n').filter(|line| line.contains(&b'(')).count() as u64
+    let is_resumed = |line: &[u8]| line.windows(4).any(|part| part == b"<...");
+    text.split(|&byte| byte == b'\n').filter(|line| line.contains(&b'(') && !is_resumed(line)).count() as u64
 }
 
 /// Whether this machine can count them; the error says how to get what is missing.
@@ -93,6 +94,7 @@ mod tests {
     fn every_call_counts_once() {
         let log = b"12 fdatasync(7 <unfinished ...>\n13 fsync(9) = 0\n12 <... fdatasync resumed>) = 0\n";
         assert_eq!(calls_in(log), 2);
+        assert_eq!(calls_in(b"12 fsync(7 <unfinished ...>\n12 <... fsync resumed>) = 0 (DELAYED)\n"), 1);
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("log");
         let flushes = Flushes::in_log(path.clone());

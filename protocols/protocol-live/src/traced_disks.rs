@@ -1,16 +1,18 @@
 //! Faults of the disks of servers. While one lasts, a tracer is attached to the server's own process, and holds or fails its
 //! flushes where they ask the system for them. At all other times nothing is attached.
 
+mod between_calls;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use protocol_core::{DiskFault, DiskSeen, ReplicaId};
+use protocol_core::{DiskFault, DiskSeen, ReplicaId, locked};
 use rustix::process::Signal;
 
 use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
@@ -39,8 +41,10 @@ pub(crate) struct TracedDisks {
 /// A fault that was given.
 struct Traced {
     log: PathBuf,
+    /// Whether the tracer lets calls fail.
+    fails: bool,
     /// What ends it after one failure.
-    watch: Option<JoinHandle<()>>,
+    watch: Option<JoinHandle<io::Result<()>>>,
 }
 
 impl TracedDisks {
@@ -52,7 +56,7 @@ impl TracedDisks {
         process: u32,
         folder: &Path,
     ) -> io::Result<()> {
-        self.let_go(id);
+        self.let_go(id)?;
         if let Some(why) = out_of_reach(fault) {
             return Err(io::Error::other(why));
         }
@@ -80,9 +84,10 @@ impl TracedDisks {
         let watched = (Arc::downgrade(&tracers), log.clone());
         let watch = (attached.is_ok() && fault == DiskFault::FailOnce)
             .then(|| std::thread::spawn(move || end_after_a_failure(&watched.0, id, &watched.1)));
-        self.faults.insert(id, Traced { log, watch });
+        self.faults
+            .insert(id, Traced { log, fails: matches!(fault, DiskFault::Fail | DiskFault::FailOnce), watch });
         if attached.is_err() {
-            self.let_go(id);
+            self.let_go(id).ok();
         }
         attached
     }
@@ -94,33 +99,42 @@ impl TracedDisks {
         DiskSeen { held: calls_in(&text).saturating_sub(failed), failed }
     }
 
-    /// What was held goes on.
-    fn let_go(&mut self, id: ReplicaId) {
-        if let Some(tracers) = &self.tracers {
-            end(tracers, id);
-        }
+    /// What was held goes on. An error where the server may have seen another fault than the one that was given.
+    fn let_go(&mut self, id: ReplicaId) -> io::Result<()> {
+        let (Some(tracers), Some(fault)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
+        let ended = end(tracers, id, fault.fails.then_some(&fault.log));
         // It must not take the next tracer for its own.
-        if let Some(watch) = self.faults.get_mut(&id).and_then(|fault| fault.watch.take()) {
-            watch.join().ok();
-        }
+        let watched = fault.watch.take().and_then(|watch| watch.join().ok());
+        ended.and(watched.unwrap_or(Ok(())))
     }
 }
 
 impl Drop for TracedDisks {
     fn drop(&mut self) {
         let hit: Vec<ReplicaId> = self.faults.keys().copied().collect();
-        hit.into_iter().for_each(|id| self.let_go(id));
+        hit.into_iter().for_each(|id| drop(self.let_go(id)));
     }
 }
 
-/// Has a tracer let go.
-fn end(tracers: &Processes, id: ReplicaId) {
-    let deadline = Instant::now() + SLOWEST_END;
-    tracers.signal(name(id), Signal::TERM).ok();
-    while runs(tracers, id) && Instant::now() < deadline {
-        std::thread::sleep(LOOK_AGAIN_AFTER);
+/// Has a tracer let go. Of one that lets calls fail the log is needed.
+fn end(tracers: &Processes, id: ReplicaId, failing: Option<&Path>) -> io::Result<()> {
+    // One thread must not continue a tracer that another has stopped in order to end it.
+    static ENDING: Mutex<()> = Mutex::new(());
+    let _ending = failing.map(|_| locked(&ENDING));
+    let stopped = failing.map(|log| between_calls::stop(tracers, id, log, Instant::now() + SLOWEST_END));
+    if stopped != Some(true) {
+        let deadline = Instant::now() + SLOWEST_END;
+        tracers.signal(name(id), Signal::TERM).ok();
+        while runs(tracers, id) && Instant::now() < deadline {
+            std::thread::sleep(LOOK_AGAIN_AFTER);
+        }
     }
     tracers.signal(name(id), Signal::KILL).ok();
+    if stopped == Some(false) {
+        let why = "was ended during a flush, which may have failed with ENOSYS instead of EIO; run it again";
+        return Err(io::Error::other(format!("{TRACER} {why}")));
+    }
+    Ok(())
 }
 
 fn runs(tracers: &Processes, id: ReplicaId) -> bool {
@@ -189,16 +203,17 @@ fn wait_for_attachment(
 }
 
 /// The tracer counts failures by thread, so that each would fail once.
-fn end_after_a_failure(tracers: &Weak<Processes>, id: ReplicaId, log: &Path) {
+fn end_after_a_failure(tracers: &Weak<Processes>, id: ReplicaId, log: &Path) -> io::Result<()> {
     while let Some(tracers) = tracers.upgrade()
         && runs(&tracers, id)
     {
         if fs::read(log).is_ok_and(|text| has(&text, FAILED)) {
-            return end(&tracers, id);
+            return end(&tracers, id, Some(log));
         }
         drop(tracers);
         std::thread::sleep(LOOK_AGAIN_AFTER);
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -209,6 +224,10 @@ mod tests {
     const WRITER: &str = "while :; do if dd if=/dev/zero of=data bs=1 count=1 conv=fsync status=none 2>why; \
                           then echo >>done; else echo >>failed; fi; done";
 
+    /// Spends most of its time in flushes, and keeps every complaint in `why`.
+    const EAGER_WRITER: &str = "export LC_ALL=C; echo >data; files=$(yes data | head -n 200); \
+                                while :; do sync -d $files 2>>why; echo >>done; done";
+
     struct Writer {
         processes: Processes,
         folder: tempfile::TempDir,
@@ -218,13 +237,17 @@ mod tests {
     impl Writer {
         /// None, which is said, where the tracer is missing.
         fn start() -> Option<Writer> {
+            Writer::of(WRITER)
+        }
+
+        fn of(script: &str) -> Option<Writer> {
             if let Err(missing) = check_tracer() {
                 eprintln!("not tested: {missing}");
                 return None;
             }
             let (folder, processes) = (tempfile::tempdir().unwrap(), Processes::new().unwrap());
             let mut command = Command::new("sh");
-            command.args(["-c", WRITER]).current_dir(folder.path());
+            command.args(["-c", script]).current_dir(folder.path());
             processes.start((0, 0), command, Stdio::null(), &folder.path().join("log")).unwrap();
             let writer = Writer { processes, folder, disks: TracedDisks::default() };
             writer.wait_for("done", 1);
@@ -271,6 +294,25 @@ mod tests {
         writer.give(DiskFault::Heal).unwrap();
         writer.wait_for("done", 5);
         assert!(writer.disks.seen(ReplicaId(0)).failed >= 3);
+    }
+
+    #[test]
+    fn the_end_of_a_fault_gives_no_other_error_than_the_fault_does() {
+        let Some(mut writer) = Writer::of(EAGER_WRITER) else { return };
+        let (why, mut clean_ends) = (writer.folder.path().join("why"), 0);
+        for fault in [DiskFault::Fail, DiskFault::FailOnce, DiskFault::Stall].into_iter().cycle().take(90) {
+            writer.give(fault).unwrap();
+            while writer.disks.seen(ReplicaId(0)) == DiskSeen::default() {
+                std::thread::sleep(LOOK_AGAIN_AFTER);
+            }
+            let ended = writer.give(DiskFault::Heal);
+            writer.wait_for("done", 1);
+            let said = fs::read_to_string(&why).unwrap();
+            assert!(ended.is_err() || !said.contains("not implemented"), "{fault:?} gave ENOSYS");
+            clean_ends += usize::from(ended.is_ok() && said.contains("Input/output error"));
+            fs::write(&why, "").unwrap();
+        }
+        assert!(clean_ends > 0);
     }
 
     #[test]

@@ -1,0 +1,69 @@
+//! Finds a moment at which a tracer that fails calls can be ended.
+//!
+//! It fails a call in two steps: at its entry it makes it one that does not exist, and at its exit it sets the error. If it
+//! ends between the two, the server gets `ENOSYS`, which some take for a file system that needs no flushes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::time::Instant;
+
+use rustix::process::Signal;
+
+use super::{LOOK_AGAIN_AFTER, has, name, runs};
+use crate::process::Processes;
+use protocol_core::ReplicaId;
+
+/// Stops the tracer, again and again, until it stands between calls. False if it did not by the deadline, and runs on.
+pub(super) fn stop(tracers: &Processes, id: ReplicaId, log: &Path, deadline: Instant) -> bool {
+    while runs(tracers, id) {
+        let Some(&tracer) = tracers.of_node(id.index()).first() else { break };
+        tracers.signal(name(id), Signal::STOP).ok();
+        while !is_stopped(tracer) && runs(tracers, id) && Instant::now() < deadline {
+            std::thread::sleep(LOOK_AGAIN_AFTER);
+        }
+        if is_stopped(tracer) && is_waiting(tracer) && fs::read(log).is_ok_and(|text| !has_open_call(&text)) {
+            break;
+        }
+        tracers.signal(name(id), Signal::CONT).ok();
+        if Instant::now() >= deadline {
+            return false;
+        }
+        std::thread::sleep(LOOK_AGAIN_AFTER);
+    }
+    true
+}
+
+fn is_stopped(process: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
+}
+
+/// Whether it stands in `wait4(-1, …)`, and so has written down every call that it has changed. The number of that call
+/// differs between processors, and its first argument does not. Where the system does not say, the log alone decides.
+fn is_waiting(tracer: u32) -> bool {
+    let Ok(call) = fs::read_to_string(format!("/proc/{tracer}/syscall")) else { return true };
+    call.split(' ').nth(1).is_some_and(|argument| argument.ends_with("ffffffff"))
+}
+
+/// Whether the last line of some thread is a call without a result.
+fn has_open_call(log: &[u8]) -> bool {
+    let lines = log.split(|&byte| byte == b'\n').filter(|line| !line.is_empty());
+    let last: BTreeMap<_, _> = lines.map(|line| (line.split(|&byte| byte == b' ').next(), line)).collect();
+    last.values().any(|line| !has(line, b" = ") && !has(line, b"+++"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_is_open_until_its_thread_has_a_result_or_has_ended() {
+        let begun = "12 fsync(7 <unfinished ...>\n13 fsync(9) = -1 EIO (Input/output error) (INJECTED)\n";
+        let is_open = |more: &str| has_open_call(format!("{begun}{more}").as_bytes());
+        assert!(is_open("") && !has_open_call(b""));
+        assert!(!is_open("12 <... fsync resumed>) = -1 EIO (Input/output error) (INJECTED)\n"));
+        assert!(!is_open("12 +++ killed by SIGKILL +++\n"));
+        assert!(is_open("12 <... fsync resumed>) = 0\n13 fsync(9"));
+    }
+}
