@@ -19,7 +19,7 @@ pub mod plan {
         generators, placement_of, scenario_of, use_generators, use_hosts, work_of,
     };
     pub use crate::scenario::plan::*;
-    pub use crate::store::plans::{PlannedRun, Qualified, Refused, RunPlans};
+    pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
 }
 pub mod receipt;
 pub mod results;

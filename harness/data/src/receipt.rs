@@ -18,7 +18,9 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use file::digest;
 pub use verdicts::Tally;
 
-use crate::results::{Class, Manifest, Metric, Outcome, RunResults, Safety, ScenarioResult};
+use crate::results::{
+    Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
+};
 use crate::scenario::plan::Work;
 use crate::scenario::{Hooks, Scenario};
 
@@ -78,6 +80,9 @@ pub struct ReceiptRow {
     pub verdicts: BTreeMap<String, Tally>,
     /// Times and rates, which are this machine's own.
     pub own: BTreeMap<String, Bounded>,
+    /// The counts, times and rates that are not simply exact or measured, with what they are.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub numbers: BTreeMap<String, Qualified>,
     /// Response times of the measured phase in nanoseconds, encoded as in an HdrHistogram log.
     pub histogram: Option<String>,
 }
@@ -101,10 +106,12 @@ impl Receipt {
 
 impl ReceiptRow {
     fn of(result: &ScenarioResult, all: &[ScenarioResult]) -> ReceiptRow {
-        let checked = result.metrics.iter().filter(|_| result.safety.checked);
+        let checked = result.sound_metrics().filter(|_| result.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
         let named = |metric: &&Metric| Some((metric.name.clone(), number(result, &metric.name)?));
+        let qualified =
+            |metric: &&Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
         // Each ratio is to the first of those that promise the same.
         let peers = all
             .iter()
@@ -114,7 +121,9 @@ impl ReceiptRow {
             .filter(|base| base.protocol != result.protocol && takes_turns(base) && takes_turns(result));
         let ratios_to = |base: &ScenarioResult| {
             let ratio = |name: &&str| {
-                let headline = |row: &ScenarioResult| number(row, &row.headline(name)?.name);
+                let headline = |row: &ScenarioResult| {
+                    number(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
+                };
                 Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?)?))
             };
             (base.protocol.clone(), IN_RATIOS.iter().filter_map(ratio).collect())
@@ -132,6 +141,7 @@ impl ReceiptRow {
             ratios: base.map(ratios_to).collect(),
             verdicts: verdicts::of(result),
             own: timed.iter().filter_map(named).collect(),
+            numbers: timed.iter().chain(&exact).filter_map(qualified).collect(),
             histogram: None,
         }
     }
@@ -144,11 +154,13 @@ impl ReceiptRow {
 
 /// A metric of a row as a receipt holds it. No other place takes the value of a metric.
 fn number(result: &ScenarioResult, name: &str) -> Option<Bounded> {
-    let &Metric { value, lower, upper, class, .. } = result.metric(name)?;
-    if class == Class::Exact {
-        let count = rounded(value, EXACT_DIGITS);
+    let metric = result.metric(name)?;
+    if metric.class == Class::Exact {
+        let count = rounded(metric.value, EXACT_DIGITS);
         return Some(Bounded(count, count, count));
     }
+    let number = Some(result.number_of(metric)).filter(|number| number.kind != NumberKind::Absent)?;
+    let Metric { value, lower, upper, .. } = number.metric;
     Some(Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)]))
 }
 

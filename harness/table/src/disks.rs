@@ -1,10 +1,11 @@
 //! Faults of disks: a row per fault and protocol, in real and in virtual time.
 
 use consensus_bench_data::plan::Topic;
-use consensus_bench_data::results::{FaultResult, Metric};
+use consensus_bench_data::results::{FaultResult, Metric, Number, ScenarioResult};
 
+use super::numbers::{of_cycles, of_fault};
 use super::quantity;
-use super::sheet::{Sheet, by_fault, violation, with_interval};
+use super::sheet::{Sheet, by_fault, violation};
 
 const HEADS: [&str; 7] = [
     "fault",
@@ -30,8 +31,8 @@ pub(super) const DISKS: Sheet = Sheet {
     lines: |result| by_fault(result, (&[Topic::Disks], "stopped_share"), cells),
 };
 
-fn cells(fault: &FaultResult) -> Vec<Option<String>> {
-    let seen = DiskSights::of(fault);
+fn cells(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
+    let seen = DiskSights::in_row(result, fault);
     vec![seen.unavailable, seen.another_leads, seen.answers_reads, Some(seen.replica), seen.witness]
 }
 
@@ -53,14 +54,17 @@ pub struct DiskSights {
 impl DiskSights {
     /// Of one fault that was measured.
     pub fn of(fault: &FaultResult) -> Self {
+        DiskSights::with(fault, |name| fault.number(name))
+    }
+
+    /// The same with all that its row knows about its numbers.
+    pub fn in_row(result: &ScenarioResult, fault: &FaultResult) -> Self {
+        DiskSights::with(fault, |name| of_fault(result, fault, name))
+    }
+
+    fn with(fault: &FaultResult, number: impl Fn(&str) -> Option<Number>) -> Self {
         let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-        let time = |name: &str| {
-            let metric = metric(name)?;
-            let shown = with_interval(metric);
-            // A number that some cycles did not come to is not the median of all.
-            let all = metric.n as usize == fault.cycles.len();
-            Some(if all { shown } else { format!("{shown} ({}/{})", metric.n, fault.cycles.len()) })
-        };
+        let time = |name: &str| number(name).map(|number| of_cycles(number.to_string(), &number, fault));
         let witness = ["flushes_held", "flushes_failed"].into_iter().filter_map(metric);
         let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
         DiskSights {

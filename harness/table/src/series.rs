@@ -7,8 +7,9 @@ use consensus_bench_data::scenario::Scenario;
 use super::Table;
 use super::disks::DISKS;
 use super::faults::{faults_not_measured, verdict};
+use super::numbers::of_fault;
 use super::quantity::in_unit;
-use super::sheet::{Line, Sheet, by_fault, violation, with_interval};
+use super::sheet::{Line, Sheet, by_fault, violation};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",
@@ -100,9 +101,10 @@ pub(super) fn series_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> String {
     parts.join("\n")
 }
 
-fn procedure(fault: &FaultResult) -> Vec<Option<String>> {
+fn procedure(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
     let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let shown = |name: &str| metric(name).map(|metric| in_unit(metric.value, &metric.unit));
+    let number = |name: &str| of_fault(result, fault, name);
+    let shown = |name: &str| number(name).map(|number| number.value_text());
     let times = ["changed_ns_floor", "unavailability_ns", "response_ns_p99_before", "response_ns_p99_during"];
     let costs = ["messages_per_change", "messages_per_change_floor", "snapshot_bytes_sent", "leader_cpu_ns"];
     let failed =
@@ -110,7 +112,11 @@ fn procedure(fault: &FaultResult) -> Vec<Option<String>> {
     let others =
         times.map(shown).into_iter().chain([failed.map(|all| all.to_string())]).chain(costs.map(shown));
     let safety = violation(fault).unwrap_or_else(|| "ok".into());
-    [metric("changed_ns").map(with_interval)].into_iter().chain(others).chain([Some(safety)]).collect()
+    [number("changed_ns").map(|number| number.text_with("\n"))]
+        .into_iter()
+        .chain(others)
+        .chain([Some(safety)])
+        .collect()
 }
 
 fn groups(result: &ScenarioResult) -> Vec<Line> {
@@ -123,8 +129,11 @@ fn groups(result: &ScenarioResult) -> Vec<Line> {
             .or_else(|| memory("needs", "resident_bytes_per_group"))
             .or_else(|| memory("reserves", "heap_bytes_per_group"))
             .filter(|_| metric("busy_response_ns_p50").is_none());
-        let cells: Vec<_> =
-            OF_GROUPS.iter().map(|known| metric(known.name).map(with_interval)).chain([too_large]).collect();
+        let cells: Vec<_> = OF_GROUPS
+            .iter()
+            .map(|known| Some(result.number_of(metric(known.name)?).to_string()))
+            .chain([too_large])
+            .collect();
         cells.iter().any(Option::is_some).then(|| (count.to_string(), cells))
     };
     groups_in(result).into_iter().filter_map(line).collect()

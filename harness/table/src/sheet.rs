@@ -1,7 +1,7 @@
 //! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
 
 use consensus_bench_data::plan::Topic;
-use consensus_bench_data::results::{FaultResult, Metric, Number, ScenarioResult};
+use consensus_bench_data::results::{FaultResult, ScenarioResult};
 
 use super::quantity::NOTHING;
 
@@ -52,19 +52,14 @@ impl Sheet {
 pub(super) fn by_fault(
     result: &ScenarioResult,
     (topics, metric): (&[Topic], &str),
-    cells: fn(&FaultResult) -> Vec<Option<String>>,
+    cells: fn(&ScenarioResult, &FaultResult) -> Vec<Option<String>>,
 ) -> Vec<Line> {
     let belongs = |fault: &FaultResult| {
         topics.contains(&Topic::of_episode(&fault.fault))
             || fault.metrics.iter().any(|one| one.name == metric)
     };
     let measured = result.faults.iter().filter(|fault| fault.not_measured.is_none() && belongs(fault));
-    measured.map(|fault| (fault.fault.clone(), cells(fault))).collect()
-}
-
-/// A value, with its interval where it has one.
-pub(super) fn with_interval(metric: &Metric) -> String {
-    Number::of(metric).to_string()
+    measured.map(|fault| (fault.fault.clone(), cells(result, fault))).collect()
 }
 
 /// What the safety check found wrong after a fault.

@@ -177,6 +177,33 @@ impl fmt::Display for Number {
     }
 }
 
+/// What a metric is, for programs that read results without this crate.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Qualified {
+    /// What kind of statement it is.
+    pub kind: NumberKind,
+    /// The bound, where it is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound: Option<f64>,
+    /// Why it is a bound or absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The settings of the benchmark that changed it when they were doubled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follows: Vec<Knob>,
+}
+
+impl Qualified {
+    /// None for a number that is simply exact or measured.
+    pub fn of(Number { kind, metric, reason, follows }: Number) -> Option<Qualified> {
+        let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
+        let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
+        let (bound, reason) = (is_bound.then_some(metric.value), reason.map(String::from));
+        (!is_plain).then_some(Qualified { kind, bound, reason, follows })
+    }
+}
+
 const TOO_FEW: &str = "fewer than 15 samples lie beyond this percentile";
 
 /// A metric's name without the generator or host that it belongs to.

@@ -49,7 +49,15 @@ fn table(rows: &Rows) -> String {
     if let Some(sheet) = sheet_of_rows(&rows.all).filter(|_| !has_usual_disks(rows)) {
         let head = format!("{}: {}", rows.scenario, sheet.title.to_lowercase());
         let table = sheet_table(sheet, &rows.shown().collect::<Vec<_>>());
-        return [head].into_iter().chain(table).chain(notes(rows)).collect::<Vec<_>>().join("\n");
+        let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
+        let legend = legend(&Vec::from_iter(numbers));
+        return [head]
+            .into_iter()
+            .chain(table)
+            .chain(legend)
+            .chain(notes(rows))
+            .collect::<Vec<_>>()
+            .join("\n");
     }
     let (about, columns) = columns(rows);
     let place = place(rows);
@@ -218,7 +226,7 @@ fn all_read(rows: &Rows) -> bool {
 fn disk((name, head): (&'static str, &str)) -> Column {
     let shown = move |result: &ScenarioResult| {
         let fault = result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
-        let DiskSights { unavailable, replica, .. } = DiskSights::of(fault);
+        let DiskSights { unavailable, replica, .. } = DiskSights::in_row(result, fault);
         let text = unavailable.map_or(replica.clone(), |unavailable| format!("{unavailable}, {replica}"));
         Some(Shown(text, fault.number("unavailability_ns")))
     };

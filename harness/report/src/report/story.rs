@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{
-    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words, verdict_of,
+    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
+    verdict_of,
 };
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_table::quantity::{self, NOTHING};

@@ -18,7 +18,7 @@ pub(crate) struct ChangeCycle {
 }
 
 /// Medians over the cycles.
-pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle], seed: u64) -> Vec<Metric> {
+pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle]) -> Vec<Metric> {
     let transfers = changes.iter().filter(|_| has_state);
     let all: [(&str, Vec<f64>); 3] = [
         ("changed_ns", changes.iter().map(|one| one.took_ns as f64).collect()),
@@ -29,7 +29,7 @@ pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle], seed: u64
         ("leader_cpu_ns", transfers.filter_map(|one| Some(one.leader_cpu_ns? as f64)).collect()),
     ];
     let seen = all.into_iter().filter(|(_, values)| !values.is_empty());
-    seen.map(|(name, values)| median_metric(name, values, seed)).collect()
+    seen.map(|(name, values)| median_metric(name, values)).collect()
 }
 
 /// The time that the state takes on a link of so many bytes per second.

@@ -21,10 +21,10 @@ pub struct DiskCycle {
 }
 
 /// Shares of the cycles in which something happened, of those in which it was looked for.
-pub fn disk_metrics(cycles: &[DiskCycle], seed: u64) -> Vec<Metric> {
+pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
     let witness = |name: &str, of: fn(&DiskCycle) -> u64| {
         let counts: Vec<f64> = cycles.iter().map(|cycle| of(cycle) as f64).collect();
-        (!counts.is_empty()).then(|| median_metric(name, counts, seed))
+        (!counts.is_empty()).then(|| median_metric(name, counts))
     };
     let witnesses = [
         witness("flushes_held", |cycle| cycle.seen.held),

@@ -187,9 +187,9 @@ impl<'a> Cycle<'a> {
 }
 
 /// Medians over the cycles of one fault, with their intervals or ranges.
-pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, seed: u64) -> Vec<Metric> {
+pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<Metric> {
     let median_of = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<f64>| {
-        median_metric(name, cycles.iter().filter_map(of).collect(), seed)
+        median_metric(name, cycles.iter().filter_map(of).collect())
     };
     let time = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<u64>| {
         median_of(name, &|cycle| of(cycle).map(|time| time as f64))
@@ -213,9 +213,9 @@ pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, seed: u64) -> Vec<M
 }
 
 /// The same of reads, where the other metrics are those of writes.
-pub fn read_metrics(cycles: &[FaultCycle], seed: u64) -> Vec<Metric> {
+pub fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
     let median_of = |name: &str, of: fn(&FaultCycle) -> u64| {
-        median_metric(name, cycles.iter().map(|cycle| of(cycle) as f64).collect(), seed)
+        median_metric(name, cycles.iter().map(|cycle| of(cycle) as f64).collect())
     };
     let mut metrics = vec![
         median_of("reads_unavailability_ns", |cycle| cycle.unavailability_ns),
@@ -235,22 +235,22 @@ pub struct Succession {
 }
 
 /// Medians of what was seen of successions, with their intervals or ranges.
-pub fn succession_metrics(seen: &[Succession], seed: u64) -> Vec<Metric> {
+pub fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
     let times = |of: fn(&Succession) -> Option<u64>| seen.iter().filter_map(of).map(|ns| ns as f64).collect();
     let all =
         [("new_term_ns", times(|one| one.new_term_ns)), ("new_leader_ns", times(|one| one.new_leader_ns))];
     let seen = all.into_iter().filter(|(_, times): &(_, Vec<f64>)| !times.is_empty());
-    seen.map(|(name, times)| median_metric(name, times, seed)).collect()
+    seen.map(|(name, times)| median_metric(name, times)).collect()
 }
 
 /// How long it took to start crashed replicas again, which for a library is to open and read their logs.
-pub(crate) fn restart_metric(crashes: &[FaultMarks], seed: u64) -> Option<Metric> {
+pub(crate) fn restart_metric(crashes: &[FaultMarks]) -> Option<Metric> {
     let times: Vec<f64> = crashes.iter().map(|marks| (marks.ended_ns - marks.end_ns) as f64).collect();
-    (!times.is_empty()).then(|| median_metric("restart_ns", times, seed))
+    (!times.is_empty()).then(|| median_metric("restart_ns", times))
 }
 
 /// The median with its 95 % interval, or with its range where there are too few values for one.
-pub(super) fn median_metric(name: &str, mut values: Vec<f64>, _seed: u64) -> Metric {
+pub(super) fn median_metric(name: &str, mut values: Vec<f64>) -> Metric {
     let value = median(&values.iter().collect::<Vec<_>>());
     let bounds = median_interval(&mut values).or(match values[..] {
         [lowest, .., highest] => Some((lowest, highest)),

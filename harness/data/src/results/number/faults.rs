@@ -61,13 +61,11 @@ impl FaultResult {
     fn over_cycles(&self, metric: &Metric) -> Number {
         let mut number = Number::plain(metric);
         let end = |ending: &str| self.metric(&format!("{}{ending}", metric.name)).map(|end| end.value);
+        let is_median = metric.lower.is_some() || (metric.unit == "ns" && !metric.name.ends_with("_floor"));
         if let (Class::Exact, Some(lowest), Some(highest)) = (metric.class, end("_min"), end("_max")) {
             (number.kind, number.metric.lower, number.metric.upper) =
                 (NumberKind::Range, Some(lowest), Some(highest));
-        } else if metric.class != Class::Exact
-            && metric.unit == "ns"
-            && (metric.n as usize) < FEWEST_FOR_MEDIAN
-        {
+        } else if metric.class != Class::Exact && is_median && (metric.n as usize) < FEWEST_FOR_MEDIAN {
             number.kind = NumberKind::Range;
         }
         number

@@ -9,8 +9,8 @@ use consensus_bench_stats::nearest_rank;
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
 use crate::measure::{
-    FaultMarks, change_metrics, disk_metrics, fault_cycle, fault_metrics, gap_before, read_metrics, restart_metric,
-    succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
+    FaultMarks, change_metrics, disk_metrics, fault_cycle, fault_metrics, gap_before, read_metrics,
+    restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
 };
 
 /// The cycles of one cluster, or of all clusters of an episode.
@@ -64,7 +64,7 @@ impl Judged {
         let (episode, seen) = (tolerance.episode, &self.seen);
         let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
         let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
-        let mut others = change_metrics(episode.state_bytes().is_some(), &changes, seed);
+        let mut others = change_metrics(episode.state_bytes().is_some(), &changes);
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
         let rotating = seen.iter().filter(|one| one.leader_rotates).count();
         others.extend((rotating > 0).then(|| {
@@ -85,8 +85,7 @@ impl Judged {
             metrics.extend(gap.map(|ns| Metric::measured("gap_before_ns", ns, None, seen.len() as u64)));
             metrics.extend(succession_metrics(&Vec::from_iter(seen.iter().map(|one| one.succession)), seed));
             if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
-                metrics
-                    .extend(restart_metric(&Vec::from_iter(seen.iter().map(|one| one.marks.clone())), seed));
+                metrics.extend(restart_metric(&Vec::from_iter(seen.iter().map(|one| one.marks.clone()))));
             }
             metrics.extend(disk_metrics(&disks, seed));
             return metrics;
