@@ -24,7 +24,10 @@ const PATIENT: Timing = Timing {
 
 /// A log that is shortened often, with nothing kept behind a snapshot.
 fn short_log() -> Settings {
-    settings(&Openraft, &[("snapshot_interval_entries", 50.0), ("kept_entries", 0.0)])
+    settings(
+        &Openraft,
+        &[("snapshot_interval_entries", 50.0), ("kept_entries", 0.0), ("compaction_mib", 0.01)],
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
