@@ -110,7 +110,7 @@ impl Comparison {
         } else if any(Compared::is_evidence) {
             Finding::Agrees
         } else {
-            Finding::Undecided("the run is safe, but it has no count, ratio or verdict to check")
+            Finding::Undecided("there is only the safety check, and no count, ratio or verdict to check")
         }
     }
 }
