@@ -26,6 +26,7 @@ use protocol_core::Timing;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use consensus_bench_load::no_op::NO_OP;
 pub use consensus_bench_load::safety::{RegisterCheck, Safety};
 
 pub use advice::{
@@ -55,8 +56,6 @@ use crate::topology::Topology;
 
 /// Between a metric's name and whose it is: a generator, or a host.
 pub const OF: char = '@';
-/// The name of the protocol that does nothing, whose row is the instrument's floor.
-pub const NO_OP: &str = "no-op";
 /// Version of the schema of [`RunResults`]. Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 3;
 

@@ -6,6 +6,7 @@
 pub mod interrupt;
 pub mod load;
 pub mod machine;
+pub mod no_op;
 mod pacer;
 pub mod phase;
 pub mod progress;

@@ -6,6 +6,7 @@ use std::hint::spin_loop;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -20,11 +21,13 @@ pub const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
 pub const SPINS_UP_TO_PER_S: f64 = 5_000.0;
 
 /// How long before a request the generator wakes up: enough for both threads to wake up, one after the other.
-const LEAD_NS: u64 = 150_000;
+const LEAD_NS: u64 = 200_000;
 /// Reading the CPU clock takes less than this, so it is not read when a request is due sooner.
 const LAST_READING_NS: u64 = 2_000;
 /// The cluster's thread checks this many times for the request between two readings of its CPU clock.
-const CHECKS_PER_READING: usize = 8;
+const CHECKS_PER_READING: usize = 128;
+/// If these checks take longer than this, the thread has lost its core meanwhile.
+const LONGEST_CHECKS: Duration = Duration::from_micros(15);
 
 /// Two cores count as free when this much of them is idle.
 const IDLE_CORES: f64 = 1.5;
@@ -66,18 +69,22 @@ impl Spin {
 
     /// Keeps the cluster's thread awake from each announcement until the request is there.
     async fn await_requests(self: Arc<Self>) {
+        let runtime = Handle::current().metrics();
+        // The generator's wake-up call to the runtime is a system call, for whose end nobody has to wait.
+        let waits = |_| {
+            spin_loop();
+            self.is_expected.load(Acquire) && runtime.global_queue_depth() == 0
+        };
         loop {
             self.announced.notified().await;
-            let (begin, mut spent) = (thread_cpu_ns().unwrap_or(0), 0);
-            let is_expected = |_| {
-                spin_loop();
-                self.is_expected.load(Acquire)
-            };
+            let (begin, mut spent, mut read_at) = (thread_cpu_ns().unwrap_or(0), 0, Instant::now());
             // A generator that loses its core must not hold up the cluster.
-            while spent < LEAD_NS && (0..CHECKS_PER_READING).all(is_expected) {
-                spent = thread_cpu_ns().map_or(LEAD_NS, |now| now - begin);
+            while spent < LEAD_NS && (0..CHECKS_PER_READING).all(waits) {
+                (spent, read_at) = (thread_cpu_ns().map_or(LEAD_NS, |now| now - begin), Instant::now());
             }
-            self.cluster_ns.fetch_add(spent, Relaxed);
+            // Another reading of the CPU clock would delay the request.
+            let last_checks = read_at.elapsed().min(LONGEST_CHECKS);
+            self.cluster_ns.fetch_add(spent + last_checks.as_nanos() as u64, Relaxed);
         }
     }
 
@@ -121,8 +128,11 @@ mod tests {
         spin.until(&pacer, 1_000_000, || true);
         assert!(pacer.now_ns() >= 1_000_000);
         let before = thread_cpu_ns().unwrap();
-        runtime.block_on(runtime.spawn(async {})).unwrap();
+        runtime.block_on(async { tokio::spawn(async {}).await }).unwrap();
         let (spun, all) = (spin.spent().others_ns(), thread_cpu_ns().unwrap() - before);
-        assert!((LEAD_NS..=all).contains(&spun), "{spun} ns of {all} ns were counted as spinning");
+        assert!(
+            (LEAD_NS..=all + LONGEST_CHECKS.as_nanos() as u64).contains(&spun),
+            "{spun} ns of {all} ns were counted as spinning"
+        );
     }
 }

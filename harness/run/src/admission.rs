@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use consensus_bench_data::plan::{Plan, Refused, placement_of};
+use consensus_bench_data::plan::{Plan, Refused, Where, Work, placement_of};
 use consensus_bench_data::results::NO_OP;
+use consensus_bench_data::scenario::Measure;
 
-use crate::no_op::has_floor;
 use crate::pair::{Job, Limits};
 use crate::place::is_server;
 use crate::run::needs::Needs;
@@ -28,6 +28,17 @@ pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
     let is_here = |one: &Registration| !is_server(&*one.protocol) && placement_of(&one.name).place.is_none();
     let is_wanted = has_floor(plan) && suite.all().iter().any(is_here);
     suite.get(NO_OP).ok().filter(|_| is_wanted).map(|no_op| job_of(no_op, plan, limits))
+}
+
+/// Whether the instrument's floor is a row of this plan's table: under a constant load in this process.
+fn has_floor(plan: &Plan) -> bool {
+    let scenario = &plan.scenario;
+    matches!(scenario.measure, Measure::Load | Measure::Latency | Measure::Resources)
+        && scenario.phases.iter().all(|phase| phase.ramp.is_none())
+        && scenario.hooks.is_empty()
+        && plan.work == Work::Loads
+        && plan.read_percent.is_none()
+        && plan.placement == Where::default()
 }
 
 /// The protocols of a suite as a plan runs them.

@@ -19,7 +19,6 @@ pub mod job {
     pub use crate::suite::job_of;
 }
 pub mod measure;
-mod no_op;
 pub mod pair;
 pub mod place;
 pub mod reading;

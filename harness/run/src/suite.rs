@@ -6,14 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of};
-use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, Sweep, TransportKind};
+use consensus_bench_load::no_op::{NO_OP, NoOp};
 use protocol_core::{
     Descriptor, LaunchError, Operation, Order, Protocol, Settings, SimulationSpec, check_payload, check_size,
 };
 use thiserror::Error;
 
-use crate::no_op::NoOp;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};

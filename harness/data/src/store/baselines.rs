@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use super::plans::{PlannedRun, RunPlans};
 use super::{EXACT_BASELINE, Recorded, Store, StoreError, folder_error, is_plain, names_in};
 use crate::files::{self, remove_leftovers};
-use crate::results::{Outcome, RunResults, ScenarioResult};
+use crate::results::{Outcome, RunResults, ScenarioResult, verdict_of};
 
 /// A baseline that [`Store::load_baseline`] finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -260,6 +260,9 @@ pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
     }
     match &result.outcome {
         Outcome::Completed if !result.safety.checked => Some("its safety was not checked".into()),
+        Outcome::Unsafe if verdict_of(result).is_documented_loss() => {
+            Some("it lost writes, as documented".into())
+        }
         Outcome::Completed if !result.safety.violations.is_empty() => Some("it violated safety".into()),
         Outcome::Completed => None,
         Outcome::Interrupted => Some("it was interrupted".into()),

@@ -1,30 +1,20 @@
 //! A protocol that does nothing. Its response time and CPU time are the instrument's own, and are part of every other
-//! row: the generator, the hand-over to the cluster's thread, the driver and the application.
+//! row: the generator, the hand-over to the cluster's thread, the driver and the application. It is in this crate
+//! because its driver has to be optimised like those of the protocols.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::NO_OP;
-use consensus_bench_data::scenario::Measure;
 use protocol_core::{
     Boot, Cluster, Command, Descriptor, DriverOptions, Effects, Family, Input, LaunchError, LaunchSpec,
     Message, Protocol, Replica, ReplicaId, Replicas, Slot, Time, View, Wire, WireError,
 };
 
-/// One replica that applies each command at once, whatever size a scenario asks for.
-pub(crate) struct NoOp;
+/// The name of the protocol that does nothing, whose row is the instrument's floor.
+pub const NO_OP: &str = "no-op";
 
-/// Whether the instrument's floor is a row of this plan's table: under a constant load in this process.
-pub(crate) fn has_floor(plan: &Plan) -> bool {
-    let scenario = &plan.scenario;
-    matches!(scenario.measure, Measure::Load | Measure::Latency | Measure::Resources)
-        && scenario.phases.iter().all(|phase| phase.ramp.is_none())
-        && scenario.hooks.is_empty()
-        && plan.work == Work::Loads
-        && plan.read_percent.is_none()
-        && plan.placement == Default::default()
-}
+/// One replica that applies each command at once, whatever size a scenario asks for.
+pub struct NoOp;
 
 #[async_trait]
 impl Protocol for NoOp {
