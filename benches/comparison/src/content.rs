@@ -132,9 +132,9 @@ fn outages_of_servers(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Picture("outages", title, chart::times(title, &tables::outage_times(&rows, &FAULTS_OF_SERVERS))),
         text(
-            "Three faults of 12 s each, under 50 requests/s on a shared machine. A killed process closes its connections, \
+            "Two kills and two pauses of each leader, under 50 requests/s on a shared machine. A killed process closes its connections, \
              which tells the others at once; a paused one is silent, like a host that lost power. Each server has its own \
-             time-outs, so these numbers compare settings and are not ranked. Six faults can show that a server loses \
+             time-outs, so these numbers compare settings and are not ranked. Four faults can show that a server loses \
              writes, but not that it never does.",
         ),
         Block::Table(tables::outages(&rows, &FAULTS_OF_SERVERS)),
@@ -176,23 +176,24 @@ fn members_and_groups(measured: &Measured) -> Option<Vec<Block>> {
 fn findings(_: &Measured) -> Option<Vec<Block>> {
     Some(vec![Findings(&[
         Finding {
-            what: "ZooKeeper 3.8.0: after one failed flush, one replica silently diverges after a restart.",
+            what: "ZooKeeper 3.8.0: after a flush that hangs and then fails, one replica silently diverges after a restart.",
             source: ("ZOOKEEPER-4882", "https://issues.apache.org/jira/browse/ZOOKEEPER-4882"),
-            command: "scripts/zookeeper-diverges",
-            control: "The script also runs the same steps without the failed flush.",
+            command: "scripts/zookeeper-diverges fault",
+            control: "With the argument control no flush fails, and no write is missing.",
         },
         Finding {
             what: "Redis loses writes that a deposed master acknowledged, as its makers document.",
             source: ("Sentinel", "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/"),
-            command: "scripts/redis-loses-writes",
-            control: "The script also runs the same steps with WAIT 1.",
+            command: "scripts/redis-loses-writes fault",
+            control: "With the argument control clients send WAIT 1, and no acknowledged write is lost.",
         },
         Finding {
             what: "raft-rs 0.7.0: a leader that is cut off answers reads by its lease with stale values. Lease reads are \
                    off by default.",
             source: ("ReadOnlyOption", "https://docs.rs/raft/0.7.0/raft/enum.ReadOnlyOption.html"),
-            command: "cargo consensus-bench explore --protocol raft-rs --seeds 300 --set lease_reads_flag=1",
-            control: "Without --set, the same schedules find no violation.",
+            command: "cargo consensus-bench explore --protocol raft-rs --first-seed 251 --seeds 1 --commands 1500 \
+                      --set election_max_ms=450 --set lease_reads_flag=1",
+            control: "Without the last setting, the same schedule has no violation.",
         },
     ])])
 }

@@ -26,7 +26,8 @@ fn an_interrupt_keeps_what_was_found() {
 
     let place = Place::new();
     // Its first seed has a stale read.
-    let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --first-seed 146 --seeds 100000000";
+    let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --set election_max_ms=450 --commands 1500 \
+                     --first-seed 251 --seeds 100000000";
     let child = place.command(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let ticks = || -> u64 {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
@@ -43,5 +44,5 @@ fn an_interrupt_keeps_what_was_found() {
     let ended = child.wait_with_output().unwrap();
     let said = text(&ended.stdout);
     assert_eq!(ended.status.code(), Some(130), "{said}");
-    assert!(said.contains(" of 100000000 seeds") && said.contains("seed 146\n  linearizability: "), "{said}");
+    assert!(said.contains(" of 100000000 seeds") && said.contains("seed 251\n  linearizability: "), "{said}");
 }

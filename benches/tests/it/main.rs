@@ -32,3 +32,4 @@ mod sizes;
 mod trial;
 mod tune;
 mod tune_command;
+mod whose_numbers;

@@ -182,7 +182,7 @@ fn every_block_metric_is_read_from_the_blocks() {
 }
 
 #[test]
-fn overlaps_that_form_a_chain_do_not_end_up_as_one_place() {
+fn rows_that_overlap_never_have_different_places() {
     let (a, b, c, d) = (
         latency("a", 11.0, (10.0, 12.0)),
         latency("b", 12.5, (11.5, 13.5)),
@@ -190,8 +190,8 @@ fn overlaps_that_form_a_chain_do_not_end_up_as_one_place() {
         latency("d", 20.0, (19.0, 21.0)),
     );
     let found = ranking(&[d, c, a, b]);
-    // c overlaps b, but is known to be worse than a.
-    let expected = vec![("a", 1, false), ("b", 1, true), ("c", 3, true), ("d", 4, false)];
+    // c is known to be worse than a, but b may be the first or the last of the three.
+    let expected = vec![("a", 1, false), ("b", 1, true), ("c", 1, true), ("d", 4, false)];
     assert_eq!((order(&found), found.basis), (expected, Basis::Intervals));
     // What the intervals leave possible: 13 / 12 to 15 / 10.
     let ratio = found.places[2].ratio_to_best.unwrap();
@@ -237,7 +237,7 @@ fn rows_without_a_place_say_why() {
         reasons,
         [
             ("missing", "not measured"),
-            ("odd", "not measured"),
+            ("odd", "it is not a finite number"),
             ("failed", "it failed: no leader"),
             ("unsafe", "it violated safety"),
             ("interrupted", "it was interrupted"),
@@ -271,9 +271,11 @@ fn what_stands_against_the_order_is_noted() {
     let mut b = of("b", 20.0);
     assert_eq!(ranking(&[a.clone(), b.clone()]).note, None);
     b.disturbed = vec!["run delay 3.1 %".into()];
+    assert_eq!(ranking(&[a.clone(), b.clone()]).note.unwrap(), "disturbed: b [channel, memory]");
     b.timing.election_min_ms = 1.0;
-    let found = ranking(&[a, b]);
-    assert_eq!(found.note.unwrap(), "disturbed: b [channel, memory]; failure detection had other settings");
+    let found = ranking(&[b, a, of("c", 30.0)]);
+    assert_eq!(order(&found), [("a", 1, false), ("c", 2, false)]);
+    assert_eq!(found.not_ranked[0].reason, "its election time-outs differ from those of the others");
 }
 
 #[test]
@@ -372,7 +374,7 @@ fn sustainable_rates_are_distinguished_by_their_brackets() {
         with_knee("none", None, Some(1.0), KneeLimit::Target),
     ]);
     assert_eq!((found.metric.as_str(), found.basis), ("sustainable_per_s", Basis::Intervals));
-    assert_eq!(order(&found), [("b", 1, false), ("c", 1, true), ("a", 3, true)]);
+    assert_eq!(order(&found), [("b", 1, false), ("c", 1, true), ("a", 1, true)]);
     assert_eq!((found.places[0].lower, found.places[0].upper), (Some(105.0), Some(110.0)));
     assert_eq!(found.not_ranked[0].reason, "no rate held the target");
 
@@ -382,8 +384,8 @@ fn sustainable_rates_are_distinguished_by_their_brackets() {
         with_knee("open", Some(150.0), None, KneeLimit::Generator),
         with_knee("c", Some(120.0), Some(125.0), KneeLimit::Target),
     ]);
-    assert_eq!(order(&found), [("a", 1, false), ("open", 1, true), ("c", 3, false)]);
-    assert_eq!(found.places[1].upper, None);
+    assert_eq!(order(&found), [("a", 1, false), ("c", 2, false)]);
+    assert_eq!(found.not_ranked[0].reason, "≥ 150: the generator could not send faster");
 }
 
 #[test]
