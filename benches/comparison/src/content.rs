@@ -30,7 +30,8 @@ pub static SECTIONS: &[Section] = &[
     Section { heading: "Outages of libraries", parts: &["outages"], body: outages_of_libraries },
     Section { heading: "Outages of servers", parts: &["servers"], body: outages_of_servers },
     Section { heading: "Messages", parts: &["growth", "cost"], body: messages },
-    Section { heading: "Members and groups", parts: &["members", "groups"], body: members_and_groups },
+    Section { heading: "Changes of members", parts: &["members"], body: members },
+    Section { heading: "Many groups", parts: &["groups"], body: groups },
     Section { heading: "Findings that you can reproduce", parts: &[], body: findings },
 ];
 
@@ -105,7 +106,7 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
              connected by TCP on one machine, and flush their logs where they keep any. Compare only systems under one \
              heading, and use the times to compare, not to plan. Replicas of a library share one thread and have their \
              client next to the leader; servers are processes, and their times include a client's round trip through a \
-             proxy. no-op does nothing, so it shows what the benchmark adds to every library.",
+             proxy. All threads sleep between requests. no-op does nothing, so it shows what the benchmark adds to every library.",
         ),
         Folded("Medians and CPU time", tables::latency(&rows)),
     ])
@@ -160,17 +161,16 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
     ])
 }
 
-fn members_and_groups(measured: &Measured) -> Option<Vec<Block>> {
-    let (members, of_members) = tables::sheet(measured, "members")?;
-    let (groups, of_groups) = tables::sheet(measured, "groups")?;
-    Some(vec![
-        Text(format!(
-            "Three members on a local network, in virtual time under 1,000 requests/s. {of_members}"
-        )),
-        Folded("Changes of members", members),
-        Text(format!("Groups of three replicas in one process, with a heartbeat every second. {of_groups}")),
-        Folded("Many groups", groups),
-    ])
+fn members(measured: &Measured) -> Option<Vec<Block>> {
+    let (table, legend) = tables::sheet(measured, "members")?;
+    let set_up = "Three members on a local network, in virtual time under 1,000 requests/s.";
+    Some(vec![Text(format!("{set_up} {legend}")), Folded("All changes", table)])
+}
+
+fn groups(measured: &Measured) -> Option<Vec<Block>> {
+    let (table, legend) = tables::sheet(measured, "groups")?;
+    let set_up = "Groups of three replicas in one process, with a heartbeat every second.";
+    Some(vec![Text(format!("{set_up} {legend}")), Folded("All sizes", table)])
 }
 
 fn findings(_: &Measured) -> Option<Vec<Block>> {

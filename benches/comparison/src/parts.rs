@@ -21,6 +21,7 @@ pub struct Part {
 /// The folder of receipts.
 pub const RECEIPTS: &str = "receipts";
 
+const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
 const LIBRARIES: &str = "consensus-bench";
 const EXTRA: &str = "consensus-bench-extra";
 const SERVERS: &str = "consensus-bench-servers";
@@ -80,7 +81,7 @@ impl Part {
 
     /// The command that repeats one row.
     pub fn command_of_a_row(&self) -> String {
-        format!("cargo {} run {} --protocol ROW --double", self.program, self.arguments)
+        format!("{SPIN_VARIABLE}=0 cargo {} run {} --protocol ROW --double", self.program, self.arguments)
     }
 
     /// Runs it, and keeps what it prints and its receipt. Programs of servers are `NAME=FILE`.
@@ -93,6 +94,8 @@ impl Part {
         let (results, receipt) = (data.join(format!("{}.json", self.name)), data.join(self.receipt()));
         let mut command = Command::new("cargo");
         command.args(arguments.split(' ')).args(["--format", "json", "--no-history", "--quiet"]);
+        // Threads of servers sleep between requests, so those of libraries do too.
+        command.env(SPIN_VARIABLE, "0");
         if self.program == SERVERS {
             command.args(programs.iter().flat_map(|program| ["--program", program]));
         }

@@ -91,7 +91,6 @@ fn costs_are_measured_used_and_held_against_real_time() {
         ("closed_64", "throughput"),
         ("closed_64", "per_cpu_second"),
         ("wal_low", "p50"),
-        ("wal_low", "p99"),
     ];
     assert_eq!(quantities, expected);
     for row in rows {

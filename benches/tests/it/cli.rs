@@ -320,7 +320,10 @@ fn a_run_is_exported_for_other_tools() {
     let metric = own["results"][0]["metrics"].as_array().unwrap().iter();
     let median = metric.clone().find(|metric| metric["name"] == "response_ns_p50").unwrap();
     assert_eq!(read("bencher.json")["brief/raft-rs"]["response_ns_p50"]["value"], median["value"]);
-    let better = |way: &str| metric.clone().filter(|metric| metric["better"] == way).count();
+    let kinds = &own["numbers"]["brief raft-rs [channel, memory]"];
+    assert_eq!(kinds["response_ns_p9999"]["kind"], "absent");
+    let present = metric.clone().filter(|metric| kinds[metric["name"].as_str().unwrap()]["kind"] != "absent");
+    let better = |way: &str| present.clone().filter(|metric| metric["better"] == way).count();
     assert_eq!(read("action-benchmark.smaller.json").as_array().unwrap().len(), better("lower"));
     assert_eq!(read("action-benchmark.bigger.json").as_array().unwrap().len(), better("higher"));
     let estimates = &read("critcmp.json")["benchmarks"]["brief/raft-rs/response_ns_p50"];

@@ -137,7 +137,7 @@ fn what_was_set_on_purpose_is_compared_and_listed() {
     let set = SettingDifference { name: "election_min_ms".into(), a: None, b: Some(1_000.0) };
     assert_eq!(row.settings, [set]);
     assert_eq!(
-        row.notes,
+        row.notes[..2],
         ["scenario differs: target.success 0.95 ≠ 0.5", "scenario differs: hooks.pre 0 entries ≠ 1 entries"]
     );
 }

@@ -1,6 +1,6 @@
 //! Whether a measured value keeps a threshold, as far as its interval shows.
 
-use crate::results::{Metric, Number, NumberKind, ScenarioResult};
+use crate::results::{Metric, NumberKind, ScenarioResult};
 
 /// Wall-clock numbers are not to be trusted when a generator sent less than this share of the offered load,
 pub const ACHIEVED_AT_LEAST: f64 = 0.995;
@@ -22,9 +22,13 @@ pub enum Kept {
 /// itself, and a bound can only break a threshold on its own side.
 pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Kept {
     let number = result.number_of(metric);
-    // A rate that was only offered is judged as it is: the scenario asks for no more.
+    // A rate that was only offered is judged as it is, because the scenario asks for no more. Samples that are too few for
+    // the value of a percentile still show on which side of a limit it lies.
     let is_offered = number.kind == NumberKind::AtLeast && metric.name == "throughput_per_s";
-    let (lower, upper) = if is_offered { Number::of(metric).ends() } else { number.ends() };
+    let (lower, upper) = match is_offered || number.kind == NumberKind::Absent {
+        true => (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value)),
+        false => number.ends(),
+    };
     if !result.disturbed.is_empty() {
         Kept::Unknown
     } else if upper <= most && lower >= least {

@@ -60,8 +60,8 @@ pub fn share(value: f64) -> String {
     }
 }
 
-/// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. An end has a unit of its own only
-/// where it differs from the value's. None when both round to the value.
+/// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. They have units only where
+/// one differs from the value's. None when both round to the value.
 pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
     let is_digit = |letter: char| letter.is_ascii_digit() || ".-<".contains(letter);
     let value = of_metric(name, value, unit);
@@ -72,10 +72,11 @@ pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[Strin
     let unit = value.trim_start_matches(is_digit);
     // A factor such as k is part of the number.
     let unit = unit.trim_start_matches(['k', 'M', 'G']);
-    Some(ends.map(|end| match end.strip_suffix(unit) {
-        Some(number) if !number.contains(' ') => number.into(),
-        _ => end,
-    }))
+    let bare = |end: &String| match end.strip_suffix(unit) {
+        Some(number) => (!number.contains(' ')).then(|| number.to_string()),
+        None => (end == "∞").then(|| end.clone()),
+    };
+    Some(bare(&ends[0]).zip(bare(&ends[1])).map_or(ends, <[String; 2]>::from))
 }
 
 /// A 95 % interval, to stand behind its value: `[356, 546]`. None when both ends round to the value.
@@ -194,7 +195,7 @@ mod tests {
     fn ends_have_a_unit_only_where_it_differs() {
         for (value, lower, upper, unit, expected) in [
             (451e6, 356e6, 546e6, "ns", Some("[356, 546]")),
-            (951e6, 856e6, 1.2e9, "ns", Some("[856, 1.20 s]")),
+            (951e6, 856e6, 1.2e9, "ns", Some("[856 ms, 1.20 s]")),
             (1.2e9, 856e6, f64::INFINITY, "ns", Some("[856 ms, ∞]")),
             (1_100.0, 950.0, 1_200.0, "1/s", Some("[950, 1.20k]")),
             (8.08, 8.0, 8.2, "1", Some("[8.00, 8.20]")),

@@ -374,11 +374,10 @@ mod tests {
         let blocks = [(Some(1_000), 10), (Some(3_000), 10), (Some(2_000), 20)];
         let bounded = cpu_per_commit(&blocks, 1).unwrap();
         assert_eq!(bounded.value, 150.0);
+        // Three blocks leave more open than their own range.
         assert!(
-            bounded.lower < 150.0
-                && bounded.upper > 150.0
-                && bounded.lower >= 100.0
-                && bounded.upper <= 300.0
+            (10.0..100.0).contains(&bounded.lower) && (300.0..1_500.0).contains(&bounded.upper),
+            "{bounded:?}"
         );
         assert_eq!(cpu_per_commit(&[(Some(500), 5)], 1), Some(Bounded::exactly(100.0)));
         assert_eq!(cpu_per_commit(&[(Some(500), 0)], 1), None);

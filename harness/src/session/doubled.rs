@@ -1,6 +1,5 @@
 //! Runs every row again with the benchmark's knobs doubled, and says which numbers followed.
 
-use consensus_bench_data::exit::{EXIT_UNSAFE, print_violations};
 use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
 use consensus_bench_data::store::RunFolder;
@@ -30,10 +29,6 @@ impl Session {
         let line = Line::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
         let found = mark_followers(job, result, &self.knobs, (&folder.path, &progress));
         drop(line);
-        if !found.violations.is_empty() {
-            print_violations(id, &found.violations);
-            self.worst = EXIT_UNSAFE;
-        }
         for (knob, why) in &found.failed {
             self.failed(id, &format!("with {} doubled: {why}", knob.in_words()));
         }

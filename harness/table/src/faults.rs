@@ -64,7 +64,7 @@ pub(super) fn names_of<'a>(rows: &[&'a ScenarioResult]) -> Vec<&'a str> {
 fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
     let number = |name: &str| of_fault(result, fault, name);
     let time = |name: &str| match number(name) {
-        Some(number) => of_cycles(number.value_text(), &number, fault),
+        Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
@@ -114,7 +114,7 @@ fn worst(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
     let count = fault.cycles.len();
     Some(format!(
-        "{}, {}: nine of ten outages took at most {most}, the longest of {count} {longest}",
+        "{}, {}: the p90 of {count} outages is {most}, and the longest is {longest}",
         fault.fault, result.protocol
     ))
 }
@@ -203,10 +203,10 @@ mod tests {
     #[test]
     fn many_cycles_show_how_bad_it_can_get() {
         let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
-        let cycles = (1..=20).map(|outage| cycle(100 * outage, true)).collect();
+        let cycles = (1..=20).map(|outage| cycle(50 * outage, true)).collect();
         results[0].faults = vec![fault("crash_leader", true, cycles, None)];
         let shown = faults_table(&[&results[0]]);
-        let line = "crash_leader, raft-rs: nine of ten outages took at most 1.80 s, the longest of 20 2.00 s";
+        let line = "crash_leader, raft-rs: the p90 of 20 outages is 900 ms, and the longest is ≥ 1.00 s";
         assert!(shown.contains(line), "{shown}");
     }
 

@@ -3,7 +3,7 @@
 use consensus_bench_data::results::{ScenarioResult, head_of};
 use consensus_bench_load::load::Part;
 
-use super::numbers::two_lines;
+use super::numbers::{in_halves, two_lines};
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
@@ -37,12 +37,12 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
         return String::new();
     }
     let heads: Vec<&str> = std::iter::once("protocol").chain(PERCENTILES.map(head_of)).collect();
-    let mut percentiles = Table::new(&heads).ruled(true);
+    let mut percentiles = Vec::new();
     let mut parts = Table::new(&PART_HEADS);
     for result in &rows {
         let shown = |name: &str| two_lines(result.metric(name).map(|metric| result.number_of(metric)));
         let cells = PERCENTILES.map(shown);
-        percentiles.add_row(std::iter::once(result.row_name()).chain(cells));
+        percentiles.push(Vec::from_iter(std::iter::once(result.row_name()).chain(cells)));
         parts.add_row(part_row(result));
     }
     let samples = rows[0].metric("response_ns_mean").map_or(0, |metric| metric.n);
@@ -52,7 +52,7 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
     };
     format!(
         "Response time, {samples} samples{with_stalls}\n{}\n\nWhere the time of a request goes, mean\n{}",
-        percentiles.terminal(),
+        in_halves(&heads, &percentiles),
         parts.terminal()
     )
 }

@@ -228,9 +228,7 @@ fn table(rows: &[&ScenarioResult]) -> String {
     } + if name == MESSAGES { "\n(÷ floor)" } else { "" };
     let heads = COLUMNS.map(head);
     let heads: Vec<&str> = std::iter::once("protocol").chain(heads.iter().map(String::as_str)).collect();
-    let mut table = Table::new(&heads).ruled(true);
-    table.add_rows(rows.iter().map(|result| row(result)));
-    table.terminal()
+    numbers::in_halves(&heads, &Vec::from_iter(rows.iter().map(|result| row(result))))
 }
 
 fn row(result: &ScenarioResult) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
 
+use super::Table;
 use super::quantity::{self, NOTHING};
 
 /// What stands behind the name of a row whose response times are mostly queueing.
@@ -52,6 +53,21 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
     }
     notes
+}
+
+/// A ruled table of numbers above their bounds. One that is too wide comes in two halves, each with the names of the rows.
+pub(super) fn in_halves(heads: &[&str], rows: &[Vec<String>]) -> String {
+    const WIDEST: usize = 120;
+    let part = |columns: std::ops::Range<usize>| {
+        let heads = [&heads[..1], &heads[columns.clone()]].concat();
+        let rows = rows.iter().map(|row| [&row[..1], &row[columns.clone()]].concat());
+        Table::new(&heads).ruled(true).with_rows(rows).terminal()
+    };
+    let (whole, half) = (part(1..heads.len()), heads.len() / 2 + 1);
+    match whole.lines().all(|line| line.chars().count() <= WIDEST) {
+        true => whole,
+        false => format!("{}\n{}", part(1..half), part(half..heads.len())),
+    }
 }
 
 /// A number with its bounds on a second line.

@@ -2,8 +2,8 @@
 
 use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 
-use super::numbers::two_lines;
-use super::{NoNumbers, Table, no_numbers, quantity};
+use super::numbers::{in_halves, two_lines};
+use super::{NoNumbers, no_numbers, quantity};
 
 /// Heads of the first table: what is taken while time passes.
 const PER_SECOND: [&str; 10] = [
@@ -47,7 +47,7 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
 }
 
 fn table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) -> Vec<String>) -> String {
-    let mut table = Table::new(heads).ruled(true);
+    let mut table = Vec::new();
     for result in rows {
         let mut row = vec![result.row_name()];
         match no_numbers(result) {
@@ -57,9 +57,9 @@ fn table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) ->
             Some(NoNumbers::NotMeasured(_)) => row.push("not measured".into()),
         }
         row.resize(heads.len(), quantity::NOTHING.into());
-        table.add_row(row);
+        table.push(row);
     }
-    table.terminal()
+    in_halves(heads, &table)
 }
 
 fn per_second(result: &ScenarioResult) -> Vec<String> {
@@ -120,7 +120,7 @@ mod tests {
 
     use consensus_bench_data::advice::{Facts, Finding, find};
     use consensus_bench_data::files;
-    use consensus_bench_data::results::{Better, Class, Outcome, ResourceUse};
+    use consensus_bench_data::results::{Better, Class, Metric, Outcome, ResourceUse};
 
     use super::*;
 

@@ -51,13 +51,12 @@ pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
 
 fn legend(seeds: usize, timeout_ms: f64) -> String {
     format!(
-        "Virtual time, all costs zero: the same numbers on every machine. Every fault once under each of \
-         {seeds} seeds; times\nare the median over seeds, from the fault on (!: first commit from its end \
-         on). Outage: the longest time\nwithout a commit. First commit: of a request\nthat was due after the fault. In time: seeds in \
-         which commits were back at 95 % of the rate before the fault ended.\nCaught up: from the fault's \
-         end until every replica had applied what any of them had then, to 0.1 ms. Commits: of\nrequests \
-         due and answered during the fault, all seeds together; failed: not answered within {timeout_ms} \
-         ms."
+        "Virtual time, all costs zero: the same numbers on every machine. Every fault once under each of {seeds} seeds; times\n\
+         are the median over seeds, from the fault on (!: first commit from its end on). Outage: the longest time without a\n\
+         commit. First commit: of a request that was due after the fault. In time: seeds in which commits were back at 95 %\n\
+         of the rate before the fault ended. Caught up: from the fault's end until every replica had applied what any of them\n\
+         had then, to 0.1 ms. Commits: of requests due and answered during the fault, all seeds together; failed: not\n\
+         answered within {timeout_ms} ms."
     )
 }
 
@@ -77,7 +76,7 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
     let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
     let seeds = fault.cycles.len();
     let time = |name: &str| match of_fault(result, fault, name) {
-        Some(number) => of_cycles(number.value_text(), &number, fault),
+        Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
     // Whole numbers, so without digits behind the point.

@@ -27,7 +27,7 @@ fn with(mut result: ScenarioResult, name: &str, value: f64, ends: Option<(f64, f
         unit: "1".into(),
         better,
         class: Class::Wall,
-        n: 10,
+        n: 10_000,
     });
     result
 }

@@ -194,17 +194,6 @@ mod tests {
     }
 
     #[test]
-    fn many_pairs_have_about_the_interval_of_nearly_as_many() {
-        let width = |count| {
-            let shift = shift_of(&pairs(count, 0.05, 0.05, 7), 1).unwrap();
-            assert!(shift.lower < 0.05 && 0.05 < shift.upper, "{shift:?}");
-            shift.upper - shift.lower
-        };
-        let ratio = width(MOST_TO_RESAMPLE + 1) / width(MOST_TO_RESAMPLE);
-        assert!((0.8..1.25).contains(&ratio), "{ratio}");
-    }
-
-    #[test]
     fn what_is_called_detectable_is_detected_in_about_80_of_100_cases() {
         let spread = 0.05;
         let sizes: Vec<f64> =

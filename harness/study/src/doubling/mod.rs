@@ -5,8 +5,9 @@ mod knobs;
 
 use std::path::Path;
 
-use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberKind, ScenarioResult};
-use consensus_bench_data::results::{OF, shown_as};
+use consensus_bench_data::results::{
+    Better, Class, Knob, Metric, Number, NumberKind, OF, Outcome, ScenarioResult, shown_as,
+};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::{Admission, Job};
@@ -27,20 +28,18 @@ pub struct Doubled {
     pub tried: Vec<Knob>,
     /// The knobs with which it did not run to its end, each with the reason.
     pub failed: Vec<(Knob, String)>,
-    /// What the safety checks of these runs found, if the row itself has no violation.
-    pub violations: Vec<String>,
 }
 
 /// Runs a job with each of these knobs doubled, with logs below `folder`. For every number of `result` that follows a knob,
 /// the result gets the value with the knob doubled as [a metric](Knob::name_of). In real time a number has to follow in two
-/// pairs of runs.
+/// pairs of runs. A violation in any of the runs is one of the row.
 pub fn mark_followers(
     job: &Job,
     result: &mut ScenarioResult,
     knobs: &[Knob],
     (folder, progress): (&Path, &Progress),
 ) -> Doubled {
-    let mut found = Doubled::default();
+    let (mut found, mut violations) = (Doubled::default(), Vec::new());
     let mut run = |job: &Job, knob: Knob| {
         // Histograms of these runs must not replace those of the row.
         let own = tempfile::tempdir_in(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
@@ -48,10 +47,8 @@ pub fn mark_followers(
             return Err(refused.reason);
         }
         let other = job.run(own.path(), progress);
-        if result.safety.violations.is_empty() {
-            let named = |what: &String| format!("with {} doubled: {what}", knob.in_words());
-            found.violations.extend(other.safety.violations.iter().map(named));
-        }
+        let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
+        violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {
             _ if interrupt::requested() => Err("it was interrupted".into()),
             Some(why) if other.commands_lost().is_none() => Err(why),
@@ -84,6 +81,10 @@ pub fn mark_followers(
         }
     }
     result.metrics.extend(marks);
+    if result.safety.violations.is_empty() && !violations.is_empty() {
+        (result.outcome, result.safety.violations) = (Outcome::Unsafe, violations);
+        result.withhold();
+    }
     found
 }
 

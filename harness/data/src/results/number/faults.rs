@@ -12,6 +12,8 @@ const GAPS: f64 = 10.0;
 const TIMES_THE_CALM_GAP: f64 = 3.0;
 /// A cluster without a majority has stood still throughout when its outage is this share of the fault.
 const THROUGHOUT: f64 = 0.9;
+/// Other clusters answer what was in flight, so their outage begins a little after the fault.
+const NEARLY_ALL: f64 = 0.95;
 
 const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended";
 const NO_OUTAGE: &str = "gaps between commits are as long without a fault";
@@ -34,7 +36,7 @@ impl FaultResult {
         }
         let resolution = self.resolution_ns();
         Some(match self.unrecovered_ns().filter(|_| is_outage || ends_with_outage) {
-            Some(lasted) if metric.value >= THROUGHOUT * lasted => {
+            Some(lasted) if metric.value >= lasted * if self.tolerated { NEARLY_ALL } else { THROUGHOUT } => {
                 number.bound(NumberKind::AtLeast, metric.value.min(lasted), NOT_RECOVERED)
             }
             _ if is_outage && metric.value < resolution => {

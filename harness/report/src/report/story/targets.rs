@@ -1,6 +1,6 @@
 //! Whether a protocol met what is asked of it: fast enough, with room on the machine, and without growing.
 
-use consensus_bench_data::results::{Better, Metric, Resource, ScenarioResult};
+use consensus_bench_data::results::{Better, Metric, NumberKind, Resource, ScenarioResult};
 use consensus_bench_data::scenario::{Measure, Target};
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
@@ -33,8 +33,7 @@ struct Judged<'a> {
     limit: f64,
     value: f64,
     better: Better,
-    /// Why the value is only a bound, or absent.
-    reason: Option<&'static str>,
+    kind: NumberKind,
     result: &'a ScenarioResult,
 }
 
@@ -70,7 +69,7 @@ fn worst<'a>(
             limit,
             value: number.metric.value,
             better: found.better,
-            reason: number.reason,
+            kind: number.kind,
             result,
         })
     });
@@ -88,14 +87,18 @@ fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str
     };
     let why = match judged.met {
         Kept::Unknown if !judged.result.disturbed.is_empty() => ", but something disturbed it",
-        Kept::Unknown if judged.reason.is_some() => &format!(", but {}", judged.reason.unwrap_or_default()),
         Kept::Unknown if judged.limit.is_infinite() => {
             ", which is too short to distinguish a leak from a log before its compaction"
         }
         Kept::Unknown => ", and the limit is within its interval",
         Kept::Yes | Kept::No => "",
     };
-    let evidence = evidence(judged, &judged.result.scenario.name) + why;
+    let kind = match judged.kind {
+        NumberKind::AtLeast => ", where requests timed out",
+        NumberKind::Absent => ", from few samples",
+        _ => "",
+    };
+    let evidence = evidence(judged, &judged.result.scenario.name) + kind + why;
     Held { target, met: Some(judged.met), evidence }
 }
 

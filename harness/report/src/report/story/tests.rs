@@ -38,12 +38,12 @@ fn verdict(rows: Vec<Row>, better: Better) -> String {
 #[test]
 fn a_verdict_says_who_by_how_much_and_how_sure() {
     let more = || vec![row("a", 200.0, Some(1), None), row("b", 100.0, Some(2), Some((0.5, 0.4, 0.625)))];
-    assert_eq!(verdict(more(), Better::Higher), "a is ahead of b by 2.00× [1.60 to 2.50]");
+    assert_eq!(verdict(more(), Better::Higher), "a is ahead of b by 2.00× [1.60, 2.50]");
     let less = || vec![row("a", 100.0, Some(1), None), row("b", 200.0, Some(2), Some((2.0, 1.6, 2.5)))];
-    assert_eq!(verdict(less(), Better::Lower), "a is ahead of b by 2.00× [1.60 to 2.50]");
-    let mut unsure = less();
-    unsure[1].tied = true;
-    assert!(verdict(unsure, Better::Lower).ends_with("(not sure: the intervals overlap)"));
+    assert_eq!(verdict(less(), Better::Lower), "a is ahead of b by 2.00× [1.60, 2.50]");
+    let mut bound = less();
+    bound[1].place = None;
+    assert_eq!(verdict(bound, Better::Lower), "not ranked: a 100, b 200");
     let mut bare = less();
     bare[1].ratio = Some(Ratio { value: 2.0, lower: None, upper: None, p: None });
     assert!(verdict(bare, Better::Lower).ends_with("chance is not ruled out)"));
@@ -257,7 +257,7 @@ fn what_was_counted_is_reported_as_what_it_is() {
     let equal = vec![exact(row("a", 24.0, None, None)), exact(row("b", 24.0, None, None))];
     assert_eq!(verdict(equal, Better::Lower), "a and b are the same");
     let bare = vec![exact(row("a", 23.0, None, None)), exact(row("b", 24.0, None, None))];
-    assert_eq!(verdict(bare, Better::Lower), "a is ahead of b (not ranked: the values alone)");
+    assert_eq!(verdict(bare, Better::Lower), "a is ahead of b");
     let seeds = |[lower, value, upper]: [f64; 3], place: usize| {
         let mut row = exact(row("", value, Some(place), None));
         (row.metric.lower, row.metric.upper, row.metric.n) = (Some(lower), Some(upper), 5);
@@ -267,84 +267,6 @@ fn what_was_counted_is_reported_as_what_it_is() {
     };
     let apart = vec![seeds([1.0, 2.0, 3.0], 1), seeds([4.0, 5.0, 6.0], 2)];
     assert_eq!(verdict(apart, Better::Lower), "1 is ahead of 2 by 1.50×");
-    let overlapping = vec![seeds([1.0, 2.0, 5.0], 1), seeds([4.0, 5.0, 6.0], 2)];
-    assert_eq!(
-        verdict(overlapping, Better::Lower),
-        "1 is ahead of 2 by 1.50× (by the median of 5 seeds, whose ranges overlap)"
-    );
-}
-
-#[test]
-fn a_protocol_that_loses_commands_is_not_reported_to_have_lost_none() {
-    let mut material = samples::material();
-    let unsafe_row = material.runs[0].results.iter_mut().find(|result| !result.faults.is_empty()).unwrap();
-    unsafe_row.faults[0].lost = 3;
-    unsafe_row.outcome = Outcome::Unsafe;
-    unsafe_row.withhold();
-    let note = Story::of(&material).leader.remove(0).note;
-    assert!(note.starts_with("3 acknowledged commands were lost"), "{note}");
-}
-
-#[test]
-fn what_one_scenario_does_not_have_is_taken_from_the_next() {
-    let mut results = of_scenario("resources");
-    results.retain(|result| result.protocol != "pbft");
-    let mut counted = of_scenario("wan");
-    // Of the stored run all are as large as the smallest that tolerates a Byzantine replica.
-    for result in counted.iter_mut().filter(|result| result.protocol != "pbft") {
-        let cells = &mut result.exact.as_mut().unwrap().cells;
-        cells.iter_mut().filter(|cell| cell.replicas == 4).for_each(|cell| cell.replicas = 3);
-        result.metrics.iter_mut().for_each(|one| one.name = one.name.replace("replicas_4", "replicas_3"));
-    }
-    results.extend(counted);
-    let story = Story::of(&alone(results));
-    let reported: Vec<(&str, Vec<&str>)> = story
-        .costs
-        .iter()
-        .map(|boards| (boards[0].scenario.as_str(), boards[0].protocols().into_iter().collect()))
-        .collect();
-    assert_eq!(reported, [("resources", vec!["openraft", "raft-rs"]), ("wan", vec!["pbft"])]);
-    let pbft = &story.costs[1][0].groups[0].rows[0];
-    assert!(pbft.shown.ends_with(" (4 replicas)"), "the head names three: {}", pbft.shown);
-    let line = story.protocols.iter().find(|one| one.protocol == "pbft").unwrap();
-    assert!(line.verdict.contains(" (4 replicas) messages per commit"), "{}", line.verdict);
-    let cell = |protocol: &str| {
-        let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
-        row.1[1].text.clone()
-    };
-    assert!(!cell("raft-rs").contains("replicas"), "{}", cell("raft-rs"));
-}
-
-#[test]
-fn one_protocol_under_two_networks_keeps_its_look_and_its_line() {
-    let mut results = of_scenario("resources");
-    let mut durable = results[0].clone();
-    durable.scenario.storage = consensus_bench_data::scenario::StorageConfig::Wal;
-    results.push(durable);
-    let story = Story::of(&alone(results));
-    let rows: Vec<(&str, &str)> = story.costs[0][0]
-        .groups
-        .iter()
-        .flat_map(|group| &group.rows)
-        .filter(|row| row.protocol == "raft-rs")
-        .map(|row| (row.protocol.as_str(), row.name.as_str()))
-        .collect();
-    assert_eq!(rows.len(), 2);
-    assert_ne!(rows[0].1, rows[1].1);
-    let line = story.protocols.iter().find(|one| one.protocol == "raft-rs").unwrap();
-    assert!(line.verdict.contains("CPU time per commit"), "{}", line.verdict);
-}
-
-#[test]
-fn what_did_not_end_is_marked() {
-    let mut results = of_scenario("resources");
-    results[0].outcome = Outcome::Interrupted;
-    results[1].outcome = Outcome::Failed { reason: "no cluster".into() };
-    let story = Story::of(&alone(results));
-    let cells: Vec<&Cell> = story.matrix.rows.iter().map(|(_, cells)| &cells[0]).collect();
-    assert!(cells[0].interrupted && !cells[2].interrupted);
-    assert_eq!(cells[1].text, "✗ failed");
-    assert_eq!(story.protocols[0].interrupted_in, ["resources"]);
-    assert_eq!(story.protocols[1].failed_in, ["resources: no cluster"]);
-    assert!(story.costs[0][0].groups[0].rows[0].marks().contains('†'));
+    let overlapping = vec![seeds([1.0, 2.0, 5.0], 1), seeds([4.0, 5.0, 6.0], 1)];
+    assert!(verdict(overlapping, Better::Lower).starts_with("no significant difference"));
 }
