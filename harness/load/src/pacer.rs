@@ -1,12 +1,9 @@
 //! Sleeps until exact instants. On Linux by an absolute `clock_nanosleep` with a timer slack of
 //! 1 ns, elsewhere by the standard library's sleep, which is coarser.
 //!
-//! A pacer [spins](crate::spin) only where it is asked to, and only just before a request.
+//! A pacer never spins; a load may [do that](crate::spin) just before a request.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-use crate::spin::Spin;
 
 /// The sleeping side of a load generator; belongs to the thread that made it.
 #[derive(Clone, Debug)]
@@ -14,7 +11,6 @@ pub struct Pacer {
     epoch: Instant,
     #[cfg(target_os = "linux")]
     epoch_on_monotonic: Duration,
-    spin: Option<Arc<Spin>>,
 }
 
 impl Pacer {
@@ -24,25 +20,16 @@ impl Pacer {
         #[cfg(target_os = "linux")]
         {
             let (epoch, epoch_on_monotonic) = one_instant(|| (monotonic(), Instant::now(), monotonic()));
-            Pacer { epoch, epoch_on_monotonic, spin: None }
+            Pacer { epoch, epoch_on_monotonic }
         }
         #[cfg(not(target_os = "linux"))]
-        Pacer { epoch: Instant::now(), spin: None }
+        Pacer { epoch: Instant::now() }
     }
 
     /// The same epoch for the thread that calls, whose timers become fine too.
     pub fn on_this_thread(&self) -> Self {
         make_timers_fine();
         self.clone()
-    }
-
-    /// The same epoch for phases of load that spin before each request.
-    pub fn spinning(&self, spin: Option<Arc<Spin>>) -> Self {
-        Pacer { spin, ..self.clone() }
-    }
-
-    pub(crate) fn spin(&self) -> Option<&Spin> {
-        self.spin.as_deref()
     }
 
     /// The instant that offsets count from.

@@ -8,6 +8,7 @@ pub mod block {
 }
 pub mod costs;
 pub mod expectation;
+mod gossip;
 pub mod histogram_log;
 pub mod hooks;
 pub mod host;

@@ -13,10 +13,10 @@ use protocol_core::{
 };
 use thiserror::Error;
 
+use crate::gossip::suit_gossip;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};
-use crate::run::suit_gossip;
 
 /// A protocol as it is registered.
 #[derive(Clone)]

@@ -16,6 +16,7 @@ use crate::machine::CpuTimes;
 use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, response_times};
 use crate::safety::Registers;
+use crate::spin::Spin;
 
 /// Times of the requests in flight, by dense id.
 #[derive(Debug, Default)]
@@ -120,6 +121,7 @@ pub struct Book {
     stalls: Option<Arc<Stalls>>,
     /// None when all requests are sent here.
     share: Option<Share>,
+    spin: Mutex<Option<Arc<Spin>>>,
 }
 
 impl Book {
@@ -143,6 +145,7 @@ impl Book {
             submitted: AtomicU64::new(0),
             stalls: None,
             share: None,
+            spin: Mutex::default(),
         }
     }
 
@@ -150,6 +153,15 @@ impl Book {
     pub fn of_share(mut self, share: Share) -> Self {
         self.share = Some(share);
         self
+    }
+
+    /// Has the next phases spin before each request, or not.
+    pub fn spin_with(&self, spin: Option<Arc<Spin>>) {
+        *locked(&self.spin) = spin;
+    }
+
+    pub(super) fn spin(&self) -> Option<Arc<Spin>> {
+        locked(&self.spin).clone()
     }
 
     /// Whether the request with this number in the schedule is sent here.

@@ -14,7 +14,6 @@ use crate::phase::{Arrivals, Phase, PhaseKind, Ramp};
 use crate::progress::Progress;
 use crate::recorder::Recorder;
 use crate::resources::{HeapCounts, HeapSpent};
-use crate::spin::Spin;
 
 /// A phase without a ramp is cut into this many intervals, the blocks of its statistics.
 const BLOCKS: f64 = 12.0;
@@ -238,7 +237,7 @@ struct Moment {
 
 impl Moment {
     fn now(pacer: &Pacer, load: &OpenLoop<'_>) -> Self {
-        let spun = pacer.spin().map(Spin::spent).unwrap_or_default();
+        let spun = load.book.spin().map(|spin| spin.spent()).unwrap_or_default();
         Moment {
             at_ns: pacer.now_ns(),
             observed: load.cluster.observe(),
@@ -323,6 +322,7 @@ impl Sending<'_> {
         let Sending { pacer, load, commands, schedule, origin_ns, due, ask_at_ns, is_refused, lateness } =
             self;
         let answers: Arc<dyn Answers> = load.book.clone();
+        let spin = load.book.spin();
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
         let mut look_at_ns = pacer.now_ns() + LOOK_EVERY_NS;
         while let Some(offset) = schedule.next() {
@@ -345,7 +345,7 @@ impl Sending<'_> {
                 if interrupt::requested() || *is_refused {
                     return offset.saturating_sub(from_ns);
                 }
-                match pacer.spin() {
+                match &spin {
                     Some(spin) => spin.until(pacer, intended, || load.book.open() == 0),
                     None => pacer.sleep_until(intended),
                 }
@@ -362,7 +362,7 @@ impl Sending<'_> {
                 let reply = Reply::new(id, answers.clone());
                 load.cluster.submit(Request::new(command, sent, sent + load.timeout, reply));
             }
-            pacer.spin().into_iter().for_each(Spin::handed_over);
+            spin.iter().for_each(|spin| spin.handed_over());
         }
         to_ns - from_ns
     }

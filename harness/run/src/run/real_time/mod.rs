@@ -14,5 +14,4 @@ pub(crate) mod sweep;
 pub use closed::ClosedStage;
 pub use first_commit::await_first_commit;
 pub use generator::GeneratorPart;
-pub(crate) use probes::suit_gossip;
 pub use stage::{Load, Stage};

@@ -237,8 +237,8 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         let spin = spin.clone().filter(|_| is_low_and_constant(phase));
         let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
         let spun_before = spun_so_far();
-        let record =
-            generators.run_phase(&pacer.spinning(spin.clone()), &load(index as u64), phase, turns)?;
+        book.spin_with(spin.clone());
+        let record = generators.run_phase(&pacer, &load(index as u64), phase, turns)?;
         let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
         let windows = record.intervals.len() + usize::from(record.tail.is_some());
         let machine = watch.as_ref().map(|watch| MachineRecord::of(watch, &pacer, &book, windows));

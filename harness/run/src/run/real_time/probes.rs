@@ -3,9 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{CurvePoint, Knee, Metric};
-use consensus_bench_data::scenario::{KneeSearch, Measure, Phase, PhaseKind, Ramp, Scenario, Target};
+use consensus_bench_data::scenario::{KneeSearch, Phase, PhaseKind, Ramp, Scenario, Target};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, Recorder, drain};
 
@@ -19,33 +18,6 @@ use crate::measure::Steadiness;
 pub(super) const LONGEST_CALM: Duration = Duration::from_secs(10);
 /// Rates that are probed besides those of the searches, as shares of the knee: the curve below it.
 const CURVE_SHARES: [f64; 4] = [0.1, 0.25, 0.5, 0.75];
-
-/// Gossip spreads an update in rounds, so its target is this many milliseconds and not that of a commit.
-const GOSSIP_P99_MS: f64 = 1_000.0;
-/// Its search starts at no more than this rate,
-const GOSSIP_START_PER_S: f64 = 200.0;
-/// and its probes last at least this many seconds, as answers must come within them.
-const GOSSIP_PROBE_S: f64 = 2.0;
-
-/// Gives a search over gossip a target and a load of its kind, unless the plan has a target of its own.
-pub(crate) fn suit_gossip(Plan { scenario, .. }: &mut Plan) {
-    let Measure::Throughput(search) = &mut scenario.measure else { return };
-    if scenario.target != Target::default() {
-        return;
-    }
-    scenario.target.response_p99_ms = GOSSIP_P99_MS;
-    scenario.timeout_ms = scenario.timeout_ms.max(2.0 * GOSSIP_P99_MS);
-    search.start_per_s = search.start_per_s.min(GOSSIP_START_PER_S);
-    let longer = (GOSSIP_PROBE_S / search.probe_s).max(1.0);
-    (search.probe_s, search.confirm_s) =
-        (search.probe_s * longer, search.confirm_s.max(search.probe_s * longer));
-    for phase in &mut scenario.phases {
-        let lower = (GOSSIP_START_PER_S / phase.rate_per_s).min(1.0);
-        phase.rate_per_s *= lower;
-        phase.requests = phase.requests.map(|requests| (requests as f64 * lower).ceil() as u64);
-        phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= lower);
-    }
-}
 
 /// The searches of a row with all their probes. They pass from cluster to cluster.
 pub(super) struct Probes {
