@@ -58,8 +58,8 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
     let terms = [
         ("451 ms [356, 546]", "measured, with its 95 % interval"),
         ("451 ms (356 to 546, n=3)", "the median and the range of three repetitions or seeds"),
-        ("≥ 5.00 s", "the cluster did not recover before the benchmark ended the fault"),
-        ("< 10.0 ms", "no outage that can be distinguished from the gaps between requests"),
+        ("≥ 4.00 s", "the cluster did not recover before the benchmark ended the fault"),
+        ("< 50.0 ms", "no outage that can be distinguished from the gaps between requests"),
         (
             "‡",
             "not published. Every row ran again with the fault's length, the rate, the client's time-out, the duration and \
@@ -117,7 +117,7 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
     rows.first()?;
     Some(vec![
         text(
-            "The longest time without a commit during a fault of 5 s, in virtual time, so the numbers are equal on every \
+            "The longest time without a commit during a fault of 4 s under 200 requests/s, in virtual time, so the numbers are equal on every \
              machine. Most outages are the election time-out, which is a setting. A row with + differs from the row above \
              in one choice of our adapter; the adapters' READMEs list these choices.",
         ),
