@@ -89,7 +89,11 @@ fn a_profile_is_made_found_and_compared() {
     assert!(plain["runtime"]["busy"].as_f64().unwrap() > 0.0);
 
     // Under an open loop, and of a protocol whose work is known: it signs.
-    let profile = |time| place.run(&format!("profile high_load pbft-signed --rate 500 --time {time}"));
+    let profile = |time| {
+        place.run(&format!(
+            "profile high_load pbft-signed --set client_signatures_flag=0 --rate 500 --time {time}"
+        ))
+    };
     // A busy machine gives fewer samples in the same time.
     let output =
         Some(profile("1500ms")).filter(|brief| brief.status.success()).unwrap_or_else(|| profile("15s"));
