@@ -9,7 +9,7 @@ use super::{BETWEEN_RUNS, Bounded, Receipt, ReceiptRow, Tally};
 pub const TIME_MARGIN: f64 = 1.5;
 /// The same for ratios of messages and bytes.
 pub const TRAFFIC_MARGIN: f64 = 1.25;
-/// Machines may differ by this factor in the times of [`PLAUSIBLE`].
+/// Machines may differ by this factor in the median response time and in CPU time per commit.
 pub const MACHINE_MARGIN: f64 = 100.0;
 const PLAUSIBLE: [&str; 2] = ["response_ns_p50", "cpu_ns_per_commit"];
 /// Two runs of so many cycles give opposite answers in all of them by chance at most once in 512 times.
