@@ -243,7 +243,7 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
                 if !numbers.iter().all(|number| number.kind.is_value()) {
                     bounds.push(metric.name.as_str());
                 }
-                // Counts are compared as they were counted, and a range is no 95 % interval.
+                // Counts are compared as they were counted, and a range is not a 95 % interval.
                 let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(row, number)| {
                     let (lower, upper) = number.interval().unzip();
                     Metric { lower, upper, ..row.result.metric(&metric.name).unwrap_or(metric).clone() }

@@ -42,7 +42,7 @@ pub enum NumberKind {
     AtLeast,
     /// The measurement can't distinguish the true value from zero; it is less than this.
     BelowResolution,
-    /// There is no number.
+    /// The value is missing.
     Absent,
 }
 

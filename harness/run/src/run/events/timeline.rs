@@ -28,7 +28,7 @@ pub(super) struct Timeline<'a> {
     in_force: Vec<Given>,
     /// The latest leader that was seen.
     leader: Option<ReplicaId>,
-    /// Whether the lead moves on by itself, so that another leader is no successor.
+    /// Whether the lead moves on by itself, so that a new leader does not indicate a failover.
     leader_rotates: bool,
     /// Since when a fault that is due has found no replica to hit.
     postponed_ns: Option<u64>,
