@@ -88,6 +88,12 @@ fn a_scenario_may_have_a_name_that_no_file_can_have() {
 }
 
 #[test]
+fn a_replica_whose_log_was_read_before_its_last_commands_is_read_again() {
+    let result = run(Conduct::AuditedEarly);
+    assert_eq!((result.outcome, result.safety.lost), (Outcome::Completed, 0));
+}
+
+#[test]
 fn unsafe_clusters_are_found_and_give_no_numbers() {
     for (conduct, expected) in [
         (Conduct::Forgets, "replica 2 did not apply acknowledged command"),

@@ -35,6 +35,8 @@ pub enum Conduct {
     AppliesTwice,
     /// Swaps two neighbouring commands on replica 2, early enough that both are always sent.
     Reorders,
+    /// Like a process that is asked first: replica 0 has applied only the first hundred commands at the first audit.
+    AuditedEarly,
     /// Applies what no client sent.
     Invents,
     /// Panics when it is looked at from the hundredth command on.
@@ -78,6 +80,7 @@ struct ToyCluster {
     turn: Mutex<()>,
     logs: Vec<Mutex<AppliedLog>>,
     held_back: Mutex<Option<protocol_core::Command>>,
+    early_log: Mutex<Option<AppliedLog>>,
 }
 
 #[async_trait]
@@ -101,6 +104,7 @@ impl Protocol for Toy {
                 turn: Mutex::default(),
                 logs: (0..spec.replicas).map(|_| Mutex::default()).collect(),
                 held_back: Mutex::new(None),
+                early_log: Mutex::new(None),
             })),
         }
     }
@@ -143,6 +147,10 @@ impl ToyCluster {
                     }
                     None => self.apply(replica, slot, &request.command),
                 }
+            }
+            (Conduct::AuditedEarly, 0) if slot.0 == 100 => {
+                *self.early_log.lock().unwrap() = Some(self.logs[0].lock().unwrap().clone());
+                self.apply(replica, slot, &request.command);
             }
             (Conduct::Invents, _) if slot.0 == 5 => {
                 let never_sent = protocol_core::CommandId(1 << 20);
@@ -202,9 +210,10 @@ impl Cluster for ToyCluster {
     }
 
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
+        let mut early = self.early_log.lock().unwrap().take();
         ReplicaId::all(self.logs.len())
             .zip(&self.logs)
-            .map(|(id, log)| (id, log.lock().unwrap().clone()))
+            .map(|(id, log)| (id, early.take().unwrap_or_else(|| log.lock().unwrap().clone())))
             .collect()
     }
 

@@ -134,10 +134,13 @@ impl Stage {
                 self.call("safety check", limit, async move { (cluster.observe(), cluster.audit()) })?;
             observation.resubmissions += sent_again;
             let safety = check(&logs, &observation, &claims);
-            // Reads and unanswered commands count as deliveries, so replicas can be level in the middle of a replay.
-            let most = logs.iter().map(|(_, log)| log.delivered()).max().unwrap_or(0);
-            if may_go_on && safety.lost > 0 && (deliveries..claims.submitted).contains(&most) {
-                deliveries = most + 1;
+            // Replicas can look level while they still apply commands: reads and unanswered commands count as deliveries, and
+            // processes report theirs late. So wait for the longest log, or for one delivery more where all are equally long.
+            let lengths = || logs.iter().map(|(_, log)| log.delivered());
+            let next = lengths().max().max(lengths().min().map(|least| least + 1)).unwrap_or(0);
+            let possible = claims.submitted.saturating_add(observation.resubmissions);
+            if may_go_on && safety.lost > 0 && deliveries < next && next <= possible {
+                deliveries = next;
                 continue;
             }
             // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
