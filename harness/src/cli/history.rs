@@ -197,7 +197,7 @@ fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
         Format::Json => say!("{}", serde_json::to_string_pretty(&entries)?),
         Format::Text if entries.is_empty() => say!("{}", no_match(&history)?),
         Format::Text => {
-            say!("{}", text::list(&entries, now_unix_ms()));
+            say!("{}", text::list(&history, &entries, now_unix_ms()));
             if has_more {
                 say!("There are older entries: `--limit N` shows more than {shown}");
             }
@@ -231,7 +231,7 @@ fn query(metric: &str, filter: &Filter, format: Format) -> Result<(), Failure> {
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&points)?),
         Format::Text if points.is_empty() => say!("{}", no_match(&history)?),
-        Format::Text => say!("{}", text::points(&points)),
+        Format::Text => say!("{}", text::points(&history, &points)),
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! The history as terminal tables.
 
-use consensus_bench_history::{Entry, Point, Summary, TrialEntry, timestamp};
+use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_history::{Entry, History, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{Table, scenario_table};
+use consensus_bench_table::{Table, legend, scenario_table};
 
 /// Milliseconds of a minute.
 const MINUTE: i64 = 60_000;
@@ -12,22 +13,38 @@ const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;
 
 /// Entries as a table, as they come.
-pub(super) fn list(entries: &[Summary], now_ms: i64) -> String {
+pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> String {
     let heads = ["id", "when", "namespace", "key", "outcome", "commits/s", "p99", "kept"];
     let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
+    let mut numbers = Vec::new();
     for entry in entries {
+        let result = result_of(history, entry);
+        // Where the numbers of an entry are withheld, its summary has none.
+        let mut shown = |name, stored: Option<f64>| {
+            let Some(number) = stored.and_then(|_| result.as_ref()?.number(name)) else {
+                return NOTHING.into();
+            };
+            let text = number.value_text();
+            numbers.extend(number.doubt().map(|_| number.clone()));
+            text
+        };
         table.add_row([
             entry.id.to_string(),
             when(entry),
             entry.namespace.clone(),
             marked_key(entry),
             entry.outcome.clone(),
-            entry.throughput_per_s.map_or_else(|| NOTHING.into(), quantity::count),
-            entry.response_ns_p99.map_or_else(|| NOTHING.into(), |value| quantity::in_unit(value, "ns")),
+            shown("throughput_per_s", entry.throughput_per_s),
+            shown("response_ns_p99", entry.response_ns_p99),
             kept(entry, now_ms),
         ]);
     }
-    table.terminal() + &notes(entries)
+    table.terminal() + &notes(entries, &numbers)
+}
+
+/// What says of which kind the numbers of an entry are; none where a later version wrote it.
+fn result_of(history: &History, entry: &Summary) -> Option<ScenarioResult> {
+    history.get(entry.id).ok().map(|entry| entry.result)
 }
 
 /// What was tried, as it comes.
@@ -57,22 +74,25 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
 }
 
 /// A metric over time, as the points come.
-pub(super) fn points(points: &[Point]) -> String {
+pub(super) fn points(history: &History, points: &[Point]) -> String {
     let name = points.first().map_or("", |point| point.metric.as_str());
     let mut table =
         Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
-    for point in points {
-        let entry = &point.summary;
+    let mut numbers = Vec::new();
+    for entry in points.iter().map(|point| &point.summary) {
+        let number =
+            result_of(history, entry).and_then(|result| Some(result.number_of(result.metric(name)?)));
         table.add_row([
             entry.id.to_string(),
             when(entry),
             marked_key(entry),
-            quantity::of_metric(base(name), point.value, &point.unit),
-            interval(name, point.lower, point.upper, &point.unit),
+            number.as_ref().map_or(NOTHING.into(), Number::value_text),
+            number.as_ref().and_then(Number::bounds_text).unwrap_or(NOTHING.into()),
             entry.run_id.clone(),
         ]);
+        numbers.extend(number);
     }
-    table.terminal() + &notes(points.iter().map(|point| &point.summary))
+    table.terminal() + &notes(points.iter().map(|point| &point.summary), &numbers)
 }
 
 /// An entry: where it is from, its table, and all its metrics.
@@ -126,7 +146,7 @@ fn marked_key(entry: &Summary) -> String {
 }
 
 /// What the marks mean, if there are any.
-fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>) -> String {
+fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number]) -> String {
     let (mut disturbed, mut interrupted) = ("", "");
     for entry in entries {
         if entry.disturbed {
@@ -136,7 +156,8 @@ fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>) -> String {
             interrupted = "\n~ interrupted: the numbers cover the part that ran";
         }
     }
-    format!("{disturbed}{interrupted}")
+    let signs = String::from_iter(legend(numbers).iter().map(|line| format!("\n{line}")));
+    format!("{signs}{disturbed}{interrupted}")
 }
 
 /// How long an entry is kept yet; cut, so that what is promised holds.
@@ -153,14 +174,6 @@ fn kept(entry: &Summary, now_ms: i64) -> String {
     }
 }
 
-fn interval(name: &str, lower: Option<f64>, upper: Option<f64>, unit: &str) -> String {
-    let shown = |value| quantity::of_metric(base(name), value, unit);
-    match lower.zip(upper) {
-        Some((lower, upper)) => format!("{} to {}", shown(lower), shown(upper)),
-        None => NOTHING.into(),
-    }
-}
-
 /// The name without the fault it belongs to.
 pub(super) fn base(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
@@ -172,7 +185,7 @@ mod tests {
 
     use consensus_bench_data::files;
     use consensus_bench_data::results::{Outcome, RunResults};
-    use consensus_bench_history::{EntryId, ExportFormat, Filter, History, Retention};
+    use consensus_bench_history::{EntryId, ExportFormat, Filter, Retention};
 
     use super::*;
 
@@ -217,8 +230,8 @@ mod tests {
     #[test]
     fn every_kind_of_entry_is_listed() {
         let folder = tempfile::tempdir().unwrap();
-        let entries = history(&folder).list(&Filter::default()).unwrap();
-        let shown = list(&entries, RECORDED + 5 * MINUTE);
+        let history = history(&folder);
+        let shown = list(&history, &history.list(&Filter::default()).unwrap(), RECORDED + 5 * MINUTE);
         assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
         insta::assert_snapshot!(shown);
     }
@@ -226,8 +239,10 @@ mod tests {
     #[test]
     fn a_metric_stands_with_its_interval_and_its_run() {
         let folder = tempfile::tempdir().unwrap();
+        let history = history(&folder);
         insta::assert_snapshot!(points(
-            &history(&folder).query("response_ns_p99", &Filter::default()).unwrap()
+            &history,
+            &history.query("response_ns_p99", &Filter::default()).unwrap()
         ));
     }
 
