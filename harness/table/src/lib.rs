@@ -239,7 +239,7 @@ fn row(result: &ScenarioResult) -> Vec<String> {
     if result.outcome == Outcome::Interrupted {
         name += " ~";
     }
-    if result.queueing_share().is_some() {
+    if result.queueing().is_some() {
         name += &format!(" {QUEUEING_MARK}");
     }
     let word = match no_numbers(result) {

@@ -35,9 +35,7 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
 
 /// What has to be said of the response times of these rows: which are mostly queueing, and what the floor is.
 pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
-    let queueing = rows
-        .iter()
-        .filter_map(|row| Some(format!("{} ({:.0} %)", row.protocol, 100.0 * row.queueing_share()?)));
+    let queueing = rows.iter().filter_map(|row| Some(format!("{} ({})", row.protocol, row.queueing()?)));
     let queueing = Vec::from_iter(queueing).join(", ");
     let mut notes = Vec::new();
     if !queueing.is_empty() {

@@ -15,12 +15,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{Class, KneeLimit, Knob, Metric, OF, OUTSIDE_STALLS, ScenarioResult};
 use crate::scenario::Measure;
+use crate::scenario::legacy::placement_of;
 use crate::scenario::plan::{Clock, EventLoad};
 
 /// A percentile above the median needs this many samples beyond it.
 pub const FEWEST_BEYOND: f64 = 15.0;
 /// An open loop with this success ratio committed all that it was offered.
 const ALL_OFFERED: f64 = 0.99;
+/// At this utilisation a single queue with random arrivals and equal work (M/D/1) holds a request twice as long as its work takes.
+const SATURATED: f64 = 0.8;
 /// Metrics whose bounds are two observations with the true value between them.
 const BRACKETED: [&str; 5] =
     ["breaking_point_per_s", "recovery_ns", "host_round_trip_ns", "host_bandwidth_per_s", "host_flush_ns"];
@@ -290,14 +293,38 @@ impl ScenarioResult {
         sent > 0 && success >= ALL_OFFERED && succeeded as f64 >= ALL_OFFERED * sent as f64
     }
 
+    /// Why its response times are mostly those of a queue, and so follow the offered rate; none when they are not.
+    pub fn queueing(&self) -> Option<String> {
+        let waiting = || Some(format!("{:.0} % waiting", 100.0 * self.waiting_share()?));
+        waiting().or_else(|| Some(format!("{:.0} % busy", 100.0 * self.saturation()?)))
+    }
+
     /// The share of the median response time that requests waited before the protocol took them up, where that is most of
-    /// it and they waited behind other requests. Such a response time follows the offered rate.
-    pub fn queueing_share(&self) -> Option<f64> {
-        let value = |name: &str| Some(self.metric(name)?.value);
-        let response = value("response_ns_p50")?;
-        let waiting = (response - value("service_ns_p50")?).max(0.0) + value("submission_ns_p50")?;
-        // Little's law.
-        let requests_waiting = value("throughput_per_s")? * waiting / 1e9;
-        Some((waiting / response).min(1.0)).filter(|share| *share > 0.5 && requests_waiting >= 1.0)
+    /// it and they waited behind other requests.
+    fn waiting_share(&self) -> Option<f64> {
+        let response = self.value_of("response_ns_p50")?;
+        let before_service = (response - self.value_of("service_ns_p50")?).max(0.0);
+        let waiting = before_service + self.value_of("submission_ns_p50")?;
+        let share = (waiting / response).min(1.0);
+        (share > 0.5 && self.requests_during(waiting)? >= 1.0).then_some(share)
+    }
+
+    /// The share of its time that the one thread of all replicas was busy, where requests then queue inside the protocol.
+    fn saturation(&self) -> Option<f64> {
+        // The messages of servers are not counted.
+        let is_library = self.metric("messages_per_commit").is_some();
+        let shares_a_thread = is_library && placement_of(&self.protocol).place.is_none();
+        let busy = self.requests_during(self.value_of("cpu_ns_per_commit")?)?.min(1.0);
+        let in_protocol = self.requests_during(self.value_of("response_ns_p50")?)?;
+        (shares_a_thread && busy >= SATURATED && in_protocol >= 1.0).then_some(busy)
+    }
+
+    /// How many requests are on average in a stage that takes each of them this long, by Little's law.
+    fn requests_during(&self, stage_ns: f64) -> Option<f64> {
+        Some(self.value_of("throughput_per_s")? * stage_ns / 1e9)
+    }
+
+    fn value_of(&self, name: &str) -> Option<f64> {
+        Some(self.metric(name)?.value)
     }
 }

@@ -75,7 +75,7 @@ fn table(rows: &Rows) -> String {
             Some(_) => result.protocol.clone(),
             None => result.row_name(),
         };
-        let queueing = result.queueing_share().map_or(String::new(), |_| format!(" {QUEUEING_MARK}"));
+        let queueing = result.queueing().map_or(String::new(), |_| format!(" {QUEUEING_MARK}"));
         let mut cells = vec![format!("{name}{marks}{queueing}")];
         for (_, show) in &columns {
             let Shown(text, number) = show(result).unwrap_or_else(|| NOTHING.to_string().into());

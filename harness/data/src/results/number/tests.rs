@@ -124,9 +124,27 @@ fn waiting_is_queueing_only_behind_other_requests() {
             ("submission_ns_p50", submission),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
-        ScenarioResult { metrics, ..row() }.queueing_share()
+        ScenarioResult { metrics, ..row() }.queueing()
     };
-    assert_eq!(share(1_000.0, 8e6, 6e6), Some(0.75));
+    assert_eq!(share(1_000.0, 8e6, 6e6).unwrap(), "75 % waiting");
     assert_eq!(share(1_000.0, 8e6, 2e6), None);
     assert_eq!(share(1_000.0, 60e3, 45e3), None, "waking a thread is not a queue");
+}
+
+#[test]
+fn a_busy_thread_queues_requests_inside_the_protocol() {
+    let queueing = |protocol: &str, cpu_ns, counted: &str| {
+        let values = [
+            ("throughput_per_s", 1e3),
+            ("response_ns_p50", 28e6),
+            ("cpu_ns_per_commit", cpu_ns),
+            (counted, 9.0),
+        ];
+        let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
+        ScenarioResult { protocol: protocol.into(), metrics, ..row() }.queueing()
+    };
+    assert_eq!(queueing("pbft", 870e3, "messages_per_commit").unwrap(), "87 % busy");
+    assert_eq!(queueing("pbft", 500e3, "messages_per_commit"), None);
+    assert_eq!(queueing("pbft@processes", 870e3, "messages_per_commit"), None);
+    assert_eq!(queueing("etcd", 870e3, "bytes_per_commit"), None);
 }

@@ -138,7 +138,7 @@ impl<'a> Boards<'a> {
                 Some((_, group)) => group.rows.push(row),
                 None => {
                     let again = groups.iter().any(|(other, _)| other.promise == result.promise);
-                    let plan = if again { ", under another plan" } else { "" };
+                    let plan = if again { ", with other work" } else { "" };
                     let title = format!("{}{plan}", guarantee_in_words(&result.promise));
                     groups.push((result, Group { title, verdict: String::new(), rows: vec![row] }));
                 }

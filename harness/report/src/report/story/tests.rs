@@ -248,7 +248,7 @@ fn protocols_that_promise_the_same_under_two_plans_are_two_groups() {
             (group.title.as_str(), group.rows.len(), group.rows.iter().all(|row| row.place.is_some()))
         })
         .collect();
-    assert_eq!(groups, [("the same", 2, true), ("the same, under another plan", 2, true)]);
+    assert_eq!(groups, [("the same", 2, true), ("the same, with other work", 2, true)]);
 }
 
 #[test]
