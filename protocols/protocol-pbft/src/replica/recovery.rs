@@ -62,6 +62,8 @@ impl PbftReplica {
                         slot.contents.push(content);
                     }
                 }
+                // Records of the round in which the log was rewritten follow the newer checkpoint that it begins with.
+                Record::Stable(certificate, _) if certificate.seq <= self.log.low() => {}
                 Record::Stable(certificate, snapshot) => {
                     if !self.load(&snapshot) {
                         let fault = "the log's last stable checkpoint holds no state of the application";
@@ -127,5 +129,35 @@ impl PbftReplica {
         self.durability.bytes = 0;
         self.durability.rewritten();
         out.checkpoint(records);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use protocol_core::{Application, Boot, ReplicaId, SimulationSpec};
+
+    use super::*;
+    use crate::authenticator::Digest;
+    use crate::certificates::Certificate;
+    use crate::{Pbft, SignatureScheme};
+
+    #[test]
+    fn an_older_checkpoint_behind_a_rewritten_log_is_ignored() {
+        let spec = SimulationSpec::uniform(4, Duration::from_millis(1), 1);
+        let setup = Pbft::MAC.simulated_setup(&spec, SignatureScheme::Ideal).unwrap();
+        let stable = |seq| {
+            let (_, snapshot) = Application::default().snapshot();
+            Record::Stable(
+                Arc::new(Certificate { seq, state: Digest::of(&snapshot), votes: Vec::new() }),
+                snapshot,
+            )
+        };
+        let records = vec![stable(23), stable(22)];
+        let boot = Boot { id: ReplicaId(0), replicas: 4, application: Application::default(), records };
+        let replica = PbftReplica::new(boot, &setup).unwrap();
+        assert_eq!((replica.executed, replica.log.low()), (23, 23));
     }
 }
