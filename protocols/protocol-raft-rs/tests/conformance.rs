@@ -3,7 +3,7 @@
 use protocol_conformance::conformance::recovery;
 use protocol_raft_rs::RaftRs;
 
-protocol_conformance::crash_tolerant_log!(RaftRs);
+protocol_conformance::crash_tolerant_log!(RaftRs, leader_steps_down);
 
 #[tokio::test]
 async fn a_follower_beyond_the_kept_log_gets_a_snapshot() {

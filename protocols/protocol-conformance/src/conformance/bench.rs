@@ -124,7 +124,7 @@ impl Bench {
 
     /// Waits until each of these commands was answered, and returns how, with the time that it took.
     pub async fn outcomes(&self, ids: std::ops::Range<u64>) -> Vec<(Duration, Outcome)> {
-        self.until("all answered", |_| {
+        self.until("an answer to every command", |_| {
             let outcomes = self.answered.outcomes.lock().unwrap();
             ids.clone().all(|id| outcomes.contains_key(&CommandId(id)))
         })
@@ -164,7 +164,12 @@ impl Bench {
             delivered = now;
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
-        panic!("never {what}: {}", brief(&self.cluster.observe()));
+        panic!("expected {what}, but that did not happen: {}", brief(&self.cluster.observe()));
+    }
+
+    /// Waits for longer than any election takes.
+    pub async fn outlast_elections(&self) {
+        tokio::time::sleep(2 * self.spec.timing.election_max).await;
     }
 
     /// Gives a fault that has to apply.
@@ -177,7 +182,8 @@ impl Bench {
         if self.leaderless {
             return ReplicaId(0);
         }
-        self.until("a leader", |seen| seen.leader.is_some()).await;
+        self.until("a replica to report that it leads, by `Effects::new_view`", |seen| seen.leader.is_some())
+            .await;
         self.cluster.observe().leader.unwrap()
     }
 
@@ -186,7 +192,10 @@ impl Bench {
         if self.leaderless {
             return ReplicaId(old.0 ^ 1);
         }
-        self.until("another leader", |seen| seen.leader.is_some_and(|leader| leader != old)).await;
+        self.until("another replica to take over from the leader", |seen| {
+            seen.leader.is_some_and(|leader| leader != old)
+        })
+        .await;
         self.cluster.observe().leader.unwrap()
     }
 
@@ -205,7 +214,10 @@ impl Bench {
     /// Waits until this many live replicas applied the same, and, where logs show it, that is everything
     /// that was acknowledged; checks that it is nothing that was not submitted, and each command once.
     pub async fn agree(&self, live: usize) {
-        self.until("all the same", |_| self.all_same(live)).await;
+        self.until("all running replicas to apply the same commands, and all that were acknowledged", |_| {
+            self.all_same(live)
+        })
+        .await;
         let resubmissions = self.earlier_resubmissions + self.cluster.observe().resubmissions;
         let most_duplicates = if self.deduplicates { 0 } else { resubmissions };
         let submitted: IdSet = (0..self.sent.lock().unwrap().len() as u64).map(CommandId).collect();

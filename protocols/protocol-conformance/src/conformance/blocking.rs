@@ -22,6 +22,7 @@ blocking! {
     flushes::{every_command_is_flushed_before_its_answer}
     partitions::{
         a_leader_that_is_cut_off_is_replaced_and_rejoins, a_leader_that_no_one_hears_is_replaced,
+        a_leader_that_is_cut_off_gives_commands_back, a_leader_that_hears_no_one_loses_nothing,
         an_idle_leader_that_hears_no_one_gives_way, only_the_hub_can_lead
     }
     phases::{

@@ -107,7 +107,11 @@ pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn P
         bench.commit(1).await;
         // A replica may stop later than others answer.
         let stopped = |seen: &Observation| !seen.replicas[follower.index()].live;
-        bench.until("back or stopped", |seen| stopped(seen) || bench.all_same(size(protocol))).await;
+        bench
+            .until("the replica to catch up or to stop", |seen| {
+                stopped(seen) || bench.all_same(size(protocol))
+            })
+            .await;
         if stopped(&bench.cluster.observe()) {
             bench.inject(Fault::Restart(follower)).await;
         }

@@ -68,7 +68,8 @@ fn tell(running: &Running, panic: &PanicHookInfo) -> String {
     let place =
         panic.location().map(|place| format!(", {}:{}", place.file(), place.line())).unwrap_or_default();
     let Running { protocol, check, cluster } = running;
-    format!("\n{protocol}: {shown}{cut}\n({check}{cluster}{place})\nTo repeat it: cargo test {check}\n")
+    let flag = if cfg!(debug_assertions) { "" } else { "--release " };
+    format!("\n{protocol}: {shown}{cut}\n({check}{cluster}{place})\nTo repeat it: cargo test {flag}{check}\n")
 }
 
 /// A protocol whose launches are noted. Every method of [`Protocol`] that others call is passed on.

@@ -55,7 +55,7 @@ pub async fn requests_that_became_late_at_a_paused_replica_end(protocol: &dyn Pr
     let patience = Duration::from_millis(20);
     let (late, deadline) = (bench.submit_for(50, patience), Instant::now() + patience);
     bench.another_leader(leader).await;
-    bench.until("the deadline", |_| Instant::now() > deadline).await;
+    bench.until("the deadline to pass", |_| Instant::now() > deadline).await;
     bench.inject(Fault::Resume(leader)).await;
     bench.outcomes(late).await;
     bench.agree(size(protocol)).await;
@@ -131,11 +131,9 @@ pub async fn without_a_majority_nothing_is_acknowledged(protocol: &dyn Protocol)
         for id in ReplicaId::all(size(protocol)).filter(|&id| id != survivor) {
             bench.inject(Fault::Crash(id)).await;
         }
-        let (acknowledged, resubmissions) =
-            (bench.acknowledged().len(), bench.cluster.observe().resubmissions);
+        let acknowledged = bench.acknowledged().len();
         let waiting = bench.submit(20);
-        // Each was refused many times, also by a leader that knows that it lost its followers.
-        bench.until("refusals", |seen| seen.resubmissions >= resubmissions + 400).await;
+        bench.outlast_elections().await;
         assert_eq!(bench.acknowledged().len(), acknowledged, "one replica of three acknowledged");
         for id in ReplicaId::all(size(protocol)).filter(|&id| id != survivor) {
             bench.inject(Fault::Restart(id)).await;

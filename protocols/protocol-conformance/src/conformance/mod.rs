@@ -8,8 +8,7 @@
 //! | [`registers`] | reads and writes of registers, without an order |
 //!
 //! Sizes of clusters, faults that are borne, tunables and floors come from the protocol's descriptor. What it rules
-//! out is not tried, nor what takes virtual time of a protocol without it, and a line on standard error says so
-//! (`cargo test -- --nocapture` shows it).
+//! out is not tried, nor what takes virtual time of a protocol without it, and a line on standard error says so.
 //! Protocols that spread updates have a suite of their own, `dissemination.rs`.
 #![allow(
     dead_code,
@@ -48,6 +47,7 @@ pub mod tolerance;
 pub mod tunables;
 pub mod virtual_time;
 
+use std::io::Write;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
@@ -139,9 +139,10 @@ pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
     }
 }
 
-/// Says what was not tried, and why.
+/// Says what was not tried, and why. `eprintln!` would be hidden, because the test passes.
 pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
-    eprintln!("{}: not tried: {what}: {why}", protocol.descriptor().name);
+    let line = format!("{}: not tried: {what}: {why}\n", protocol.descriptor().name);
+    std::io::stderr().write_all(line.as_bytes()).ok();
 }
 
 /// Runs a check in real time, so that callers of the macros need no runtime of its own.
@@ -206,6 +207,24 @@ macro_rules! log {
         $protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr,
         busy_leader_gives_way: $gives_way:expr
     ) => {
+        $crate::conformance::log!($protocol, quiet_settings: $quiet, values_tried: $tried);
+        $crate::conformance::tests! {
+            $protocol;
+            real { partitions::{a_leader_that_is_cut_off_gives_commands_back} }
+            virtually {}
+        }
+
+        #[test]
+        fn a_busy_leader_that_hears_no_one() {
+            let check = "a_busy_leader_that_hears_no_one";
+            if $crate::conformance::is_tried(&$protocol, "partitions", check) {
+                $crate::conformance::failure::run(&$protocol, check, |protocol| {
+                    $crate::conformance::blocking::a_busy_leader_that_hears_no_one(protocol, $gives_way);
+                });
+            }
+        }
+    };
+    ($protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr) => {
         $crate::conformance::tests! {
             $protocol;
             real {
@@ -264,32 +283,42 @@ macro_rules! log {
                 });
             }
         }
-
-        #[test]
-        fn a_busy_leader_that_hears_no_one() {
-            let check = "a_busy_leader_that_hears_no_one";
-            if $crate::conformance::is_tried(&$protocol, "partitions", check) {
-                $crate::conformance::failure::run(&$protocol, check, |protocol| {
-                    $crate::conformance::blocking::a_busy_leader_that_hears_no_one(protocol, $gives_way);
-                });
-            }
-        }
     };
 }
 pub use log;
 
 /// The suite of a protocol that agrees on one order of all commands while replicas crash.
 ///
+/// With only the protocol, it demands what the descriptor promises. `leader_steps_down` adds the checks of a library whose
+/// leader gives way when it hears no majority (Raft's CheckQuorum and PreVote), and so does `busy_leader_gives_way`, where
+/// `false` is of a library whose leader stays while it has entries to send.
+///
 /// `quiet_settings` lists tunables that show in no run of [`tunables::every_setting_takes_effect`], and
-/// `values_tried` says with which values it looks, beside the ends of their ranges and the size of the cluster;
-/// `busy_leader_gives_way: false` is of a library whose leader stays while it can send, though it hears no one.
+/// `values_tried` says with which values it looks, beside the ends of their ranges and the size of the cluster.
 #[macro_export]
 macro_rules! crash_tolerant_log {
     ($protocol:expr) => {
         $crate::conformance::crash_tolerant_log!(
+            $protocol, quiet_settings: [], values_tried: $crate::conformance::tunables::TRIED
+        );
+    };
+    ($protocol:expr, leader_steps_down) => {
+        $crate::conformance::crash_tolerant_log!(
             $protocol, quiet_settings: [], values_tried: $crate::conformance::tunables::TRIED,
             busy_leader_gives_way: true
         );
+    };
+    ($protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr) => {
+        $crate::conformance::log!($protocol, quiet_settings: $quiet, values_tried: $tried);
+        $crate::conformance::tests! {
+            $protocol;
+            real {
+                partitions::{a_leader_that_hears_no_one_loses_nothing}
+            }
+            virtually {
+                disks::{what_was_acknowledged_outlasts_a_failed_flush}
+            }
+        }
     };
     (
         $protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr,

@@ -6,6 +6,15 @@ use super::bench::Bench;
 use super::{keeps_its_leader, size, spec};
 
 pub async fn a_leader_that_is_cut_off_is_replaced_and_rejoins(protocol: &dyn Protocol) {
+    cut_off_the_leader(protocol, false).await;
+}
+
+/// Commands that reach a leader without a majority are committed by the next one, while the partition lasts.
+pub async fn a_leader_that_is_cut_off_gives_commands_back(protocol: &dyn Protocol) {
+    cut_off_the_leader(protocol, true).await;
+}
+
+async fn cut_off_the_leader(protocol: &dyn Protocol, steps_down: bool) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
     let leader = bench.leader().await;
@@ -16,8 +25,12 @@ pub async fn a_leader_that_is_cut_off_is_replaced_and_rejoins(protocol: &dyn Pro
         bench.inject(Fault::Cut { from: leader, to: peer }).await;
         bench.inject(Fault::Cut { from: peer, to: leader }).await;
     }
-    // These reach the old leader, which can't commit them and gives them back.
-    bench.commit(200).await;
+    if steps_down {
+        // These reach the old leader, which can't commit them and gives them back.
+        bench.commit(200).await;
+    } else {
+        bench.progress("commits without the old leader", 200).await;
+    }
     assert!(!keeps_its_leader(protocol) || bench.leader().await != leader);
     assert_eq!(delivered(), before, "the old leader is alone");
     heal_and_agree(bench, size(protocol)).await;
@@ -58,8 +71,22 @@ pub async fn a_busy_leader_that_hears_no_one(protocol: &dyn Protocol, gives_way:
     } else {
         let before = bench.cluster.observe().resubmissions;
         bench.submit(50);
-        bench.until("refusals", |seen| seen.resubmissions >= before + 500).await;
+        bench
+            .until("a leader without a majority to refuse commands", |seen| {
+                seen.resubmissions >= before + 500
+            })
+            .await;
     }
+    heal_and_agree(bench, size(protocol)).await;
+}
+
+/// Whether or not it is replaced meanwhile, every command is answered once it hears the others again.
+pub async fn a_leader_that_hears_no_one_loses_nothing(protocol: &dyn Protocol) {
+    let bench = Bench::launch(protocol, spec(protocol)).await;
+    bench.commit(100).await;
+    deafen_the_leader(&bench, size(protocol)).await;
+    bench.submit(50);
+    bench.outlast_elections().await;
     heal_and_agree(bench, size(protocol)).await;
 }
 
