@@ -20,7 +20,11 @@ impl Wire for Packet {
         match self { Packet::Accept(_, command) => 8 + command.encoded_len(), Packet::Accepted(_) => 8 }
     }
 }
-impl Message for Packet {}
+impl Message for Packet {
+    fn variant(&self) -> Option<&'static str> {
+        Some(match self { Packet::Accept(..) => "Accept", Packet::Accepted(_) => "Accepted" })
+    }
+}
 
 const PRIMARY: ReplicaId = ReplicaId(0);
 

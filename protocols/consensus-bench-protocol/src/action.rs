@@ -18,6 +18,9 @@ pub enum Action {
     Disk(ReplicaId, DiskFault),
     /// A replica's clock jumps ahead, and its timers run out sooner by as much. In virtual time only.
     JumpClock(ReplicaId, Duration),
+    /// All messages that are on their way to or from a replica are lost. In virtual time only. Connections lose nothing
+    /// while they last, so the replica has to crash or be cut off at the same moment.
+    LoseMessages(ReplicaId),
 }
 
 /// Why an action was not taken.
@@ -41,7 +44,7 @@ impl Action {
         match self {
             Action::Fault(fault) => Ok(cluster.inject(fault).await?),
             Action::Disk(id, fault) => Ok(cluster.break_disk(id, fault).await?),
-            Action::JumpClock(..) => Err(ActionError::Unsupported),
+            Action::JumpClock(..) | Action::LoseMessages(_) => Err(ActionError::Unsupported),
         }
     }
 }

@@ -21,6 +21,11 @@ pub trait Content: Sized + Send + Sync + 'static {
     fn kind(&self) -> MessageKind {
         MessageKind::Protocol
     }
+
+    /// What the library calls this message; see [`Message::variant`].
+    fn variant(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 /// A [`Message`] kept with its encoding, which is made once: for its size, for all who receive it, and for all to whom
@@ -108,6 +113,10 @@ impl<T: Content> Wire for Encoded<T> {
 impl<T: Content> Message for Encoded<T> {
     fn kind(&self) -> MessageKind {
         self.content.kind()
+    }
+
+    fn variant(&self) -> Option<&'static str> {
+        self.content.variant()
     }
 }
 

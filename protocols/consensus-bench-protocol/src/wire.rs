@@ -23,6 +23,12 @@ pub trait Message: Wire + Clone {
     fn kind(&self) -> MessageKind {
         MessageKind::Protocol
     }
+
+    /// What the library calls this message, such as `AppendEntriesReply`. Virtual time counts each variant, so that the gate
+    /// can name the message that a change sends more often.
+    fn variant(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 /// What a message is for. Heartbeats are counted apart, because they cost per second and not per

@@ -129,6 +129,21 @@ impl protocol_core::Message for OmniMessage {
             },
         }
     }
+
+    fn variant(&self) -> Option<&'static str> {
+        let Message::SequencePaxos(PaxosMessage { msg, .. }) = &self.0 else { return None };
+        Some(match msg {
+            PaxosMsg::PrepareReq(_) => "PrepareReq",
+            PaxosMsg::Prepare(_) => "Prepare",
+            PaxosMsg::Promise(_) => "Promise",
+            PaxosMsg::AcceptSync(_) => "AcceptSync",
+            PaxosMsg::AcceptDecide(_) => "AcceptDecide",
+            PaxosMsg::Accepted(_) => "Accepted",
+            PaxosMsg::NotAccepted(_) => "NotAccepted",
+            PaxosMsg::Decide(_) => "Decide",
+            _ => return None,
+        })
+    }
 }
 
 /// One change of a replica's log. Each says what holds after it, so a change made twice is made once.

@@ -197,6 +197,16 @@ impl<E: Environment> Message for Rpc<E> {
             _ => MessageKind::Protocol,
         }
     }
+
+    fn variant(&self) -> Option<&'static str> {
+        Some(match self {
+            Rpc::Append { .. } | Rpc::Ask { question: Question::Append(_), .. } => "AppendEntriesRequest",
+            Rpc::Appended { .. } | Rpc::Answer { answer: Answer::Append(_), .. } => "AppendEntriesResponse",
+            Rpc::Ask { question: Question::Vote(_) | Question::PreVote(_), .. } => "VoteRequest",
+            Rpc::Answer { answer: Answer::Vote(_), .. } => "VoteResponse",
+            _ => return None,
+        })
+    }
 }
 
 impl<E: Environment> Wire for Rpc<E> {

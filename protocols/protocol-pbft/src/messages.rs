@@ -178,6 +178,18 @@ impl Message for PbftMessage {
             _ => MessageKind::Protocol,
         }
     }
+
+    fn variant(&self) -> Option<&'static str> {
+        Some(match self.body {
+            Body::PrePrepare { .. } => "PrePrepare",
+            Body::Prepare(_) => "Prepare",
+            Body::Commit(_) => "Commit",
+            Body::Checkpoint(_) => "Checkpoint",
+            Body::ViewChange(_) => "ViewChange",
+            Body::NewView(_) => "NewView",
+            _ => return None,
+        })
+    }
 }
 
 /// Who leads a view (§4.1 of the paper: p = v mod |R|).

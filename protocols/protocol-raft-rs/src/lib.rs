@@ -33,7 +33,8 @@ const MAX_INFLIGHT: Tunable = Tunable::logarithmic("max_inflight_messages", (1.0
 const SKIP_BCAST_COMMIT: Tunable = Tunable::flag("skip_bcast_commit_flag", false)
     .about("1: followers learn of a commit with the next append, not by a separate message");
 const BATCH_APPEND: Tunable = Tunable::flag("batch_append_flag", false)
-    .about("1: append messages to a follower that wait to be sent are merged");
+    .about("1: append messages to a follower that wait to be sent are merged")
+    .trades("safety: the library may merge entries that do not belong together, and panic");
 
 /// The library counts time-outs in ticks, and wants one of more than a heartbeat's.
 const ELECTION_TICKS: Constraint = Constraint {

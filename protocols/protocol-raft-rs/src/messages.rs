@@ -34,6 +34,20 @@ impl protocol_core::Message for RaftMessage {
             _ => MessageKind::Protocol,
         }
     }
+
+    fn variant(&self) -> Option<&'static str> {
+        Some(match self.0.get_msg_type() {
+            MessageType::MsgAppend => "MsgAppend",
+            MessageType::MsgAppendResponse => "MsgAppendResponse",
+            MessageType::MsgHeartbeat => "MsgHeartbeat",
+            MessageType::MsgHeartbeatResponse => "MsgHeartbeatResponse",
+            MessageType::MsgRequestPreVote => "MsgRequestPreVote",
+            MessageType::MsgRequestPreVoteResponse => "MsgRequestPreVoteResponse",
+            MessageType::MsgRequestVote => "MsgRequestVote",
+            MessageType::MsgRequestVoteResponse => "MsgRequestVoteResponse",
+            _ => return None,
+        })
+    }
 }
 
 /// What a node writes to its log.

@@ -61,7 +61,15 @@ pub enum RegisterMessage {
     },
 }
 
-impl Message for RegisterMessage {}
+impl Message for RegisterMessage {
+    fn variant(&self) -> Option<&'static str> {
+        Some(match self {
+            RegisterMessage::Ask { .. } => "Ask",
+            RegisterMessage::Answer { .. } => "Answer",
+            RegisterMessage::Repair { .. } => "Repair",
+        })
+    }
+}
 
 impl Wire for RegisterMessage {
     fn encode(&self, buffer: &mut Vec<u8>) {

@@ -186,6 +186,17 @@ impl Message for TendermintMessage {
             _ => MessageKind::Protocol,
         }
     }
+
+    fn variant(&self) -> Option<&'static str> {
+        Some(match self {
+            TendermintMessage::Vote(_) => "Vote",
+            TendermintMessage::Proposal(_) => "Proposal",
+            TendermintMessage::Polka(_) => "Polka",
+            TendermintMessage::Round(_) => "Round",
+            TendermintMessage::Relay(_) => "Relay",
+            _ => return None,
+        })
+    }
 }
 
 pub(crate) fn polka_len(certificate: &PolkaCertificate<Chain>) -> usize {

@@ -13,7 +13,7 @@ use super::disk::{Disk, Flushes};
 use super::events::Events;
 use super::links::Links;
 use super::node::{Item, Node};
-use super::{Answered, Costs, Simulation, SimulationSpec};
+use super::{Answered, Costs, Sent, Simulation, SimulationSpec};
 use crate::action::{Action, ActionError};
 use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
@@ -86,6 +86,7 @@ pub struct SimulatedCluster<R: Replica> {
     pub(super) events: Events<Event<R::Message>>,
     pub(super) nodes: Vec<Node<R>>,
     pub(super) links: Links,
+    pub(super) sent: Sent,
     pub(super) clients: Clients,
     pub(super) answers: VecDeque<Answered>,
     /// Clients' commands of the round at hand; kept for its memory.
@@ -146,6 +147,7 @@ impl<R: Replica> SimulatedCluster<R> {
             events: Events::default(),
             nodes: (0..spec.replicas).map(|index| Node::new(disk(), spec.skew_ppm(index))).collect(),
             links: Links::new(&links, spec.seed),
+            sent: Sent::default(),
             clients: Clients::new(&spec.client_delays, clients),
             answers: VecDeque::new(),
             requests: Vec::new(),
@@ -328,13 +330,26 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
     }
 
     fn act(&mut self, action: Action) -> Result<(), ActionError> {
-        let Action::JumpClock(id, by) = action else { return action.as_fault_of(self) };
-        let node = self.nodes.get_mut(id.index()).ok_or(ActionError::Unsupported)?;
-        node.jump_clock(self.now, u64::try_from(by.as_nanos()).unwrap_or(u64::MAX));
-        for set in &node.timers {
-            self.events.push(set.due, Event::Timer(id, node.life, set.timer, set.setting));
+        match action {
+            Action::JumpClock(id, by) => {
+                let node = self.nodes.get_mut(id.index()).ok_or(ActionError::Unsupported)?;
+                node.jump_clock(self.now, u64::try_from(by.as_nanos()).unwrap_or(u64::MAX));
+                for set in &node.timers {
+                    self.events.push(set.due, Event::Timer(id, node.life, set.timer, set.setting));
+                }
+            }
+            Action::LoseMessages(id) if id.index() < self.nodes.len() => self.links.reconnect_all(id),
+            _ => return action.as_fault_of(self),
         }
         Ok(())
+    }
+
+    fn has_flushed(&self, id: ReplicaId, bytes: &[u8]) -> Option<bool> {
+        Some(self.nodes.get(id.index())?.disk.as_ref()?.has_flushed(bytes))
+    }
+
+    fn sent(&self) -> Sent {
+        self.sent.clone()
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {

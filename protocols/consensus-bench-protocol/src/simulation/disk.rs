@@ -13,6 +13,13 @@ use crate::wire::{Wire, WireError};
 /// Of all links together there are fewer than this, each with its own random stream.
 const STREAM: u64 = u64::MAX;
 
+/// Records that are searched for a command that was just acknowledged.
+const LATEST_RECORDS: usize = 256;
+
+fn contains(record: &[u8], bytes: &[u8]) -> bool {
+    bytes.is_empty() || record.windows(bytes.len()).any(|part| part[0] == bytes[0] && part == bytes)
+}
+
 /// How long flushes take.
 #[derive(Debug)]
 pub struct Flushes {
@@ -203,6 +210,16 @@ impl<Record: Wire> Disk<Record> {
             (self.fault, self.seen) = (Some(fault), DiskSeen::default());
         }
         stood
+    }
+
+    /// Whether the encoding of one of the latest durable records contains these bytes.
+    pub fn has_flushed(&self, bytes: &[u8]) -> bool {
+        let mut encoded = Vec::new();
+        self.durable.iter().rev().take(LATEST_RECORDS).any(|record| {
+            encoded.clear();
+            record.encode(&mut encoded);
+            contains(&encoded, bytes)
+        })
     }
 
     /// What the latest fault did.

@@ -57,7 +57,7 @@ impl<R: Replica> SimulatedCluster<R> {
         if R::FIFO {
             // A connection ends with either end. What the last life sent arrived up to now, what it was sent
             // no longer does.
-            ReplicaId::all(self.nodes.len()).for_each(|peer| self.links.reconnect(id, peer));
+            self.links.reconnect_all(id);
         }
         self.boot(id).map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
         self.tell_peers(id, true);

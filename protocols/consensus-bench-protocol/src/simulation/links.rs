@@ -59,6 +59,11 @@ impl Links {
         }
     }
 
+    /// Begins other connections between a replica and all of its peers.
+    pub fn reconnect_all(&mut self, id: ReplicaId) {
+        ReplicaId::all(self.replicas).for_each(|peer| self.reconnect(id, peer));
+    }
+
     /// Whether messages of a link are lost permanently.
     pub fn is_cut(&mut self, from: ReplicaId, to: ReplicaId) -> bool {
         self.link(from, to).cut

@@ -22,6 +22,7 @@ mod faults;
 mod links;
 mod node;
 mod round;
+mod sent;
 
 use std::time::Duration;
 
@@ -33,6 +34,7 @@ pub use disk::{Disk, Flushed, Flushes};
 pub use events::Events;
 pub use links::Links;
 pub use node::skewed;
+pub use sent::Sent;
 
 use crate::action::{Action, ActionError};
 use crate::applied::AppliedLog;
@@ -201,6 +203,16 @@ pub trait Simulation: Send {
     /// What the latest fault of a replica's disk did since it was given.
     fn disk_seen(&self, _id: ReplicaId) -> DiskSeen {
         DiskSeen::default()
+    }
+
+    /// Whether the latest records that a replica has flushed contain these bytes; none where the simulation can't tell.
+    fn has_flushed(&self, _id: ReplicaId, _bytes: &[u8]) -> Option<bool> {
+        None
+    }
+
+    /// The messages that all replicas sent so far, by their variant.
+    fn sent(&self) -> Sent {
+        Sent::default()
     }
 
     /// Asks a replica for a change that the protocol [supports](crate::Protocol::supports), without waiting for it.

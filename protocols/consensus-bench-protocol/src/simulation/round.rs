@@ -243,6 +243,7 @@ impl<R: Replica> SimulatedCluster<R> {
         for (to, message) in effects.sends.drain(..) {
             let bytes = FRAME_HEADER_BYTES + message.encoded_len();
             let traffic = &mut counters.traffic[message.kind().index()];
+            self.sent.count(&message);
             traffic.messages += 1;
             traffic.bytes += bytes as u64;
             work += self.costs.message_ns + self.costs.byte_ns * bytes as f64;

@@ -21,11 +21,11 @@ use std::time::Duration;
 
 use openraft::{AsyncRuntime, Config};
 use openraft_rt_sim::{SimInstant, SimRuntime};
-use protocol_core::simulation::{Disk, Pending};
+use protocol_core::simulation::{Disk, Pending, Sent};
 use protocol_core::{
-    Answered, AppliedLog, Change, ChangeError, Command, Degradation, DiskFault, DiskFaultError, DiskSeen,
-    Fault, FaultError, LaunchError, Observation, ReplicaId, Simulation, SimulationSpec, Standing,
-    StorageSpec, Time, View,
+    Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, Degradation, DiskFault,
+    DiskFaultError, DiskSeen, Fault, FaultError, LaunchError, Observation, ReplicaId, Simulation,
+    SimulationSpec, Standing, StorageSpec, Time, View,
 };
 
 use crate::network::Carriage;
@@ -136,8 +136,10 @@ impl SimulatedReplicas {
             Event::Submit(pending) => state.send_request(pending),
             Event::Request(to, pending) => state.arrive(to, Item::Request(pending)),
             Event::Refused(by, pending, hint) => state.refused(by, pending, hint),
-            Event::Message { from, to, message, bytes } => {
-                state.arrive(to, Item::Message(from, message, bytes));
+            Event::Message { from, to, message, bytes, connection } => {
+                if connection == state.links.connection(from, to) {
+                    state.arrive(to, Item::Message(from, message, bytes));
+                }
             }
             Event::Timer(id, life, timer) => {
                 let waker = state.ring(id, life, timer)?;
@@ -292,6 +294,26 @@ impl Simulation for OpenraftSimulation {
             return crashed.map_err(|error| DiskFaultError::new(fault, id, error));
         }
         self.cluster.world().state().break_disk(id, fault)
+    }
+
+    fn act(&mut self, action: Action) -> Result<(), ActionError> {
+        match action {
+            Action::Fault(fault) => self.inject(fault)?,
+            Action::Disk(id, fault) => self.break_disk(id, fault)?,
+            Action::LoseMessages(id) if id.index() < self.cluster.lives.len() => {
+                self.cluster.world().state().links.reconnect_all(id);
+            }
+            _ => return Err(ActionError::Unsupported),
+        }
+        Ok(())
+    }
+
+    fn has_flushed(&self, id: ReplicaId, bytes: &[u8]) -> Option<bool> {
+        Some(self.cluster.world().state().bodies.get(id.index())?.disk.as_ref()?.has_flushed(bytes))
+    }
+
+    fn sent(&self) -> Sent {
+        self.cluster.world().state().sent.clone()
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {

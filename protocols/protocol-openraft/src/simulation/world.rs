@@ -9,7 +9,7 @@ use std::task::Waker;
 use futures::future::BoxFuture;
 use openraft::AsyncRuntime;
 use openraft_rt_sim::SimRuntime;
-use protocol_core::simulation::{Clients, Disk, Events, Flushed, Flushes, Links, Pending, waking_ns};
+use protocol_core::simulation::{Clients, Disk, Events, Flushed, Flushes, Links, Pending, Sent, waking_ns};
 use protocol_core::{
     Answered, ClientRule, Costs, DiskFault, DiskFaultError, FRAME_HEADER_BYTES, Message, ReplicaId,
     SharedCores, SimulationSpec, Slot, StorageSpec, SubmitError, SyncToken, Time, Wire, locked,
@@ -34,8 +34,8 @@ pub(super) enum Event {
     Request(ReplicaId, Pending),
     /// A refusal is back at the client.
     Refused(ReplicaId, Pending, Option<ReplicaId>),
-    /// A message arrives, with its bytes on the wire.
-    Message { from: ReplicaId, to: ReplicaId, message: Rpc<VirtualTime>, bytes: u32 },
+    /// A message arrives, with its bytes on the wire and the connection that carries it.
+    Message { from: ReplicaId, to: ReplicaId, message: Rpc<VirtualTime>, bytes: u32, connection: u32 },
     /// A replica looks into its inbox.
     Wake(ReplicaId, u32),
     /// A timer runs out, if a task still waits for it.
@@ -66,6 +66,7 @@ impl World {
             events: Events::default(),
             bodies: (0..spec.replicas).map(body).collect(),
             links: Links::new(&spec.links, spec.seed),
+            sent: Sent::default(),
             clients: Clients::new(&spec.client_delays, ClientRule::Leader),
             answers: VecDeque::new(),
             costs: spec.costs,
@@ -92,6 +93,7 @@ pub(super) struct State {
     pub(super) events: Events<Event>,
     pub(super) bodies: Vec<Body>,
     pub(super) links: Links,
+    pub(super) sent: Sent,
     pub(super) clients: Clients,
     pub(super) answers: VecDeque<Answered>,
     costs: Costs,
@@ -153,14 +155,15 @@ impl State {
     pub(super) fn send(&mut self, from: ReplicaId, to: ReplicaId, message: Rpc<VirtualTime>) {
         let bytes = FRAME_HEADER_BYTES + message.encoded_len();
         self.body(from).counters.sent(message.kind(), bytes);
+        self.sent.count(&message);
         let at = self.work(from, self.costs.message_ns + self.costs.byte_ns * bytes as f64);
         let fate = self.links.pass(from, to, at, bytes);
-        let bytes = bytes as u32;
+        let (bytes, connection) = (bytes as u32, self.links.connection(from, to));
         if let Some(due) = fate.again {
-            self.events.push(due, Event::Message { from, to, message: message.clone(), bytes });
+            self.events.push(due, Event::Message { from, to, message: message.clone(), bytes, connection });
         }
         if let Some(due) = fate.arrival {
-            self.events.push(due, Event::Message { from, to, message, bytes });
+            self.events.push(due, Event::Message { from, to, message, bytes, connection });
         }
     }
 

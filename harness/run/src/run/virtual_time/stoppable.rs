@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
 use consensus_bench_load::interrupt;
-use protocol_core::simulation::Trace;
+use protocol_core::simulation::{Sent, Trace};
 use protocol_core::{
     Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError,
     DiskSeen, Fault, FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation,
@@ -123,6 +123,14 @@ impl Simulation for Stoppable {
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
         self.simulation.disk_seen(id)
+    }
+
+    fn has_flushed(&self, id: ReplicaId, bytes: &[u8]) -> Option<bool> {
+        self.simulation.has_flushed(id, bytes)
+    }
+
+    fn sent(&self) -> Sent {
+        self.simulation.sent()
     }
 
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
