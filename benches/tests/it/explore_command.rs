@@ -19,6 +19,20 @@ fn a_schedule_that_is_cut_off_has_no_verdict() {
     assert!(said.contains("1 without a verdict") && !said.contains("VIOLATED"), "{said}");
 }
 
+#[test]
+fn a_varied_schedule_keeps_what_is_given_and_its_finding_repeats() {
+    let place = Place::new();
+    let found = place
+        .run("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 --set batch_append_flag=1");
+    let said = text(&found.stdout);
+    assert_eq!(found.status.code(), Some(6), "{said}");
+    assert!(said.contains("shrunk to:") && !said.contains("setting batch_append_flag"), "{said}");
+    let replay =
+        said.lines().find_map(|line| line.strip_prefix("replay: ")?.split_once(" explore ")).unwrap().1;
+    let again = text(&place.run(&format!("explore {replay}")).stdout);
+    assert_eq!(again.lines().nth(2), said.lines().nth(2), "{again}");
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn an_interrupt_keeps_what_was_found() {

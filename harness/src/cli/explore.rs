@@ -1,5 +1,6 @@
 //! `consensus-bench explore`: seeded schedules of faults in virtual time.
 
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
 use clap::Args;
@@ -10,7 +11,8 @@ use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_study::explore::{
-    ExploreError, Plan, Schedule, Survey, Sweep, SweepReport, differs_again, survey,
+    ExploreError, Plan, Schedule, Survey, Sweep, SweepReport, Violation, differs_again, survey,
+    survey_varied, varied_differs_again,
 };
 use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -37,6 +39,9 @@ pub(super) struct Explore {
     /// Seed of the first schedule; the others follow
     #[arg(long, default_value_t = 0)]
     first_seed: u64,
+    /// Each seed also draws the size of the cluster, its settings and its load, and faults strike at elections, flushes and commits
+    #[arg(long, conflicts_with_all = ["liars", "commands", "horizon_ms"])]
+    varied: bool,
     /// Size of the cluster; by default 3, or the smallest that the protocol supports
     #[arg(long)]
     replicas: Option<usize>,
@@ -72,6 +77,12 @@ struct Explored {
     not_deterministic: Option<String>,
     #[serde(flatten)]
     report: Option<SweepReport>,
+    /// Whether the schedules were varied: then `plan` says only their first seed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    varied: bool,
+    /// By seed, a smaller varied schedule and what it breaks.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
     /// The command that runs each finding again, in their order.
     replay: Vec<String>,
     /// Seeds that were cut off at the limit of events, and so have no verdict.
@@ -123,19 +134,25 @@ impl Explore {
         let plan = self.plan(&protocol.descriptor(), &settings)?;
         let bar = progress_bar(&name, self.seeds);
         let sweep_options = Sweep { plan, seeds: self.seeds, shrink_budget: SHRINK_BUDGET };
-        let swept = survey(protocol, &settings, &sweep_options, || bar.inc(1));
+        let swept = match self.varied {
+            true => survey_varied(protocol, &settings, &sweep_options, self.replicas, || bar.inc(1)),
+            false => survey(protocol, &settings, &sweep_options, || bar.inc(1)),
+        };
         bar.finish_and_clear();
         match swept {
-            Ok(Survey { report, undecided, .. }) => {
+            Ok(Survey { report, undecided, shrunk_varied, .. }) => {
                 let replay =
                     report.findings.iter().map(|found| self.replay(&name, &plan, found.seed)).collect();
                 // Ctrl-C ends the repetition, and must not take the findings with it.
-                let repeated = stoppable(None, || not_repeated(protocol, &settings, &report, &undecided));
+                let repeated =
+                    stoppable(None, || self.not_repeated(protocol, &settings, &report, &undecided));
                 Ok(Explored {
                     protocol: name,
                     not_simulated: None,
                     not_deterministic: repeated.unwrap_or(Ok(None)).map_err(failed)?,
                     report: Some(report),
+                    varied: self.varied,
+                    shrunk_varied,
                     replay,
                     undecided,
                     interrupted: interrupt::requested(),
@@ -171,11 +188,42 @@ impl Explore {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let liars = if self.liars > 0 { format!(" --liars {}", self.liars) } else { String::new() };
         let set: String = self.settings.iter().map(|setting| format!(" --set {setting}")).collect();
+        let schedule = match (self.varied, self.replicas) {
+            (true, None) => "--varied".into(),
+            (true, Some(replicas)) => format!("--varied --replicas {replicas}"),
+            (false, _) => {
+                format!(
+                    "--replicas {} --commands {} --horizon-ms {}",
+                    plan.replicas, self.commands, self.horizon_ms
+                )
+            }
+        };
         with_own_command(format!(
-            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 --replicas {} --commands {} \
-             --horizon-ms {}{liars}{fifo}{set}",
-            plan.replicas, self.commands, self.horizon_ms
+            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 {schedule}{liars}{fifo}{set}"
         ))
+    }
+
+    /// Runs the first seed that passed again, with the first event that differs, if one does. Seeds that broke
+    /// a promise are run again before their schedules are made smaller.
+    fn not_repeated(
+        &self,
+        protocol: &dyn Protocol,
+        settings: &Settings,
+        report: &SweepReport,
+        undecided: &[u64],
+    ) -> Result<Option<String>, ExploreError> {
+        let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
+        let healthy = (0..report.seeds)
+            .map(|index| report.plan.seed.wrapping_add(index))
+            .find(|seed| !broke(seed) && !undecided.contains(seed));
+        let Some(seed) = healthy else { return Ok(None) };
+        let found = match self.varied {
+            true => varied_differs_again(protocol, settings, &Plan { seed, ..report.plan }, self.replicas)?,
+            false => {
+                differs_again(protocol, settings, &Schedule::of(protocol, settings, &report.plan, seed))?
+            }
+        };
+        Ok(found.map(|what| format!("seed {seed}: {what}")))
     }
 
     fn print(&self, explored: &Explored) {
@@ -202,7 +250,7 @@ impl Explore {
         if let Some(what) = &explored.not_deterministic {
             say!("{what}");
         }
-        print_findings(report, &explored.replay);
+        print_findings(report, explored);
         if !undecided.is_empty() {
             say!(
                 "no verdict on seeds {}: {}; try fewer `--commands` or `--replicas`, or longer timers",
@@ -229,25 +277,6 @@ fn too_many(byzantine: usize, replicas: usize, protocol: &Descriptor, settings: 
     }
 }
 
-/// Runs the first seed that passed again, with the first event that differs, if one does. Seeds that broke
-/// a promise are run again before their schedules are made smaller.
-fn not_repeated(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    report: &SweepReport,
-    undecided: &[u64],
-) -> Result<Option<String>, ExploreError> {
-    let Plan { seed: first, .. } = report.plan;
-    let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
-    let healthy = (0..report.seeds)
-        .map(|index| first.wrapping_add(index))
-        .find(|seed| !broke(seed) && !undecided.contains(seed));
-    let Some(seed) = healthy else { return Ok(None) };
-    let schedule = Schedule::of(protocol, settings, &report.plan, seed);
-    let found = differs_again(protocol, settings, &schedule)?;
-    Ok(found.map(|what| format!("seed {seed}: {what}")))
-}
-
 fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
@@ -260,7 +289,7 @@ fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
     }
 }
 
-fn print_findings(report: &SweepReport, replay: &[String]) {
+fn print_findings(report: &SweepReport, Explored { replay, shrunk_varied, .. }: &Explored) {
     let (mut shown, mut others) = (Vec::new(), Vec::new());
     for (finding, replay) in report.findings.iter().zip(replay) {
         // The first that breaks a guarantee is shown in full, also when there was no time to shrink it.
@@ -273,8 +302,14 @@ fn print_findings(report: &SweepReport, replay: &[String]) {
         say!("seed {}", finding.seed);
         finding.violations.iter().for_each(|found| say!("  {}: {}", found.promise.name(), found.what));
         say!("replay: {replay}");
-        let Some((schedule, violations)) = &finding.shrunk else { continue };
-        say!("shrunk to {} faults and {} commands:", schedule.steps.len(), schedule.commands_us.len());
+        let (schedule, violations) = match (&finding.shrunk, shrunk_varied.get(&finding.seed)) {
+            (Some((schedule, violations)), _) => {
+                let (faults, commands) = (schedule.steps.len(), schedule.commands_us.len());
+                (format!("shrunk to {faults} faults and {commands} commands:\n{schedule}"), violations)
+            }
+            (None, Some((schedule, violations))) => (format!("shrunk to:\n{schedule}"), violations),
+            (None, None) => continue,
+        };
         say!("{schedule}");
         violations.iter().for_each(|found| say!("  {}: {}", found.promise.name(), found.what));
     }

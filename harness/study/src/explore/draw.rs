@@ -45,7 +45,18 @@ impl Timeline {
         events.retain(|timed| timed.at_us < horizon_us);
         events.sort_by_key(|timed| timed.at_us);
         let (seed, replicas) = (plan.seed, plan.replicas);
-        Timeline { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, events, horizon_us }
+        Timeline {
+            seed,
+            replicas,
+            conditions,
+            fsync_us,
+            clock_skew_ppm,
+            commands_us,
+            events,
+            horizon_us,
+            strikes: Vec::new(),
+            variation: None,
+        }
     }
 
     /// Draws a schedule of what a protocol tolerates: without crashes and cuts where it promises nothing

@@ -247,7 +247,18 @@ impl From<&Schedule> for Timeline {
         let &Schedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = schedule;
         let (clock_skew_ppm, commands_us) = (schedule.clock_skew_ppm.clone(), schedule.commands_us.clone());
         let events = schedule.steps.iter().map(Timed::from).collect();
-        Timeline { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, events, horizon_us }
+        Timeline {
+            seed,
+            replicas,
+            conditions,
+            fsync_us,
+            clock_skew_ppm,
+            commands_us,
+            events,
+            horizon_us,
+            strikes: Vec::new(),
+            variation: None,
+        }
     }
 }
 

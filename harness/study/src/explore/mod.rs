@@ -10,11 +10,13 @@ mod panics;
 mod repeat;
 mod run;
 mod shrink;
+mod strike;
 mod sweep;
 mod timeline;
+mod varied;
 
 pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
 pub use outcome::{ExploreError, Outcome, Promise, Violation};
-pub use repeat::not_deterministic;
-pub use sweep::{Finding, Survey, Sweep, SweepReport, survey, sweep};
+pub use repeat::{not_deterministic, varied_differs_again};
+pub use sweep::{Finding, Survey, Sweep, SweepReport, survey, survey_varied, sweep};
 pub use timeline::{Conditions, Plan};

@@ -75,6 +75,16 @@ impl Operator {
         }
     }
 
+    /// Asks at the next look, as a new leader has not heard of the wanted members.
+    pub(super) fn hurry(&mut self) {
+        self.asks_at = Time(0);
+    }
+
+    /// Whether all replicas have been members so far.
+    pub(super) fn has_kept_all(&self) -> bool {
+        self.wanted.is_none()
+    }
+
     /// Wants all replicas back, so that each is owed every command.
     pub(super) fn add_all(&mut self) {
         self.wanted.iter_mut().for_each(|wanted| wanted.extend(&self.all));

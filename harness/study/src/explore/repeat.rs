@@ -27,6 +27,20 @@ pub(super) fn first_difference(
     Ok(traces[0].difference(&traces[1]))
 }
 
+/// As [`differs_again`](super::differs_again), for the varied schedule of the plan's seed.
+pub fn varied_differs_again(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    plan: &Plan,
+    replicas: Option<usize>,
+) -> Result<Option<String>, ExploreError> {
+    first_difference(
+        protocol,
+        settings,
+        &Timeline::varied(protocol, settings, (replicas, plan.fifo), plan.seed),
+    )
+}
+
 /// Runs a few schedules of the smallest usual cluster twice, and names the first event that differs.
 /// What can't be run here says so where it is
 /// counted.

@@ -7,14 +7,15 @@ use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    AppliedLog, Command, CommandId, DiskFault, Fault, FaultError, IdSet, Observation, Operation, Order,
-    Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, AppliedLog, Command, CommandId, DiskFault, Fault, FaultError, IdSet, Observation, Operation,
+    Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
+use super::strike::Striker;
 use super::timeline::Timeline;
 
 /// How often replicas are compared while they run. A restart forgets what was applied before it, so
@@ -38,6 +39,9 @@ const REGISTERS: f64 = 2.0;
 const READS_OF_LOG: f64 = 40.0;
 /// Of so many reads one goes to a replica that need not lead.
 const ASKED_ANYWHERE: u64 = 2;
+/// Acknowledgements of one run that all replicas crash for. A log that does not hold commands as they were sent seems to
+/// lack every one.
+const MOST_DOUBTS: usize = 2;
 
 /// What came of a run.
 pub(super) struct Ran {
@@ -70,7 +74,8 @@ pub(super) fn run_timeline(
     trace: Option<&Trace>,
 ) -> Result<Ran, ExploreError> {
     let ran = panics::catch(|| -> Result<Ran, ExploreError> {
-        let mut run = Run::start(protocol, &with_reads(protocol, settings), schedule, trace)?;
+        let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
+        let mut run = Run::start(protocol, &settings, schedule, trace)?;
         run.follow(schedule)?;
         let is_cut_off = run.is_at_limit() || !run.recover(schedule)?;
         run.judge(is_cut_off);
@@ -96,8 +101,17 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
 
 struct Run {
     order: Order,
+    seed: u64,
     simulation: Box<dyn Simulation>,
     operator: Operator,
+    /// None for a plain schedule, and once all faults have ended.
+    striker: Option<Striker>,
+    look_every: Duration,
+    /// Disks that have to hold a write when it is acknowledged: one more than replicas may fail.
+    fewest_holders: usize,
+    doubts_left: usize,
+    /// The replicas that held the last write that too few of them held.
+    doubted: Option<Vec<ReplicaId>>,
     down: Vec<bool>,
     paused: Vec<bool>,
     /// Whose disk refused a flush at some time.
@@ -130,8 +144,16 @@ impl Run {
         let promised = descriptor.order != Order::Eventual;
         let mut simulation = simulate(protocol, &schedule.spec(settings))?;
         let looks = trace.filter(|trace| !simulation.trace(trace)).cloned();
+        let variation = schedule.variation.as_ref();
+        let delay = Duration::from_micros(schedule.conditions.delay_us);
         let mut run = Run {
             order: descriptor.order,
+            seed: schedule.seed,
+            striker: variation.map(|_| Striker::new(&schedule.strikes)),
+            look_every: if schedule.strikes.is_empty() { LOOK_EVERY } else { delay },
+            fewest_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
+            doubts_left: if variation.is_some_and(|one| one.doubts_answers) { MOST_DOUBTS } else { 0 },
+            doubted: None,
             simulation,
             operator: Operator::new(schedule.replicas),
             down: vec![false; schedule.replicas],
@@ -148,12 +170,16 @@ impl Run {
             outcome: Outcome::default(),
         };
         run.simulation.limit_events(MOST_EVENTS);
-        schedule.commands_us.iter().for_each(|&at_us| run.submit(micros(at_us), schedule.seed));
+        schedule.commands_us.iter().for_each(|&at_us| run.submit(micros(at_us)));
         Ok(run)
     }
 
-    fn submit(&mut self, at: Time, seed: u64) {
-        let command = Command::new(CommandId(self.submitted), &seed.to_le_bytes());
+    fn command(&self, id: CommandId) -> Command {
+        Command::new(id, &self.seed.to_le_bytes())
+    }
+
+    fn submit(&mut self, at: Time) {
+        let command = self.command(CommandId(self.submitted));
         self.submitted += 1;
         let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(command.id()));
         if let Some(registers) = &mut self.registers {
@@ -191,27 +217,65 @@ impl Run {
 
     fn follow(&mut self, schedule: &Timeline) -> Result<(), ExploreError> {
         for &Timed { at_us, event } in &schedule.events {
-            self.run_until(micros(at_us));
+            self.run_until(micros(at_us))?;
             if self.is_at_limit() {
                 return Ok(());
             }
             self.act(event)?;
         }
-        self.run_until(micros(schedule.horizon_us));
+        self.run_until(micros(schedule.horizon_us))?;
+        (self.striker, self.doubts_left, self.look_every) = (None, 0, LOOK_EVERY);
         // Recovery counts towards the last stretch.
         self.next_stretch = None;
         Ok(())
     }
 
-    /// Runs, and compares replicas on the way.
-    fn run_until(&mut self, until: Time) {
+    /// Runs, compares replicas on the way, and strikes.
+    fn run_until(&mut self, until: Time) -> Result<(), ExploreError> {
+        let mut leader = None;
         while self.simulation.now() < until && !self.is_at_limit() {
             self.renew_limit();
-            let look_at = (self.simulation.now() + LOOK_EVERY).min(until);
-            self.simulation.run_until(look_at);
+            let look_at = (self.simulation.now() + self.look_every).min(until);
+            if self.doubts_left > 0 {
+                self.simulation.run_until_answer(look_at);
+            } else {
+                self.simulation.run_until(look_at);
+            }
             let now = self.look();
+            if self.striker.is_some() && std::mem::replace(&mut leader, now.leader) != now.leader {
+                self.operator.hurry();
+            }
             self.operator.follow_up(&now, &mut *self.simulation);
+            self.strike(now)?;
         }
+        Ok(())
+    }
+
+    fn strike(&mut self, now: Observation) -> Result<(), ExploreError> {
+        let (Some(striker), at) = (&mut self.striker, self.simulation.now()) else { return Ok(()) };
+        if let Some(holders) = self.doubted.take().filter(|_| self.doubts_left > 0) {
+            self.doubts_left -= 1;
+            return striker
+                .doubt(at, &holders, self.down.len())
+                .into_iter()
+                .try_for_each(|event| self.act(event));
+        }
+        let due = striker.look(at, now);
+        // A simulation that can't lose them follows the rest of the strike.
+        due.silenced.map(|id| self.simulation.act(Action::LoseMessages(id)));
+        due.events.into_iter().try_for_each(|event| self.act(event))
+    }
+
+    /// Notes a write that was acknowledged though the replicas that hold it may all fail. That is no verdict yet: the crash
+    /// that follows shows whether the write is lost.
+    fn count_holders(&mut self, id: CommandId) {
+        if self.doubts_left == 0 || self.doubted.is_some() || !self.operator.has_kept_all() {
+            return;
+        }
+        let command = self.command(id);
+        let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
+        let holders = Vec::from_iter(ReplicaId::all(self.down.len()).filter(holds).take(self.fewest_holders));
+        self.doubted = (holders.len() < self.fewest_holders).then_some(holders);
     }
 
     fn act(&mut self, event: Event) -> Result<(), ExploreError> {
@@ -273,6 +337,9 @@ impl Run {
             self.acknowledged.insert(answer.id);
             // Reads need no slot of their own.
             let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(answer.id));
+            if !is_read {
+                self.count_holders(answer.id);
+            }
             if self.order != Order::Total || is_read {
                 continue;
             }
@@ -328,11 +395,11 @@ impl Run {
             self.act(Event::Fault(Fault::Resume(replica)))?;
             self.act(Event::Fault(Fault::Restart(replica)))?;
         }
-        let end = self.simulation.now() + RECOVERY;
-        self.run_until(self.simulation.now() + CALM);
+        let (mut end, mut progress) = (self.simulation.now() + RECOVERY, None);
+        self.run_until(self.simulation.now() + CALM)?;
         let mut first_probe = self.submitted;
         let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
-        (0..probes).for_each(|_| self.submit(self.simulation.now(), schedule.seed));
+        (0..probes).for_each(|_| self.submit(self.simulation.now()));
         let mut probe_again = self.simulation.now() + CALM;
         loop {
             // Those that hear only now that a flush had failed. One that can't restart would be tried for ever.
@@ -355,6 +422,12 @@ impl Run {
             }
             if self.simulation.now() >= end {
                 let counts: Vec<u64> = observation.replicas.iter().map(|replica| replica.delivered).collect();
+                // With tiny batches on bad links, catching up can take longer.
+                if schedule.variation.is_some() && progress.replace(counts.clone()).as_ref() != Some(&counts)
+                {
+                    end = end + STRETCH;
+                    continue;
+                }
                 let what = format!(
                     "{RECOVERY:?} after all faults ended {missing} of {} new commands were not \
                      answered, and replicas applied {counts:?} commands{}",
@@ -366,7 +439,7 @@ impl Run {
             }
             if self.order == Order::Set && self.simulation.now() >= probe_again {
                 first_probe = self.submitted;
-                (0..PROBES).for_each(|_| self.submit(self.simulation.now(), schedule.seed));
+                (0..PROBES).for_each(|_| self.submit(self.simulation.now()));
                 probe_again = self.simulation.now() + CALM;
             }
             self.simulation.run_until(self.simulation.now() + LOOK_EVERY);

@@ -13,6 +13,7 @@ pub(super) fn smallest(
     let mut search = Search { best: timeline, runs: 0, budget, fails };
     loop {
         let size = search.best.size();
+        search.thin_out(|schedule| &mut schedule.strikes);
         search.thin_out(|schedule| &mut schedule.events);
         search.thin_out(|schedule| &mut schedule.commands_us);
         // With fewer commands some faults may have become needless.
@@ -62,9 +63,15 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
         }
     }
 
-    /// Perfect links and true clocks, one after the other.
+    /// Usual settings, perfect links and true clocks, one after the other.
     fn calm_down(&mut self) {
-        let calmer: [fn(&mut Timeline); 5] = [
+        for name in self.best.variation.clone().iter().flat_map(|variation| variation.settings.keys()) {
+            let mut candidate = self.best.clone();
+            candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
+            self.attempt(candidate);
+        }
+        let calmer: [fn(&mut Timeline); 6] = [
+            |schedule| schedule.variation.iter_mut().for_each(|variation| variation.doubts_answers = false),
             |schedule| schedule.conditions.loss = 0.0,
             |schedule| schedule.conditions.duplication = 0.0,
             |schedule| schedule.conditions.jitter_us = 0,

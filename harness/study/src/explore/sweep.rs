@@ -1,5 +1,6 @@
 //! Many seeds of one plan, on all cores; what they found, in order of seed.
 
+use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -76,6 +77,8 @@ pub struct Survey {
     /// Seeds among them that were cut off at the limit of events before they broke any, ascending. They neither passed nor
     /// failed.
     pub undecided: Vec<u64>,
+    /// By seed, what [`Finding::shrunk`] is for plain schedules: a smaller varied schedule as text, and what it breaks.
+    pub shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
 }
 
 impl Survey {
@@ -104,7 +107,7 @@ pub fn sweep(
     sweep: &Sweep,
     progress: impl Fn() + Sync,
 ) -> Result<SweepReport, ExploreError> {
-    let Survey { mut report, undecided } = survey(protocol, settings, sweep, progress)?;
+    let Survey { mut report, undecided, .. } = survey(protocol, settings, sweep, progress)?;
     let not_live = |seed| Finding { seed, violations: vec![no_end()], shrunk: None };
     report.findings.extend(undecided.into_iter().map(not_live));
     report.findings.sort_by_key(|finding| finding.seed);
@@ -119,8 +122,41 @@ pub fn survey(
     sweep: &Sweep,
     progress: impl Fn() + Sync,
 ) -> Result<Survey, ExploreError> {
-    let descriptor = protocol.descriptor();
-    check_size(&descriptor, sweep.plan.replicas)?;
+    check_size(&protocol.descriptor(), sweep.plan.replicas)?;
+    survey_of(
+        protocol,
+        settings,
+        sweep,
+        &|seed| Timeline::of(protocol, settings, &sweep.plan, seed),
+        &progress,
+    )
+}
+
+/// A [`survey`] of varied schedules: each seed also draws the size of the cluster unless `replicas` gives it, tunables that the
+/// settings leave open, Byzantine replicas, the load, and faults that strike at decisive moments. Of the plan only `seed` and
+/// `fifo` are used.
+pub fn survey_varied(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    sweep: &Sweep,
+    replicas: Option<usize>,
+    progress: impl Fn() + Sync,
+) -> Result<Survey, ExploreError> {
+    replicas.map_or(Ok(()), |replicas| check_size(&protocol.descriptor(), replicas))?;
+    let draw = |seed| Timeline::varied(protocol, settings, (replicas, sweep.plan.fifo), seed);
+    survey_of(protocol, settings, sweep, &draw, &progress)
+}
+
+/// The schedule of a seed.
+type Draw<'a> = &'a (dyn Fn(u64) -> Timeline + Sync);
+
+fn survey_of(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    sweep: &Sweep,
+    draw: Draw<'_>,
+    progress: &(dyn Fn() + Sync),
+) -> Result<Survey, ExploreError> {
     let begin = Instant::now();
     let (next, tally, limit) = (AtomicU64::new(0), Mutex::new(Tally::default()), time_limit());
     let work = || {
@@ -130,7 +166,7 @@ pub fn survey(
                 return;
             }
             let seed = sweep.plan.seed.wrapping_add(index);
-            let schedule = Timeline::of(protocol, settings, &sweep.plan, seed);
+            let schedule = draw(seed);
             let Ok(ran) = stoppable(limit, || run_timeline(protocol, settings, &schedule, None)) else {
                 next.store(sweep.seeds, Relaxed);
                 return;
@@ -173,28 +209,31 @@ pub fn survey(
     let elapsed_s = begin.elapsed().as_secs_f64();
     findings.sort_by_key(|finding| finding.seed);
     undecided.sort_unstable();
-    // What there was no time to make smaller is a finding all the same.
-    stoppable(None, || shrink_first_of_each(protocol, settings, sweep, &mut findings)).unwrap_or(Ok(()))?;
     let events_per_s = if elapsed_s > 0.0 { events as f64 / elapsed_s } else { 0.0 };
     let plan = sweep.plan;
     let report = SweepReport { plan, seeds, elapsed_s, events, events_per_s, acknowledged, findings };
-    Ok(Survey { report, undecided })
+    let mut survey = Survey { report, undecided, shrunk_varied: BTreeMap::new() };
+    // What there was no time to make smaller is a finding all the same.
+    stoppable(None, || shrink_first_of_each(protocol, settings, sweep, draw, &mut survey))
+        .unwrap_or(Ok(()))?;
+    Ok(survey)
 }
 
 fn shrink_first_of_each(
     protocol: &dyn Protocol,
     settings: &Settings,
     sweep: &Sweep,
-    findings: &mut [Finding],
+    draw: Draw<'_>,
+    survey: &mut Survey,
 ) -> Result<(), ExploreError> {
     let mut shrunk = Vec::new();
-    for finding in findings {
+    for finding in &mut survey.report.findings {
         let Some(promise) = finding.violations.first().map(|violation| violation.promise) else { continue };
         if shrunk.contains(&promise) {
             continue;
         }
         shrunk.push(promise);
-        let schedule = Timeline::of(protocol, settings, &sweep.plan, finding.seed);
+        let schedule = draw(finding.seed);
         // What goes differently each time can't be made smaller: each attempt would fail or pass by chance.
         if let Some(what) = first_difference(protocol, settings, &schedule)? {
             finding.violations.push(Violation { promise: Promise::Health, what });
@@ -203,7 +242,11 @@ fn shrink_first_of_each(
         let run = |timeline: &Timeline| run_timeline(protocol, settings, timeline, None);
         let fails = |candidate: &Timeline| run(candidate).is_ok_and(|ran| ran.outcome.breaks(promise));
         let (timeline, _) = smallest(schedule, sweep.shrink_budget, fails);
-        finding.shrunk = Some((Schedule::from(&timeline), run(&timeline)?.outcome.violations));
+        let violations = run(&timeline)?.outcome.violations;
+        match timeline.variation {
+            None => finding.shrunk = Some((Schedule::from(&timeline), violations)),
+            Some(_) => drop(survey.shrunk_varied.insert(finding.seed, (timeline.to_string(), violations))),
+        }
     }
     Ok(())
 }

@@ -1,17 +1,19 @@
 //! What happens to a cluster and when: plain data, drawn from a seed, so that it can be printed,
 //! replayed and made smaller.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use protocol_core::{Behaviour, Costs, LinkSpec, Settings, SimulationSpec, Timing};
+use protocol_core::{Behaviour, Costs, Descriptor, LinkSpec, Settings, SimulationSpec, Timing};
 use serde::{Deserialize, Serialize};
 
 use super::event::Timed;
+use super::strike::Strike;
 
 /// Short against the horizon, so that leaders change often; long against [`Conditions`], so that a
 /// healed cluster can keep one.
-const TIMING: Timing = Timing {
+pub(super) const TIMING: Timing = Timing {
     heartbeat: Duration::from_millis(30),
     election_min: Duration::from_millis(150),
     election_max: Duration::from_millis(300),
@@ -84,9 +86,29 @@ pub(super) struct Timeline {
     pub(super) events: Vec<Timed>,
     /// When all faults end.
     pub(super) horizon_us: u64,
+    /// Faults that wait for their moments, in their order.
+    pub(super) strikes: Vec<Strike>,
+    /// None for a plain schedule.
+    pub(super) variation: Option<Variation>,
+}
+
+/// What a varied schedule has besides its faults.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Variation {
+    /// Drawn values of tunables.
+    pub(super) settings: BTreeMap<String, f64>,
+    /// Whether all replicas crash when a write is acknowledged that too few disks seem to hold.
+    pub(super) doubts_answers: bool,
 }
 
 impl Timeline {
+    /// The given settings with those that were drawn.
+    pub(super) fn settings(&self, protocol: &Descriptor, given: &Settings) -> Settings {
+        let drawn = self.variation.iter().flat_map(|variation| variation.settings.clone());
+        let all = drawn.chain(given.values().clone()).collect();
+        Settings::checked(all, protocol).unwrap_or_else(|_| given.clone())
+    }
+
     /// The cluster that the schedule runs on.
     pub(super) fn spec(&self, settings: &Settings) -> SimulationSpec {
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.conditions;
@@ -97,7 +119,8 @@ impl Timeline {
             timing: TIMING.set_by(settings),
             settings: settings.clone(),
             links: vec![vec![link; self.replicas]; self.replicas],
-            client_delays: vec![delay; self.replicas],
+            // An answer is the moment of its commit where strikes wait for it.
+            client_delays: vec![if self.variation.is_some() { Duration::ZERO } else { delay }; self.replicas],
             costs: Costs { fsync_ns: self.fsync_us as f64 * 1e3, ..Costs::default() },
             durable: true,
             clock_skew_ppm: self.clock_skew_ppm.clone(),
@@ -105,9 +128,9 @@ impl Timeline {
         }
     }
 
-    /// Events and commands together: what shrinking makes fewer.
+    /// Events, strikes and commands together: what shrinking makes fewer.
     pub(super) fn size(&self) -> usize {
-        self.events.len() + self.commands_us.len()
+        self.events.len() + self.strikes.len() + self.commands_us.len()
     }
 }
 
@@ -125,6 +148,16 @@ impl fmt::Display for Timeline {
             self.fsync_us,
             self.clock_skew_ppm
         )?;
+        if let Some(Variation { settings, doubts_answers }) = &self.variation {
+            settings.iter().try_for_each(|(name, value)| writeln!(f, "setting {name}={value}"))?;
+            if *doubts_answers {
+                writeln!(
+                    f,
+                    "when a write is acknowledged that too few disks hold: crash all, and restart those last"
+                )?;
+            }
+        }
+        self.strikes.iter().try_for_each(|strike| writeln!(f, "strike {strike}"))?;
         let mut commands = self.commands_us.iter().enumerate().peekable();
         for event in &self.events {
             while let Some((id, at_us)) = commands.next_if(|(_, at_us)| **at_us <= event.at_us) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 
-use consensus_bench::explore::{Plan, Schedule, Sweep, run, shrink, sweep};
+use consensus_bench::explore::{Plan, Schedule, Sweep, run, shrink, survey_varied, sweep};
 use protocol_conformance::conformance::{disks, recovery};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas, Settings,
@@ -75,6 +75,22 @@ fn each_planted_fault_is_found_and_its_schedule_shrinks() {
         // Without the fault the same schedule is survived.
         let correct = run(&Quarry(Planted::None), &settings, &schedule).unwrap();
         assert_eq!(correct.violations, [], "{fault:?}");
+    }
+}
+
+/// Plain schedules of three replicas never find figure 8 of the Raft paper, and need luck to crash between an answer and its flush.
+#[test]
+fn varied_schedules_find_what_needs_the_right_moment() {
+    let survey = |planted, replicas, seeds| {
+        let options = Sweep { plan: plan(0), seeds, shrink_budget: 30 };
+        survey_varied(&Quarry(planted), &Settings::default(), &options, replicas, || {}).unwrap()
+    };
+    assert_eq!(survey(Planted::None, None, 40).report.findings, []);
+    for (planted, replicas, seeds) in [(Planted::SkipSync, 5, 10), (Planted::CommitOldTerm, 3, 200)] {
+        let found = survey(planted, Some(replicas), seeds);
+        let (smaller, violations) =
+            found.shrunk_varied.values().next().unwrap_or_else(|| panic!("{planted:?} passes"));
+        assert!(smaller.starts_with(&format!("{replicas} replicas")) && !violations.is_empty(), "{smaller}");
     }
 }
 

@@ -1,0 +1,161 @@
+//! Varied schedules: the seed also decides the size of the cluster, its settings and its load, and faults strike at decisive
+//! moments. Each seed leaves most kinds of faults out (swarm testing, Groce et al., 2012), so that the others come often.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_run::run::bears_faults;
+use protocol_core::{
+    Descriptor, Operation, Order, Protocol, Role, Settings, Situation, StorageSpec, Tunable,
+};
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::event::Event;
+use super::operator::Task;
+use super::strike::{Blow, Moment, Strike};
+use super::timeline::{Plan, TIMING, Timeline, Variation};
+
+/// Sizes of clusters, the usual ones more often.
+const SIZES: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
+const HORIZON_MS: u64 = 3_000;
+/// More than fit into the horizon of most schedules.
+const STRIKES: usize = 40;
+/// The stream of random numbers that plain schedules do not use.
+const STREAM: u64 = 4;
+
+impl Timeline {
+    /// Draws a varied schedule. It keeps the settings that are given, and the size if one is.
+    pub(super) fn varied(
+        protocol: &dyn Protocol,
+        settings: &Settings,
+        (replicas, fifo): (Option<usize>, bool),
+        seed: u64,
+    ) -> Timeline {
+        let descriptor = protocol.descriptor();
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        random.set_stream(STREAM);
+        // Drawn also where it is given, so that naming the drawn size changes nothing.
+        let drawn_size = size(&descriptor, settings, &mut random);
+        let replicas = replicas.unwrap_or(drawn_size);
+        let behaviours = descriptor.particulars.behaviours;
+        let most_liars = if behaviours.is_empty() { 0 } else { (descriptor.tolerates)(replicas, settings) };
+        let liars = random.random_range(0..=most_liars);
+        let commands = *[30, 100, 100, 300].choose(&mut random).unwrap_or(&100);
+        let plan = Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars, behaviours };
+
+        let mut timeline = Timeline::of(protocol, settings, &plan, seed);
+        // A strike has to come before the messages of its moment arrive, so the cluster is looked at once in each delay.
+        timeline.conditions.delay_us = random.random_range(1_000..=4_000);
+        // With one command in each batch, slower disks would overload the cluster.
+        timeline.fsync_us = random.random_range(500..=6_000);
+        let burst = *[1, 1, 3, 10].choose(&mut random).unwrap_or(&1);
+        timeline.commands_us.chunks_mut(burst).for_each(|burst| burst.fill(burst[0]));
+        let can_fail = descriptor.order != Order::Set && bears_faults(&descriptor, replicas, settings);
+        let has_strikes = can_fail && random.random_bool(0.8);
+        if has_strikes && random.random_bool(0.7) {
+            // Faults at random times would end and mask the strikes.
+            let stays = |event| {
+                matches!(event, Event::Operator(..) | Event::Fault(protocol_core::Fault::Corrupt(..)))
+            };
+            timeline.events.retain(|timed| stays(timed.event));
+        }
+        if has_strikes {
+            timeline.strikes = strikes(protocol, &plan, &mut random);
+        }
+        let doubts_answers = can_fail && liars == 0 && random.random_bool(0.5);
+        let mut drawn = tunables(&descriptor, settings, replicas, &mut random);
+        if liars > 0 {
+            // Protocols that believe a snapshot for its copies stand still if a single honest replica is ahead of the others.
+            drawn.remove(StorageSpec::COMPACTION.name);
+        }
+        timeline.variation = Some(Variation { settings: drawn, doubts_answers });
+        // A library may refuse values that its descriptor allows.
+        if protocol.simulate(&timeline.spec(&timeline.settings(&descriptor, settings))).is_err() {
+            timeline.variation = Some(Variation { settings: BTreeMap::new(), doubts_answers });
+        }
+        timeline
+    }
+}
+
+fn size(protocol: &Descriptor, settings: &Settings, random: &mut ChaCha8Rng) -> usize {
+    let sizes = Vec::from_iter(SIZES.into_iter().filter(|&size| allows(protocol, settings, size)));
+    sizes.choose(random).copied().unwrap_or(protocol.size_for(Plan::default().replicas))
+}
+
+fn allows(protocol: &Descriptor, settings: &Settings, replicas: usize) -> bool {
+    let situation = Situation { replicas, timing: TIMING.set_by(settings), settings };
+    protocol.fits(replicas)
+        && situation.check(protocol).is_ok()
+        && (protocol.quorums)(replicas, settings).is_ok()
+}
+
+/// Values for some of the tunables that are not given.
+fn tunables(
+    protocol: &Descriptor,
+    given: &Settings,
+    replicas: usize,
+    random: &mut ChaCha8Rng,
+) -> BTreeMap<String, f64> {
+    let mut all = given.values().clone();
+    for tunable in protocol.tunables {
+        let (is_drawn, value) = (random.random_bool(0.5), unusual_value(tunable, random));
+        let Some(value) = value.filter(|_| is_drawn && !all.contains_key(tunable.name)) else { continue };
+        all.insert(tunable.name.into(), value);
+        if !Settings::checked(all.clone(), protocol).is_ok_and(|all| allows(protocol, &all, replicas)) {
+            all.remove(tunable.name);
+        }
+    }
+    all.retain(|name, _| !given.values().contains_key(name));
+    all
+}
+
+/// A value that leads into rare code; none for tunables that may change what the protocol promises.
+fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
+    let (least, factor) = (tunable.range.0, *[1.0, 1.0, 2.0, 4.0].choose(random)?);
+    let tiny = if least > 0.0 { least * factor } else { factor - 1.0 };
+    let is = |other: &Tunable| other.name == tunable.name;
+    Some(match tunable.role {
+        Role::BatchSize | Role::Window | Role::SnapshotInterval => tiny,
+        _ if is(&StorageSpec::COMPACTION) => tiny,
+        // Candidates meet in one term.
+        Role::ElectionMax => 1.2 * TIMING.election_min.as_millis() as f64,
+        _ if is(&Operation::LOG_READS) => 1.0,
+        _ if is(&Operation::READ_PERCENT_OF_LOG) => *[0.0, 10.0, 80.0].choose(random)?,
+        // Without it, flushes queue up faster than disks take them.
+        Role::GroupCommit => return None,
+        _ if tunable.trades.is_some() => return None,
+        Role::MinimumBatch => least + factor,
+        _ if tunable.name.ends_with("_flag") => 1.0 - tunable.default,
+        _ => return None,
+    })
+}
+
+/// Strikes of a few kinds, at a few kinds of moments.
+fn strikes(protocol: &dyn Protocol, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Strike> {
+    use Blow::{Crash, Isolate, IsolateWith, Operator, Pause, Reboot, RebootAll};
+    let mut blows = vec![Isolate, Isolate, Crash, Crash, IsolateWith(0), Reboot, RebootAll, Pause];
+    // With fewer members fewer Byzantine replicas would be tolerated.
+    let tasks = Task::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
+    blows.extend(tasks.map(|task| Operator(task, 0)));
+    let (kinds_of_blows, kinds_of_moments) = (random.random_range(1..=4), random.random_range(1..=3));
+    let blows = Vec::from_iter(blows.choose_multiple(random, kinds_of_blows).copied());
+    let moments = Vec::from_iter(Moment::ALL.choose_multiple(random, kinds_of_moments).copied());
+    let longest_wait_us = *[0, 0, 20_000, 300_000].choose(random).unwrap_or(&0);
+    let longest_us = *[None, None, Some(20_000), Some(800_000)].choose(random).unwrap_or(&None);
+    let strike = |_| {
+        let places = random.random_range(0..plan.replicas as u32);
+        let blow = match *blows.choose(random)? {
+            IsolateWith(_) => IsolateWith(places),
+            Operator(task, _) => Operator(task, places),
+            blow => blow,
+        };
+        Some(Strike {
+            wait_us: random.random_range(0..=longest_wait_us),
+            moment: *moments.choose(random)?,
+            blow,
+            lasts_us: longest_us.map(|longest_us| random.random_range(0..longest_us)),
+        })
+    };
+    (0..STRIKES).filter_map(strike).collect()
+}
