@@ -211,6 +211,10 @@ const COUNTED: &[KnownMetric] = &[
     // Of reads that come one by one; the way of reading comes before the name.
     lower("messages_per_read", "1"),
     lower("rounds_per_read", "1"),
+    lower("allocations_per_read", "1"),
+    lower("failed_hand_over_ns", "ns"),
+    // The variant of the message comes before the name.
+    lower("sent_per_commit", "1"),
     // Of a cluster without load.
     lower("idle_messages_per_s", "1/s"),
     lower("messages_per_change", "1"),
@@ -219,6 +223,9 @@ const COUNTED: &[KnownMetric] = &[
     lower("growth_exponent", "1"),
     // Faults.
     lower("caught_up_ns", "ns"),
+    lower("response_ns_p99_after", "ns"),
+    lower("messages_per_cycle", "1"),
+    lower("bytes_per_cycle", "bytes"),
     higher("commits_during", "1"),
     higher("recovered_before_its_end", "1"),
     // How updates spread.

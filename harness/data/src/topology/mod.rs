@@ -15,12 +15,14 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 /// The topologies that ship with the harness, with the files they are read from.
-const BUILT_IN: [(&str, &str); 5] = [
+const BUILT_IN: [(&str, &str); 7] = [
     ("lan", include_str!("../../topologies/lan.toml")),
     ("metro", include_str!("../../topologies/metro.toml")),
     ("wan3", include_str!("../../topologies/wan3.toml")),
     ("wan5", include_str!("../../topologies/wan5.toml")),
     ("planet13", include_str!("../../topologies/planet13.toml")),
+    ("jitter", include_str!("../../topologies/jitter.toml")),
+    ("far_follower", include_str!("../../topologies/far_follower.toml")),
 ];
 
 /// Regions, the links between them, and who stands where.

@@ -23,7 +23,8 @@ fn every_built_in_topology_is_sourced_and_symmetric_as_its_source_says() {
         assert_eq!(topology.name, name);
         assert!(!topology.about.is_empty() && !topology.source.is_empty(), "{name}");
         let matrix = &topology.one_way_ms;
-        for from in 0..matrix.len() {
+        let is_a_place = !["jitter", "far_follower"].contains(&name);
+        for from in (0..matrix.len()).filter(|_| is_a_place) {
             assert_eq!(matrix[from][from], 0.25, "{name}: within a region as in `lan`");
             for to in 0..matrix.len() {
                 assert_eq!(matrix[from][to], matrix[to][from], "{name}: {from} and {to}");
@@ -39,7 +40,7 @@ fn every_built_in_topology_is_sourced_and_symmetric_as_its_source_says() {
                 .all(|link| link.fifo || link.is_perfect())
         );
     }
-    assert_eq!(names(), ["lan", "metro", "wan3", "wan5", "planet13"]);
+    assert_eq!(names(), ["lan", "metro", "wan3", "wan5", "planet13", "jitter", "far_follower"]);
 }
 
 #[test]
@@ -211,7 +212,7 @@ fn a_placement_has_to_cover_the_cluster() {
 #[test]
 fn a_reference_is_a_name_or_else_a_path() {
     assert_eq!(resolve("wan5").unwrap(), built_in("wan5").unwrap());
-    let known = "lan, metro, wan3, wan5, planet13";
+    let known = "lan, metro, wan3, wan5, planet13, jitter, far_follower";
     let error = format!("no topology `wan4`; available: {known}; or give the path of a topology file");
     assert_eq!(resolve("wan4").unwrap_err().to_string(), error);
     assert_eq!(built_in("wan4").unwrap_err().to_string(), error);

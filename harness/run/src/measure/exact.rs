@@ -146,6 +146,27 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
     metrics
 }
 
+/// Splits `messages_per_commit` of these metrics by the variants of the messages: `MsgAppend_sent_per_commit`.
+pub(crate) fn shares_of_variants(
+    variants: &[(&str, u64)],
+    record: &ExactRecord,
+    metrics: &[Metric],
+) -> Vec<Metric> {
+    let Some(all) = metrics.iter().find(|metric| metric.name == "messages_per_commit") else {
+        return Vec::new();
+    };
+    let messages = (record.after.total() - record.before.total()).of(MessageKind::Protocol).messages;
+    let commands = (messages as f64 / all.value).round();
+    let metric = |&(variant, count): &(&str, u64)| {
+        let variant = String::from_iter(variant.chars().filter(char::is_ascii_alphanumeric));
+        Metric {
+            name: format!("{variant}_sent_per_commit"),
+            ..Metric::exact("sent_per_commit", count as f64 / commands)
+        }
+    };
+    variants.iter().map(metric).filter(|metric| metric.value.is_finite()).collect()
+}
+
 /// A cost and, where it has a floor, how many times that it is.
 fn over_floor(name: &str, value: f64, floor: f64) -> Vec<Metric> {
     let mut metrics = vec![Metric::exact(name, value)];

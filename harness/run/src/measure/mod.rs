@@ -22,8 +22,8 @@ pub use consensus_bench_data::results::OF;
 pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
 pub use dissemination::{Churn, Dissemination, dissemination_metrics};
-pub(crate) use exact::closed_loop_metrics;
 pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metrics};
+pub(crate) use exact::{closed_loop_metrics, shares_of_variants};
 pub(crate) use generators::{GeneratorRecord, names as names_of_generators};
 pub use latency::latency_metrics;
 pub use outage::{

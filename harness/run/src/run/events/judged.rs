@@ -5,6 +5,7 @@ use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{Ended, Trace};
 use consensus_bench_stats::nearest_rank;
+use protocol_core::Counters;
 
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
@@ -23,6 +24,10 @@ pub(super) struct Judged {
     of_reads: Vec<FaultCycle>,
     /// The longest time without a commit before each cycle's events.
     gaps_before_ns: Vec<f64>,
+    /// The 99th percentile of the requests that were due after each cycle's events.
+    p99_after_ns: Vec<u64>,
+    /// What each simulated cluster did from its start to the end of its cycle.
+    pub(super) work: Vec<Counters>,
 }
 
 /// What one cluster gave.
@@ -48,7 +53,8 @@ impl Judged {
             (trace.together(), Vec::new())
         };
         let gaps_before_ns = seen.iter().map(|one| gap_before(&judged, &one.marks)).collect();
-        Judged { cycles: cycles_of(&judged), seen, of_reads, gaps_before_ns }
+        let p99_after_ns = seen.iter().filter_map(|one| p99_after(&judged, &one.marks)).collect();
+        Judged { cycles: cycles_of(&judged), seen, of_reads, gaps_before_ns, p99_after_ns, work: Vec::new() }
     }
 
     /// Takes in the cycles of another cluster.
@@ -57,6 +63,8 @@ impl Judged {
         self.cycles.extend(other.cycles);
         self.of_reads.extend(other.of_reads);
         self.gaps_before_ns.extend(other.gaps_before_ns);
+        self.p99_after_ns.extend(other.p99_after_ns);
+        self.work.extend(other.work);
     }
 
     /// Medians over the cycles: with intervals in real time, and exact in virtual time.
@@ -103,15 +111,34 @@ impl Judged {
         let calm = self.cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
         metrics.extend(calm.map(|ns| Metric::exact("response_ns_p99_before", ns as f64)));
         metrics.extend(virtual_disk_metrics(&disks));
+        metrics.extend(self.costs_of_recovery());
         metrics
+    }
+
+    /// Of the cycle that is worst in each.
+    fn costs_of_recovery(&self) -> impl Iterator<Item = Metric> {
+        let traffic = || self.work.iter().map(|work| work.traffic);
+        let worst = [
+            ("response_ns_p99_after", self.p99_after_ns.iter().copied().max()),
+            ("messages_per_cycle", traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max()),
+            ("bytes_per_cycle", traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
+        ];
+        worst.into_iter().filter_map(|(name, value)| Some(Metric::exact(name, value? as f64)))
     }
 }
 
 /// The 99th percentile of requests that began and ended before the first event. Those that were still under way met the
 /// event, and on long links they are more than one in a hundred.
 fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
-    let before = ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns);
-    let mut times: Vec<u64> = before.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
+    p99_of(ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns))
+}
+
+fn p99_after(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
+    p99_of(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.intended_ns)))
+}
+
+fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u64> {
+    let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
     times.sort_unstable();
     nearest_rank(&times, 0.99)
 }

@@ -98,9 +98,12 @@ impl<'a> Simulated<'a> {
             load.stop_sending();
         }
         let seen = Cycle { index, offset, bandwidth: self.least_bandwidth }.run(&mut load, self.tolerance)?;
+        let work = load.clients.simulation.observe().total();
         let safety = load.end()?;
         self.events += load.clients.simulation.events();
-        Ok(ClusterRun { judged: Judged::of(self.tolerance, vec![seen], load.trace(), Some(seed)), safety })
+        let mut judged = Judged::of(self.tolerance, vec![seen], load.trace(), Some(seed));
+        judged.work.push(work);
+        Ok(ClusterRun { judged, safety })
     }
 
     /// The messages of a single change and their floors, from a further cycle without load; none for other episodes.

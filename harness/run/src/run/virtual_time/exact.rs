@@ -20,16 +20,20 @@ use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
 use crate::measure::{
     Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
-    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, without_floors,
+    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, shares_of_variants, without_floors,
 };
 use crate::reading::reads_bypass_log;
 use crate::resources::ThreadHeapCounts;
+use crate::safety::settled;
 
 /// Looks at the cluster while commands are counted.
 const LOOKS: u64 = 32;
 /// What has not reached every replica by then is incomplete. Longer than any repair over any of the
 /// topologies takes, and apart from the scenario's time-out, which is for real clocks.
 const SPREAD_WITHIN: Duration = Duration::from_secs(10);
+/// How long replicas that are behind are waited for after the last answer, and how often they are looked at.
+const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
+const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
 
 /// Counts every combination of the plan.
 pub(crate) fn run(
@@ -120,13 +124,17 @@ impl Combination<'_> {
         };
         run.commit(self.clients, self.plan.warm_up_commits.max(1))?;
         let (before, started, heap_before) = run.look();
+        let sent_before = run.clients.simulation.sent();
         run.spreading = Dissemination::default();
         run.looks = Some(Looks::default());
         let latencies = run.commit(self.clients, self.plan.commits)?;
         let (after, ended, heap_after) = run.look();
+        let variants = run.clients.simulation.sent().since(&sent_before);
         let looks = run.looks.take().unwrap_or_default();
         run.clients.drain()?;
         let spreading = std::mem::take(&mut run.spreading);
+        let catches_up = !self.plan.recovery && descriptor.order == Order::Total;
+        let caught_up_ns = catches_up.then(|| run.catch_up()).flatten();
         let recovery_ns = if recovers && !spreads { Some(run.recover()?) } else { None };
         let churn = if recovers && spreads { Some(run.churn(self.replicas)?) } else { None };
         let record = ExactRecord {
@@ -154,8 +162,12 @@ impl Combination<'_> {
             }
             false => closed_loop_metrics(&record),
         };
+        metrics.extend(caught_up_ns.map(|ns| Metric::exact("caught_up_ns", ns as f64)));
         let mut safety = run.clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
+        if is_smallest {
+            metrics.extend(shares_of_variants(&variants, &record, &metrics));
+        }
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
             metrics.push(idle_messages(self.pair, &spec)?);
             metrics.extend(costs_of_reads(self.pair, &spec, one_way_ns, &mut safety)?);
@@ -217,6 +229,19 @@ impl ClosedRun {
 
     fn look(&self) -> (Observation, Time, Option<ThreadHeapCounts>) {
         (self.clients.simulation.observe(), self.clients.now(), self.clients.heap())
+    }
+
+    /// How long it takes until every replica has applied what any has; none when one does not get there.
+    fn catch_up(&mut self) -> Option<u64> {
+        let began = self.clients.now();
+        while !settled(&self.clients.simulation.observe(), 0) {
+            let now = self.clients.now();
+            if now >= began + CATCH_UP_WITHIN {
+                return None;
+            }
+            self.clients.simulation.run_until(now + CATCH_UP_LOOK);
+        }
+        Some(self.clients.now().0 - began.0)
     }
 
     /// Crashes the leader, or without a leader the replica whose turn it is, and returns how long it

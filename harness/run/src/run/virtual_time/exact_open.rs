@@ -5,7 +5,7 @@ use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome, Scen
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::SimulationSpec;
+use protocol_core::{Order, SimulationSpec};
 
 use super::super::{Pair, RunError};
 use super::cluster::{VirtualCluster, VirtualOpenLoop};
@@ -32,7 +32,10 @@ pub(crate) fn run(
                     .step(&format!("{}, {replicas} replicas, {rate_per_s} requests/s", printable(topology)));
                 let spec = spec(topology, replicas)?;
                 let mut cluster = VirtualCluster::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
-                cluster.closed(1, plan.warm_up_commits.max(1))?;
+                // Gossip may leave a replica out, and then a closed loop would wait for ever.
+                if pair.protocol.descriptor().order != Order::Set {
+                    cluster.closed(1, plan.warm_up_commits.max(1))?;
+                }
                 let before = cluster.observe();
                 let record = cluster.open(&VirtualOpenLoop {
                     arrivals: pair.scenario.arrivals,

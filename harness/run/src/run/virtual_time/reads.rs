@@ -1,7 +1,9 @@
 //! What a read costs an idle cluster, in each way that its protocol has of answering it.
 
+use std::time::Duration;
+
 use consensus_bench_data::results::{Metric, Safety};
-use protocol_core::{MessageKind, Settings, SimulationSpec, Time};
+use protocol_core::{Change, Fault, MessageKind, ReplicaId, Settings, SimulationSpec, Time};
 
 use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
@@ -14,8 +16,11 @@ const WARM_UP: u64 = 100;
 const READS: u64 = 200;
 /// Half of the commands read, so that there is something to be read.
 const MIXED: f64 = 50.0;
+/// Requests during a hand-over come this often, and at most this many of them.
+const EVERY: Duration = Duration::from_millis(5);
+const MOST_REQUESTS: usize = 2_000;
 
-/// Messages and delays of reads that come one by one, and whether each saw what it had to.
+/// Messages, delays and allocations of reads that come one by one, and whether each saw what it had to.
 pub(super) fn costs_of_reads(
     pair: &Pair,
     spec: &SimulationSpec,
@@ -27,23 +32,62 @@ pub(super) fn costs_of_reads(
         let counted = count(pair, spec, &way)?;
         let rounds = counted.latency_ns / one_way_ns as f64;
         let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
-        metrics.extend(costs.into_iter().map(|(name, value)| Metric {
+        let allocations = counted.allocations.map(|allocations| ("allocations_per_read", allocations));
+        metrics.extend(costs.into_iter().chain(allocations).map(|(name, value)| Metric {
             name: format!("{}_{name}", way.name),
             ..Metric::exact(name, value)
         }));
         safety.include(counted.safety);
     }
+    let descriptor = pair.protocol.descriptor();
+    let can_hand_over = pair.protocol.supports(&Change::Leader(ReplicaId(0)))
+        && (descriptor.tolerates)(spec.replicas, &spec.settings) > 0;
+    if let Some(way) = ways_of_reading(&descriptor).first().filter(|_| can_hand_over) {
+        let mut clients = warm_clients(pair, spec, way)?;
+        metrics.extend(
+            failed_hand_over(&mut clients)?.map(|ns| Metric::exact("failed_hand_over_ns", ns as f64)),
+        );
+        safety.include(clients.check()?);
+    }
     Ok(metrics)
+}
+
+/// How long writes wait when the leader hands over to a replica that is cut off, while reads keep coming. Reads can keep a
+/// leader in office that takes no more writes.
+fn failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
+    let now = clients.simulation.observe();
+    let (Some(leader), all) = (now.leader, || ReplicaId::all(now.replicas.len())) else { return Ok(None) };
+    let Some(successor) = all().find(|&id| id != leader) else { return Ok(None) };
+    for (from, to) in all().filter(|&id| id != successor).flat_map(|id| [(id, successor), (successor, id)]) {
+        clients.simulation.inject(Fault::Cut { from, to })?;
+    }
+    clients.simulation.change(leader, Change::Leader(successor)).ok();
+    let (began, mut writes) = (clients.now(), Vec::new());
+    for _ in 0..MOST_REQUESTS {
+        clients.simulation.run_until(clients.now() + EVERY);
+        if clients.take_answers().iter().any(|answer| answer.outcome.is_ok() && writes.contains(&answer.id.0))
+        {
+            break;
+        }
+        writes.extend((!clients.next_is_read()).then(|| clients.submitted()));
+        clients.send(clients.now(), NEVER);
+    }
+    let waited_ns = clients.now().0 - began.0;
+    clients.simulation.inject(Fault::Heal)?;
+    Ok(Some(waited_ns))
 }
 
 struct Counted {
     messages: f64,
     /// At the replica that was asked.
     latency_ns: f64,
+    /// None where the heap is not counted.
+    allocations: Option<f64>,
     safety: Safety,
 }
 
-fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, RunError> {
+/// A cluster that reads in this way, after its warm-up.
+fn warm_clients(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<VirtualClients, RunError> {
     let mut values = spec.settings.values().clone();
     values.extend(way.with_reads(MIXED));
     let settings = Settings::checked(values, &pair.protocol.descriptor())?;
@@ -53,23 +97,30 @@ fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, R
         clients.send(clients.now(), NEVER);
         clients.wait()?;
     }
+    Ok(clients)
+}
+
+fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, RunError> {
+    let mut clients = warm_clients(pair, spec, way)?;
     let sent = |clients: &VirtualClients| {
         let total = clients.simulation.observe().total();
         MessageKind::ALL.map(|kind| total.of(kind).messages).iter().sum::<u64>()
     };
-    let (started, before) = (clients.now(), sent(&clients));
+    let (started, before, heap_before) = (clients.now(), sent(&clients), clients.heap());
     let mut latencies = Latencies::default();
     for _ in 0..READS {
         clients.send_read(clients.now(), NEVER);
         clients.wait()?.iter().for_each(|answered| latencies.record(answered));
     }
     let (ended, after) = (clients.now(), sent(&clients));
+    let heap = clients.heap().zip(heap_before).map(|(after, before)| after - before);
     // As many heartbeats come without reads.
     clients.simulation.run_until(Time(2 * ended.0 - started.0));
     let idle = sent(&clients) - after;
     Ok(Counted {
         messages: (after - before).saturating_sub(idle) as f64 / READS as f64,
         latency_ns: latencies.at_leader(0.5),
+        allocations: heap.map(|heap| heap.allocations as f64 / READS as f64),
         safety: clients.check()?,
     })
 }
