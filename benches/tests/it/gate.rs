@@ -111,7 +111,10 @@ fn what_is_as_committed_passes_and_what_is_not_does_not() {
     let (code, reported) =
         repository.gate("--tier exact --write junit=target/gate.xml --write markdown=target/gate.md");
     assert_eq!(code, Some(3), "{reported}");
-    assert!(reported.contains("messages_per_commit"), "{reported}");
+    assert!(reported.contains("messages: 7.08 → 8.08 per commit"), "{reported}");
+    assert!(
+        repository.gate("--tier exact --details").1.contains("lan_replicas_3_clients_1_messages_per_commit")
+    );
     assert!(repository.read("target/gate.xml").contains("<failure"));
     assert!(repository.read("target/gate.md").starts_with("<!-- consensus-bench gate -->"));
 
@@ -171,7 +174,8 @@ fn a_tier_that_fails_takes_nothing_from_what_others_found() {
     );
     assert_eq!(code, Some(3), "{reported}");
     assert!(
-        reported.contains("messages_per_commit") && reported.contains("base HEAD does not build"),
+        reported.contains("messages: 7.08 → 8.08 per commit")
+            && reported.contains("base HEAD does not build"),
         "{reported}"
     );
     assert!(repository.read("target/gate.md").contains("does not build"));
@@ -179,6 +183,25 @@ fn a_tier_that_fails_takes_nothing_from_what_others_found() {
     repository.commit();
     let (code, reported) = repository.gate("--tier exact,paired --base HEAD");
     assert_eq!(code, Some(5), "{reported}");
+}
+
+/// Nothing here builds, so a tier that needs programs would fail.
+#[test]
+fn nothing_is_built_for_a_comment_or_once_the_change_is_blocked() {
+    let repository = Repository::new();
+    for text in ["fn f() {}", "/// Does nothing.\nfn f() {}"] {
+        repository.write("a.rs", text);
+        repository.commit();
+    }
+    let (code, reported) = repository.gate("--base HEAD^");
+    assert!(code == Some(0) && reported.contains("only comments and documents have changed"), "{reported}");
+    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
+    let fewer = repository.read("baselines/exact.json").replace(metric, &metric.replace('8', "7"));
+    repository.write("baselines/exact.json", &fewer);
+    repository.commit();
+    let (code, reported) = repository.gate("--base HEAD^");
+    assert!(code == Some(3) && reported.contains("an earlier tier blocks"), "{reported}");
+    assert!(!reported.contains("does not build") && reported.lines().count() <= 24, "{reported}");
 }
 
 #[test]

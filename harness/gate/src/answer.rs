@@ -71,7 +71,12 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         }
         Part::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
-        Part::Schedules(asked) => serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked)?)?,
+        Part::Schedules(asked) => {
+            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, false)?)?
+        }
+        Part::VariedSchedules(asked) => {
+            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, true)?)?
+        }
         Part::Turns(asked) => serde_json::to_string(&take_part(suite, *asked)?)?,
         Part::Host(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,
         Part::Generator(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,

@@ -21,6 +21,8 @@ pub(crate) enum Part {
     Count(CountedWork),
     /// Schedules of faults, and what they found.
     Schedules(Schedules),
+    /// The same of varied schedules, which earlier versions refuse.
+    VariedSchedules(Schedules),
     /// A whole run in blocks that wait for their turn, as a [`ScenarioResult`](consensus_bench_data::results::ScenarioResult).
     Turns(Box<InTurns>),
     /// One replica, which is served until the parent is gone.

@@ -9,7 +9,7 @@ use consensus_bench_data::machine;
 use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_data::store::Store;
-use consensus_bench_gate::gate::output::{OutputFormat, render, write};
+use consensus_bench_gate::gate::output::{OutputFormat, render, render_details, write};
 use consensus_bench_gate::gate::policy::{Policy, PolicyError};
 use consensus_bench_gate::gate::report::{GateReport, Tier};
 use consensus_bench_gate::gate::{
@@ -31,7 +31,7 @@ const CLUSTER: &str = "high_load";
 
 #[derive(Args)]
 pub(super) struct Gate {
-    /// Tiers to run; by default all of the policy
+    /// Tiers to run; by default those of the policy, until one blocks the change
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()))]
     pub(super) tier: Vec<Tier>,
     /// The commit to compare with, as git names it; by default the committed baselines. With `--head`, a protocol
@@ -70,6 +70,9 @@ pub(super) struct Judging {
     /// Inconclusive results fail too, with exit code 4, and so do named tiers that judged nothing, with 5
     #[arg(long)]
     strict: bool,
+    /// Prints every value that changed, instead of one line for each cause
+    #[arg(long)]
+    details: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     format: OutputFormat,
@@ -193,7 +196,11 @@ impl Judging {
         for output in &self.write {
             write(&report, output.format, &output.path)?;
         }
-        say!("{}", render(&report, self.format)?.trim_end());
+        // Who asks for pairs alone wants their values.
+        let is_whole = self.details || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
+        let is_detailed = is_whole && self.format == OutputFormat::Text;
+        let text = if is_detailed { render_details(&report) } else { render(&report, self.format)? };
+        say!("{}", text.trim_end());
         Ok(report.verdict.exit_code(self.strict))
     }
 }

@@ -1,4 +1,4 @@
-//! `consensus-bench prove`: whether a change is faster and safe, and what says so.
+//! `consensus-bench prove`: whether a change is faster and keeps its guarantees, and what says so.
 
 use std::path::PathBuf;
 
@@ -26,7 +26,7 @@ pub(super) struct Prove {
     /// A changed library in place of the one that HEAD uses, as CRATE=PATH; may be repeated. Both sides are HEAD then
     #[arg(long, value_name = "CRATE=PATH", conflicts_with = "base")]
     patch: Vec<Patch>,
-    /// Schedules of faults, and as many with a Byzantine replica where one is tolerated
+    /// Plain schedules of faults; as many varied ones are run, and as many with a Byzantine replica where one is tolerated
     #[arg(long, default_value_t = SCHEDULES, value_parser = clap::value_parser!(u64).range(1..))]
     schedules: u64,
     /// Policy file, for what is built and counted; by default `ci/policy.toml` of the workspace

@@ -10,7 +10,7 @@
 //! | 2 paired | `paired` | CPU and wall-clock time of base and head, interleaved |
 //! | 3 targets | `targets` | thresholds of real runs |
 //!
-//! [`prove`](prove()) asks some of them whether a change is faster and safe.
+//! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
 
 mod error;
 mod exact;

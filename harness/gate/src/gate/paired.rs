@@ -73,6 +73,8 @@ pub struct Outcome {
     pub control: Control,
     /// What else is to be said.
     pub notes: Vec<String>,
+    /// The largest shift of CPU time between the base and its copy.
+    noise_of_cpu_time: f64,
 }
 
 impl Gate<'_> {
@@ -97,6 +99,15 @@ impl Gate<'_> {
         built: &Built,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
+        Ok(self.contest_with_noise(built, progress)?.0)
+    }
+
+    /// The same, and the largest shift of CPU time between the base and its copy.
+    pub(super) fn contest_with_noise(
+        &mut self,
+        built: &Built,
+        progress: &impl Fn(&str),
+    ) -> Result<(TierReport, f64), GateError> {
         let policy = &self.options.policy;
         let noise = Noise::read(&self.store.machine_file(NOISE_FILE), &self.store.fingerprint)?;
         let (of_base, of_head) = (protocols_of(&built.base, BASE)?, protocols_of(&built.head, HEAD)?);
@@ -120,7 +131,7 @@ impl Gate<'_> {
         let found = stoppable(Some(limit), || judge_contest(&contest, progress));
         let found = match found.unwrap_or(Err(PairError::Interrupted)) {
             Err(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
-                return Ok(broken_promise(Tier::Paired, &row(&protocol), reason, policy));
+                return Ok((broken_promise(Tier::Paired, &row(&protocol), reason, policy), 0.0));
             }
             found => found?,
         };
@@ -140,7 +151,7 @@ impl Gate<'_> {
         // What the base does not have was not compared with anything.
         let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
         let (control, notes) = (Some(found.control), found.notes);
-        Ok(TierReport { judged, findings, control, notes, ..ran(Tier::Paired) })
+        Ok((TierReport { judged, findings, control, notes, ..ran(Tier::Paired) }, found.noise_of_cpu_time))
     }
 }
 

@@ -1,10 +1,12 @@
-//! Proves that a change is faster and safe: the gate's tiers with another question, for one protocol. They ask "better by
+//! Shows that a change is faster and that no test finds a violation: the gate's tiers with another question, for one protocol. They ask "better by
 //! how much" in place of "not worse", and both sides answer by their own programs, because a changed library is in no
 //! other.
 
 mod conformance;
 mod counts;
 mod library;
+mod patches;
+mod schedules;
 mod verdict;
 
 use std::path::PathBuf;
@@ -12,7 +14,7 @@ use std::path::PathBuf;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
@@ -24,7 +26,6 @@ use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::is_same_program;
 use super::run::check_policy;
-use super::safety::judge_safety_of;
 use super::source::{self, Repository, SourceError};
 use super::tiers::Gate;
 use super::typed::as_typed;
@@ -32,11 +33,11 @@ use crate::policy::Policy;
 use crate::report::{Side, Tier};
 
 pub use conformance::{Conformance, FailedTest};
-pub(super) use counts::{ChangedCount, Role};
+pub(super) use counts::{ChangedCount, Role, is_worse};
 pub use library::{Library, Patch, PatchError};
 pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 
-/// Schedules of faults without Byzantine replicas, and as many with one where the protocol tolerates it.
+/// Plain schedules of faults, as many varied ones, and as many with a Byzantine replica where the protocol tolerates one.
 pub const SCHEDULES: u64 = 10_000;
 /// Digits of a commit in commands.
 const SHORT_COMMIT: usize = 12;
@@ -88,7 +89,7 @@ pub enum ProveError {
          --scenario cost` shows why"
     )]
     NothingCounted,
-    #[error("the conformance tests do not run with the change: {reason}; `cargo test` shows all of it")]
+    #[error("the conformance tests do not run with the change: {reason}")]
     Tests { reason: String },
 }
 
@@ -206,10 +207,13 @@ fn fill(
 ) -> Result<(), ProveError> {
     progress("checking out both sides");
     let Some(trees) = gate.sides.check_out()? else { return Ok(()) };
-    for patch in patches {
-        progress(&format!("{} from {}", patch.package, patch.path.display()));
-        proof.libraries.push(patch.apply(&trees)?);
-    }
+    proof.libraries = library::apply(patches, &trees)?;
+    // Before minutes of building.
+    let touched = match patches {
+        [] => gate.sides.changed_files().map(|(files, top)| Touched::Files { files, top })?,
+        patches => Touched::Packages(patches.iter().map(|patch| patch.package.clone()).collect()),
+    };
+    let tests = conformance::find(&trees[1], &touched)?;
     let Some(built) = gate.built(progress).map_err(not_built)? else { return Ok(()) };
     proof.same_program = is_same_program(&built.base, &built.head);
     if proof.same_program {
@@ -223,22 +227,31 @@ fn fill(
     if proof.breaks_a_promise() {
         return Ok(());
     }
-    let touched = match patches {
-        [] => Touched::Files(gate.sides.changed_files()?),
-        patches => Touched::Packages(patches.iter().map(|patch| patch.package.clone()).collect()),
-    };
-    proof.conformance = Some(conformance::test(&trees[1], &gate.sides.target(HEAD), &touched, progress)?);
+    let tests = conformance::run(tests, &trees[1], &gate.sides.target(HEAD), progress)?;
+    if let Some(failed) = conformance::fails_too(&tests, &trees[0], &gate.sides.target(BASE), progress) {
+        return Err(unsafe_base(&format!("its test `{}` fails: {}", failed.name, failed.reason)));
+    }
+    proof.conformance = Some(tests);
     if proof.breaks_a_promise() {
         return Ok(());
     }
-    let (safety, schedules) =
-        judge_safety_of(&built.head, registration, &gate.options.policy.safety, progress)?;
-    proof.byzantine_schedules = schedules - gate.options.policy.safety.schedules;
-    (proof.safety, proof.schedules) = (Some(safety), schedules);
+    schedules::run(proof, &built, registration, gate.options.policy.safety.schedules, progress)?;
     if !proof.breaks_a_promise() {
-        proof.speed = Some(gate.paired(progress)?);
+        let (mut speed, noise_of_cpu_time) = gate.contest_with_noise(&built, progress)?;
+        // Latency varies more than CPU time, which alone decides.
+        speed.control.iter_mut().for_each(|control| control.largest_shift = noise_of_cpu_time);
+        proof.speed = Some(speed);
     }
     Ok(())
+}
+
+/// A base that violates a guarantee is nothing to compare with.
+fn unsafe_base(how: &str) -> ProveError {
+    let reason = format!(
+        "the base violates a guarantee too, so fix that first: {}",
+        with_own_command(how.to_string())
+    );
+    GateError::NothingToCompare(printable(&reason)).into()
 }
 
 /// What someone else types to see the same, in order.

@@ -16,7 +16,7 @@ use super::exact::counted_scenarios;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::row;
 use super::sides::{Built, io};
-use super::tiers::{Gate, or_not_run, ran};
+use super::tiers::{Gate, not_run, or_not_run, ran};
 use crate::pair::PAIRED_METRICS;
 use crate::policy::PolicyError;
 use crate::report::{GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus};
@@ -33,7 +33,12 @@ pub fn run_gate(
     let suite = &suite.select(&options.protocols)?;
     let mut gate = Gate::new(suite, store, options)?;
     let mut tiers = Vec::new();
+    let is_same_code = !options.tiers_named && gate.sides.differ_in_comments_alone();
     for &tier in &options.tiers {
+        if let Some(reason) = why_needless(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
+            tiers.push(not_run(tier, reason, false));
+            continue;
+        }
         progress(tier.name());
         let started = Instant::now();
         let ended = gate.tier(tier, &progress);
@@ -56,6 +61,15 @@ pub fn run_gate(
         Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() },
         gate.sides.notes,
     ))
+}
+
+/// Why a tier can't change the verdict any more; none when it can.
+fn why_needless(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
+    if matches!(GateVerdict::of(earlier), GateVerdict::Unsafe | GateVerdict::Regression) {
+        return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
+    }
+    let is_measured = !matches!(tier, Tier::Safety | Tier::Exact);
+    (is_same_code && is_measured).then(|| "only comments and documents have changed".into())
 }
 
 /// Two builds that are there already.

@@ -1,4 +1,4 @@
-//! Tier 0: a few seeded schedules of faults for every protocol, with and without a Byzantine replica. The
+//! Tier 0: seeded schedules of faults for every protocol: plain ones with and without a Byzantine replica, and varied ones. The
 //! same seeds every time, so a change that violates a guarantee under one of them is always reported.
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::child::{PartError, ask};
 use consensus_bench_run::run::{stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::explore::{self, ExploreError, Plan, Survey, Sweep, survey};
+use consensus_bench_study::explore::{self, ExploreError, Plan, Survey, Sweep, survey, survey_varied};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +19,13 @@ use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatu
 
 /// Runs that shrinking a schedule may take: the command that replays it shrinks it further.
 const SHRINK_BUDGET: usize = 0;
-/// Schedules that another program runs at once: enough to keep all cores busy, and few enough to tell how far it is.
-const AT_ONCE: u64 = 500;
+/// Schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a violation.
+const AT_ONCE: u64 = 100;
+/// Varied schedules that a gate runs for each plain one: each of them tries only one size and one setting.
+const VARIED_PER_PLAIN: u64 = 10;
+/// Drawn settings overload a healthy protocol now and then. Of this many varied schedules one may be cut off, and the next
+/// seed takes its place.
+const ONE_CUT_OFF_IN: u64 = 20;
 /// So many schedules take seconds; this means that the program hangs.
 const HANGS: Duration = Duration::from_secs(3_600);
 
@@ -63,6 +68,103 @@ fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierR
     TierReport { status, judged, findings, notes, ..ran(Tier::Safety) }
 }
 
+/// A number of schedules of one kind, from seed 0 on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Batch {
+    pub(super) is_varied: bool,
+    /// Byzantine replicas of plain schedules.
+    pub(super) liars: usize,
+    pub(super) count: u64,
+}
+
+impl Batch {
+    /// Plain schedules without Byzantine replicas, as many with one where the protocol tolerates it, and varied ones.
+    pub(super) fn all(
+        registration: &Registration,
+        plain: u64,
+        varied: u64,
+    ) -> Result<Vec<Batch>, LaunchError> {
+        let protocol = registration.protocol.descriptor();
+        let settings = Settings::checked(registration.settings.clone(), &protocol)?;
+        let tolerates_one = !protocol.particulars.behaviours.is_empty()
+            && (protocol.tolerates)(plan_of(registration).replicas, &settings) > 0;
+        let plain =
+            (0..=usize::from(tolerates_one)).map(|liars| Batch { is_varied: false, liars, count: plain });
+        Ok(plain.chain([Batch { is_varied: true, liars: 0, count: varied }]).collect())
+    }
+
+    fn name(self) -> &'static str {
+        match (self.is_varied, self.liars) {
+            (true, _) => "varied schedules",
+            (false, 0) => "plain schedules",
+            (false, _) => "schedules with a Byzantine replica",
+        }
+    }
+
+    /// Has its schedules run, a few at a time, until one breaks a promise or some are not run.
+    fn run<E>(
+        self,
+        protocol: &str,
+        progress: impl Fn(&str),
+        explore: impl Fn(Schedules) -> Result<Explored, E>,
+    ) -> Result<Explored, E> {
+        let (mut all, mut first_seed) = (Explored::default(), 0);
+        while all.schedules < self.count && all.findings.is_empty() {
+            progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
+            let count = AT_ONCE.min(self.count - all.schedules);
+            let Explored { schedules, findings, undecided } =
+                explore(Schedules { protocol: protocol.into(), liars: self.liars, first_seed, count })?;
+            (first_seed, all.schedules, all.findings) =
+                (first_seed + count, all.schedules + schedules, findings);
+            let is_rare = self.is_varied && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
+            let was_stopped = schedules + (undecided.len() as u64) < count;
+            if was_stopped || !(undecided.is_empty() || is_rare) {
+                all.undecided = if is_rare { Vec::new() } else { undecided };
+                break;
+            }
+        }
+        Ok(all)
+    }
+
+    /// The same by the program of a commit, which may have other code than this one.
+    pub(super) fn run_in(
+        self,
+        program: &Path,
+        protocol: &str,
+        progress: impl Fn(&str),
+    ) -> Result<Explored, PartError> {
+        let part = if self.is_varied { Part::VariedSchedules } else { Part::Schedules };
+        self.run(protocol, progress, |asked| ask(program, &part(asked), HANGS))
+    }
+
+    /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
+    pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
+        let broken = explored.findings.iter().map(|found| {
+            // The others follow from the first, and the command prints them all.
+            let first = found.violations.first().map(|first| {
+                format!("{}: {}", first.promise.name(), first.what.split("; ").next().unwrap_or_default())
+            });
+            (found.seed, FindingVerdict::Unsafe, first.unwrap_or_default())
+        });
+        let open = |&seed: &u64| {
+            (seed, FindingVerdict::Inconclusive, format!("no verdict: {}", Survey::why_undecided()))
+        };
+        let (kind, flag) = match (self.is_varied, self.liars) {
+            (true, _) => ("varied_", " --varied".into()),
+            (false, 0) => ("", String::new()),
+            (false, liars) => ("", format!(" --liars {liars}")),
+        };
+        let finding = |(seed, verdict, why)| Finding {
+            verdict,
+            reason: Some(format!(
+                "{why}; `cargo consensus-bench explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}`"
+            )),
+            ..Finding::about(&format!("safety/{protocol}/{kind}seed={seed}"), effect)
+        };
+        broken.chain(explored.undecided.iter().map(open)).map(finding).collect()
+    }
+}
+
 /// Runs the schedules; how many were run, what they found, and what could not be run.
 pub fn judge_safety(
     suite: &Suite,
@@ -70,102 +172,63 @@ pub fn judge_safety(
     progress: impl Fn(&str),
 ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
     let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
-    let mut sweeps = Vec::new();
+    let mut batches = Vec::new();
     for registration in suite.all() {
-        match registration.simulates() {
-            Err(error @ LaunchError::NotSimulated { .. }) => {
-                notes.push(format!("{}: not explored: {error}", registration.name));
-            }
-            _ => sweeps.extend(plans_of(registration)?.map(|plan| (registration, plan))),
+        if let Err(error @ LaunchError::NotSimulated { .. }) = registration.simulates() {
+            notes.push(format!("{}: not explored: {error}", registration.name));
+            continue;
         }
+        let all =
+            Batch::all(registration, policy.schedules, policy.schedules.saturating_mul(VARIED_PER_PLAIN))?;
+        batches.extend(all.into_iter().map(|batch| (registration, batch)));
     }
-    for (index, (registration, plan)) in sweeps.iter().enumerate() {
-        let (name, liars) = (&registration.name, plan.liars);
-        progress(&format!("safety/{name} with {liars} Byzantine"));
-        let explore = || explored(registration, *plan, policy.schedules);
-        let swept = stoppable(share_of_time(sweeps.len() - index), explore);
-        let Explored { schedules, findings: found, undecided } = swept.unwrap_or(Ok(Explored::default()))?;
-        judged += schedules as usize;
-        findings.extend(found.iter().map(|found| finding(registration, plan, found, policy)));
-        findings.extend(undecided.iter().map(|&seed| {
-            let why = format!("no verdict: {}", Survey::why_undecided());
-            finding_of_seed(registration, plan, seed, (FindingVerdict::Inconclusive, &why), policy)
-        }));
-        if schedules + (undecided.len() as u64) < policy.schedules {
+    // Short ones first: what they leave of their time goes to the long ones.
+    batches.sort_by_key(|(_, batch)| batch.is_varied);
+    let mut broken = Vec::new();
+    for (index, (registration, batch)) in batches.iter().enumerate() {
+        let name = &registration.name;
+        if broken.contains(&name) {
+            continue;
+        }
+        let run = || batch.run(name, &progress, |asked| explore_part(registration, &asked, batch.is_varied));
+        let explored =
+            stoppable(share_of_time(batches.len() - index), run).unwrap_or(Ok(Explored::default()))?;
+        judged += explored.schedules as usize;
+        findings.extend(batch.findings(name, &explored, policy.effect));
+        if !explored.findings.is_empty() {
+            broken.push(name);
+        } else if explored.undecided.is_empty() && explored.schedules < batch.count {
             notes.push(format!(
-                "{name}: {schedules} of {} schedules with {liars} Byzantine replicas: there was no time for more \
-                 (`minutes` in [budget] of the policy)",
-                policy.schedules
+                "{name}: {} of {} {}: there was no time for more (`minutes` in [budget] of the policy)",
+                explored.schedules,
+                batch.count,
+                batch.name()
             ));
         }
     }
     Ok((judged, findings, notes))
 }
 
-/// The same schedules of one protocol by the program of a commit, which may have other code than this one. How many there
-/// should be comes with it: one that was stopped, or broke a promise, has run fewer.
-pub(super) fn judge_safety_of(
-    program: &Path,
-    registration: &Registration,
-    policy: &SafetyPolicy,
-    progress: impl Fn(&str),
-) -> Result<(TierReport, u64), PartError> {
-    let plans: Vec<Plan> = plans_of(registration)
-        .map_err(|error| PartError::Failed { program: program.into(), reason: error.to_string() })?
-        .collect();
-    let (mut judged, mut findings) = (0, Vec::new());
-    for plan in &plans {
-        let mut run = 0;
-        while run < policy.schedules && findings.is_empty() {
-            progress(&format!(
-                "schedules of faults with {} Byzantine replicas: {run} of {}",
-                plan.liars, policy.schedules
-            ));
-            let asked = Schedules {
-                protocol: registration.name.clone(),
-                liars: plan.liars,
-                first_seed: plan.seed + run,
-                count: AT_ONCE.min(policy.schedules - run),
-            };
-            let explored: Explored = ask(program, &Part::Schedules(asked.clone()), HANGS)?;
-            run += explored.schedules;
-            findings.extend(explored.findings.iter().map(|found| finding(registration, plan, found, policy)));
-            if explored.schedules < asked.count {
-                break;
-            }
-        }
-        judged += run as usize;
-    }
-    let asked = policy.schedules * plans.len() as u64;
-    Ok((TierReport { judged, findings, ..ran(Tier::Safety) }, asked))
-}
-
-/// What this program says to one who asks it that way.
-pub(crate) fn explore_part(registration: &Registration, asked: &Schedules) -> Result<Explored, ExploreError> {
-    let plan = plans_of(registration)?.find(|plan| plan.liars == asked.liars).unwrap_or_default();
-    explored(registration, Plan { seed: asked.first_seed, liars: asked.liars, ..plan }, asked.count)
-}
-
-/// Without Byzantine replicas, and with one where the protocol tolerates it.
-fn plans_of(registration: &Registration) -> Result<impl Iterator<Item = Plan> + use<>, LaunchError> {
+fn plan_of(registration: &Registration) -> Plan {
     let protocol = registration.protocol.descriptor();
     let replicas = Plan::default().replicas.max(protocol.cluster_sizes.0);
-    let behaviours = protocol.particulars.behaviours;
-    let settings = Settings::checked(registration.settings.clone(), &protocol)?;
-    let tolerates_one = !behaviours.is_empty() && (protocol.tolerates)(replicas, &settings) > 0;
-    Ok((0..=usize::from(tolerates_one)).map(move |byzantine| Plan {
-        replicas,
-        liars: byzantine,
-        behaviours,
-        ..Plan::default()
-    }))
+    Plan { replicas, behaviours: protocol.particulars.behaviours, ..Plan::default() }
 }
 
-fn explored(registration: &Registration, plan: Plan, schedules: u64) -> Result<Explored, ExploreError> {
+/// Runs schedules in this program.
+pub(crate) fn explore_part(
+    registration: &Registration,
+    asked: &Schedules,
+    is_varied: bool,
+) -> Result<Explored, ExploreError> {
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
-    let options = Sweep { plan, seeds: schedules, shrink_budget: SHRINK_BUDGET };
-    let Survey { report, undecided, .. } = survey(protocol, &settings, &options, || {})?;
+    let plan = Plan { seed: asked.first_seed, liars: asked.liars, ..plan_of(registration) };
+    let sweep = Sweep { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
+    let Survey { report, undecided, .. } = match is_varied {
+        true => survey_varied(protocol, &settings, &sweep, None, || {}),
+        false => survey(protocol, &settings, &sweep, || {}),
+    }?;
     Ok(Explored { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 
@@ -176,39 +239,28 @@ fn share_of_time(sweeps: usize) -> Option<Instant> {
     time_limit().map(|limit| now + limit.saturating_duration_since(now) / sweeps.max(1) as u32)
 }
 
-fn finding(
-    registration: &Registration,
-    plan: &Plan,
-    found: &explore::Finding,
-    policy: &SafetyPolicy,
-) -> Finding {
-    let broken: Vec<String> =
-        found.violations.iter().map(|found| format!("{}: {}", found.promise.name(), found.what)).collect();
-    finding_of_seed(registration, plan, found.seed, (FindingVerdict::Unsafe, &broken.join("; ")), policy)
-}
-
-fn finding_of_seed(
-    registration: &Registration,
-    plan: &Plan,
-    seed: u64,
-    (verdict, why): (FindingVerdict, &str),
-    policy: &SafetyPolicy,
-) -> Finding {
-    let name = &registration.name;
-    let liars = if plan.liars > 0 { format!(" --liars {}", plan.liars) } else { String::new() };
-    let replay =
-        format!("cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1{liars}");
-    Finding {
-        verdict,
-        reason: Some(format!("{why}; `{replay}`")),
-        ..Finding::about(&format!("safety/{name}/seed={seed}"), policy.effect)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::report::GateVerdict;
+
+    #[test]
+    fn a_few_varied_schedules_that_are_cut_off_are_replaced_and_a_storm_is_reported() {
+        let run = |is_varied, one_in: u64| {
+            let explore = |Schedules { first_seed, count, .. }| {
+                let undecided =
+                    Vec::from_iter((first_seed..first_seed + count).filter(|seed| seed % one_in == 1));
+                Ok::<_, ()>(Explored {
+                    schedules: count - undecided.len() as u64,
+                    findings: Vec::new(),
+                    undecided,
+                })
+            };
+            let explored = Batch { is_varied, liars: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
+            (explored.schedules, explored.undecided.len())
+        };
+        assert_eq!([run(true, 100), run(true, 10), run(false, 100)], [(1_000, 0), (90, 10), (99, 1)]);
+    }
 
     #[test]
     fn a_schedule_that_was_cut_off_is_neither_a_pass_nor_a_violation() {

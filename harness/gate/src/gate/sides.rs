@@ -6,7 +6,7 @@ use consensus_bench_data::store::Store;
 
 use super::error::GateError;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_of};
-use super::source::{self, Repository, Worktree, dependencies};
+use super::source::{self, Repository, Worktree, comments, dependencies};
 use crate::report::{Side, Tier};
 
 /// Digits of a commit that people are shown.
@@ -111,13 +111,22 @@ impl<'a> Sides<'a> {
         self.base.as_ref().map(|base| Side { name: HEAD.into(), commit: Some(base.head.clone()) })
     }
 
-    /// Files of the workspace that the change touches, as paths from there.
-    pub(super) fn changed_files(&self) -> Result<Vec<String>, GateError> {
-        let Some(base) = &self.base else { return Ok(Vec::new()) };
-        let files = base.repository.changed_files(&base.commit, &base.head)?;
-        let here =
-            |file: String| Some(Path::new(&file).strip_prefix(&base.place).ok()?.display().to_string());
-        Ok(files.into_iter().filter_map(here).collect())
+    /// Files that the change touches, each as a path from the top of the repository, and that top in the head's folder.
+    pub(super) fn changed_files(&self) -> Result<(Vec<String>, PathBuf), GateError> {
+        let top = self.store.home.join(FOLDER).join(HEAD);
+        let Some(base) = &self.base else { return Ok((Vec::new(), top)) };
+        let top = top.canonicalize().map_err(|source| io(&top, source))?;
+        Ok((base.repository.changed_files(&base.commit, &base.head)?, top))
+    }
+
+    /// Whether the change touches files, and nothing of them that a program is built from.
+    pub(super) fn differ_in_comments_alone(&self) -> bool {
+        let Some(Base { repository, commit, head, .. }) = &self.base else { return false };
+        let files = repository.changed_files(commit, head).unwrap_or_default();
+        let is_same = |file: &String| {
+            comments::is_same_code(file, || [commit, head].map(|side| repository.file_at(side, file)))
+        };
+        !files.is_empty() && repository.check_clean().is_ok() && files.iter().all(is_same)
     }
 
     /// A file of the workspace as the base has committed it, with a name for errors; none without a base, or when it has none.
@@ -180,7 +189,14 @@ impl<'a> Sides<'a> {
         let mut built = Vec::new();
         for ((tree, name), side) in trees.iter().zip(&names).zip([BASE, HEAD]) {
             progress(&format!("building {name}"));
-            let program = tree.build(name, &build.arguments, &build.program, &self.target(side))?;
+            let built_one = |package: &str| progress(&format!("building {name}: {package}"));
+            let program = tree.build_with_progress(
+                name,
+                &build.arguments,
+                &build.program,
+                &self.target(side),
+                &built_one,
+            )?;
             let copy = programs.join(side);
             std::fs::copy(&program, &copy).map_err(|source| io(&copy, source))?;
             built.push(copy);

@@ -2,6 +2,7 @@
 //! differ in nothing but their source.
 
 pub(super) mod cargo;
+pub(super) mod comments;
 pub(super) mod dependencies;
 pub(super) mod metadata;
 mod submodules;
@@ -223,6 +224,18 @@ impl Worktree {
         program: &str,
         target: &Path,
     ) -> Result<PathBuf, SourceError> {
+        self.build_with_progress(name, arguments, program, target, &|_| {})
+    }
+
+    /// The same, with a call for each package that is built.
+    pub(super) fn build_with_progress(
+        &self,
+        name: &str,
+        arguments: &[String],
+        program: &str,
+        target: &Path,
+        progress: &dyn Fn(&str),
+    ) -> Result<PathBuf, SourceError> {
         let failed = |output: String| SourceError::Build { name: name.into(), output };
         // Cargo would look for one in the folders above, and find that of the working tree.
         let manifest = self.folder.join("Cargo.toml");
@@ -230,22 +243,17 @@ impl Worktree {
             let place = manifest.strip_prefix(&self.top).unwrap_or(&manifest);
             return Err(failed(format!("this commit has no {}", place.display())));
         }
-        let output = Command::new("cargo")
-            .current_dir(&self.folder)
-            .args(["build", "--release", "--locked", "--quiet", "--message-format=json-render-diagnostics"])
-            .args(arguments)
-            .env("CARGO_TARGET_DIR", target)
-            .env("CARGO_ENCODED_RUSTFLAGS", cargo::flags(&self.folder))
-            .stdin(Stdio::null())
-            .output()
+        let mut command = cargo::optimised("build", &self.folder, target);
+        command.args(["--quiet", "--message-format=json-render-diagnostics"]).args(arguments);
+        let made = cargo::programs_of(command, progress)
             .map_err(|source| SourceError::Io { path: "cargo".into(), source })?;
-        if !output.status.success() {
-            let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+        let programs = made.map_err(|printed| {
             let lines: Vec<&str> = printed.lines().collect();
-            return Err(failed(lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n")));
-        }
-        cargo::program_in(&output.stdout, program)
-            .ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })
+            failed(lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"))
+        })?;
+        // It may be elsewhere than expected, as with a `build.target`.
+        let found = programs.into_iter().find(|path| path.ends_with(program));
+        found.ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })
     }
 }
 

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use crate::report::Tier;
 
-/// A tier's share of what is left for it and those after it: comparing programs takes the most.
+/// A tier's share of what is left for it and those after it: schedules and the comparison of programs take the most.
 fn weight(tier: Tier) -> f64 {
-    if tier == Tier::Paired { 2.0 } else { 1.0 }
+    if matches!(tier, Tier::Safety | Tier::Paired) { 2.0 } else { 1.0 }
 }
 
 /// The time of one gate.

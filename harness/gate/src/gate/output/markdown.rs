@@ -3,6 +3,7 @@
 
 use consensus_bench_table::{Cell, Table, markdown_text};
 
+use super::causes::causes;
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
 
@@ -23,6 +24,10 @@ const LONGEST_COMMAND: usize = 4_000;
 
 /// Room for the line that says what was left out.
 const LEFT_OUT_ROOM: usize = 160;
+
+/// What stands around the tables of all values.
+const FOLD: &str = "<details><summary>Every value</summary>\n";
+const UNFOLD: &str = "\n</details>\n\n";
 
 const COUNTED: [&str; 7] = ["row", "metric", "base", "head", "change", "verdict", "note"];
 const TARGETED: [&str; 5] = ["row", "metric", "measured", "verdict", "note"];
@@ -46,17 +51,23 @@ pub(super) fn markdown(report: &GateReport) -> String {
 
 fn within(report: &GateReport, longest: usize, most_rows: usize) -> String {
     let again = again(report);
-    let room = longest.saturating_sub(again.len() + LEFT_OUT_ROOM);
+    let room = longest.saturating_sub(again.len() + UNFOLD.len() + LEFT_OUT_ROOM);
     let mut page = Page { text: String::new(), room, most_rows, left_out: 0 };
     page.line(MARKER);
-    page.line(&format!("## {}\n", text(&wording::headline(report))));
+    page.line(&format!("## {}\n", text(&wording::short_headline(report))));
     page.line(&format!("{}\n", text(&wording::sides(report))));
+    // A name may begin with what Markdown takes for its own.
+    page.list("", causes(report).iter().map(|cause| format!("Finding: {}", text(cause))));
     tiers(&mut page, report);
     page.list("", report.notes.iter().map(|note| format!("Note: {}", text(note))));
+    let is_folded = report.tiers.iter().any(|tier| !tier.findings.is_empty()) && page.line(FOLD);
     for tier in &report.tiers {
         changes(&mut page, tier);
     }
     inconclusive(&mut page, report);
+    if is_folded {
+        page.text += UNFOLD;
+    }
     page.end(&again)
 }
 
@@ -277,6 +288,7 @@ mod tests {
                     *table.and_then(|table| table.last_mut()?.last_mut()).unwrap() += &text;
                 }
                 Event::Text(_) | Event::Code(_) => {}
+                Event::Html(html) if [FOLD.trim(), UNFOLD.trim()].contains(&html.trim()) => {}
                 Event::Html(html) | Event::InlineHtml(html) => read.html.push(html.to_string()),
                 Event::Start(
                     Tag::Paragraph

@@ -1,6 +1,7 @@
 //! A report of the gate for people and for other tools: a terminal, a comment on a pull request, a program, a
 //! CI system. All of them say the same in the same words, which `wording` has.
 
+mod causes;
 mod json;
 mod junit;
 mod markdown;
@@ -54,7 +55,7 @@ pub enum OutputError {
 /// A report as text in the given format, with a line break at its end.
 pub fn render(report: &GateReport, format: OutputFormat) -> Result<String, OutputError> {
     let mut text = match format {
-        OutputFormat::Text => text::text(report),
+        OutputFormat::Text => text::summary(report),
         OutputFormat::Markdown => markdown::markdown(report),
         OutputFormat::Json => json::json(report)?,
         OutputFormat::Junit => junit::junit(report)?,
@@ -63,6 +64,11 @@ pub fn render(report: &GateReport, format: OutputFormat) -> Result<String, Outpu
         text.push('\n');
     }
     Ok(text)
+}
+
+/// A report for a terminal with every value that changed, where [`render`] has one line for each cause.
+pub fn render_details(report: &GateReport) -> String {
+    text::text(report) + "\n"
 }
 
 /// Writes a report into a file, whole or not at all.

@@ -134,7 +134,7 @@ fn method(proof: &Proof) -> String {
     if proof.safety.is_some() {
         let byzantine = match proof.byzantine_schedules {
             0 => String::new(),
-            count => format!(", {} of them with a Byzantine replica", thousands(count)),
+            count => format!(", at least {} of them with a Byzantine replica", thousands(count)),
         };
         method += &format!(
             " {} seeded schedules of crashes, cuts, pauses, and lost, late and repeated messages were simulated{byzantine}; \
@@ -151,7 +151,7 @@ fn method(proof: &Proof) -> String {
         );
         if let Some(control) = &speed.control {
             method += &format!(
-                "; two identical copies of the old version, measured likewise, differed by {} at most",
+                "; two identical copies of the old version, measured likewise, differed in CPU time by {}",
                 size(control.largest_shift)
             );
         }

@@ -3,9 +3,10 @@
 use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity;
 
-use super::wording::clean;
-use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
-use crate::report::{Finding, FindingVerdict};
+use super::causes::in_words;
+use super::wording::{clean, told_apart};
+use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role, is_worse};
+use crate::report::{Finding, FindingVerdict, Tier};
 
 /// Broken promises that are told; one is enough to refuse a change.
 const MOST_BROKEN: usize = 3;
@@ -18,10 +19,13 @@ const MOST_COUNTS: usize = 6;
 pub(super) fn headline(proof: &Proof) -> String {
     let gain = proof.cpu_time().map(|(_, shift)| size(shift.relative)).unwrap_or_default();
     match proof.verdict {
-        ProofVerdict::Proven => format!("{gain} less CPU time per commit, and safe"),
+        ProofVerdict::Proven => format!(
+            "{gain} less CPU time per commit, and no violation in {} schedules",
+            thousands(proof.schedules)
+        ),
         ProofVerdict::Unsafe => "it violates a guarantee".into(),
         ProofVerdict::Undecided if proof.same_program => "nothing that runs has changed".into(),
-        ProofVerdict::Undecided if proof.is_faster() => "faster, and not shown to be safe".into(),
+        ProofVerdict::Undecided if proof.is_faster() => "faster, but not all checks were run".into(),
         ProofVerdict::Undecided => "not shown to be faster".into(),
         ProofVerdict::Worse if proof.is_faster() => "faster, but something else got worse".into(),
         ProofVerdict::Worse => "it costs more".into(),
@@ -33,10 +37,22 @@ pub(super) fn sentences(proof: &Proof) -> Vec<String> {
     if proof.same_program {
         return vec!["Both sides make the same program, so there is nothing to measure.".into()];
     }
-    [speed(proof), counts(proof), schedules(proof), conformance(proof), judges(proof)]
+    [cause(proof), speed(proof), counts(proof), schedules(proof), conformance(proof), judges(proof)]
         .into_iter()
         .flatten()
         .collect()
+}
+
+/// What refuses the change, where that is a count or a measured value. Tests and schedules have their own sentences.
+fn cause(proof: &Proof) -> Option<String> {
+    let mut counts = proof.changed_counts().into_iter();
+    let worse = counts.find(|count| count.role != Role::CpuTime && is_worse(count.verdict));
+    let counted = worse.map(|worse| match worse.base.or(worse.head) {
+        Some(_) => format!("{} ({})", count(&worse), clean(&worse.place)),
+        None => count(&worse),
+    });
+    let cause = counted.or_else(|| Some(clean(&in_words(Tier::Paired, proof.slower()?))))?;
+    Some(format!("Reason: {cause}."))
 }
 
 fn speed(proof: &Proof) -> Option<String> {
@@ -123,10 +139,11 @@ fn count(count: &ChangedCount) -> String {
     }
 }
 
-/// Before and after, unrounded, since counts are compared for equality.
+/// Before and after.
 pub(super) fn values(count: &ChangedCount) -> String {
-    let value =
-        |value: Option<f64>| value.map_or_else(|| quantity::NOTHING.into(), |value| value.to_string());
+    let value = |value: Option<f64>| {
+        value.map_or_else(|| quantity::NOTHING.into(), |value| told_apart(value, count.base, count.head))
+    };
     format!("{} → {}", value(count.base), value(count.head))
 }
 
@@ -138,25 +155,29 @@ pub(super) fn rests_on_less(count: &ChangedCount) -> bool {
 fn schedules(proof: &Proof) -> Option<String> {
     let safety = proof.safety.as_ref()?;
     let (run, asked) = (thousands(safety.judged as u64), thousands(proof.schedules));
-    let broken: Vec<&Finding> = proof.broken().collect();
-    if let Some(first) = broken.first().filter(|_| !safety.findings.is_empty()) {
+    if let Some(first) = safety.findings.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
         let reason = clean(first.reason.as_deref().unwrap_or_default());
         return Some(format!("Under random faults it violates a guarantee: {reason}."));
     }
     Some(match (safety.judged as u64) < proof.schedules {
         true => format!(
-            "Only {run} of {asked} random schedules of faults were run, which is not enough to call it safe."
+            "Only {run} of {asked} random schedules of faults came to a verdict{}.",
+            safety
+                .findings
+                .first()
+                .and_then(|open| open.reason.as_ref())
+                .map_or(String::new(), |why| format!(" ({})", clean(why)))
         ),
-        false => format!("It kept every guarantee under {run} random schedules of faults."),
+        false => format!(
+            "There was no violation in {run} random schedules of crashes, partitions, pauses and disk faults, on clusters of \
+             several sizes and settings. Schedules can find a bug, but cannot show that there is none."
+        ),
     })
 }
 
 fn conformance(proof: &Proof) -> Option<String> {
     let tests = proof.conformance.as_ref()?;
     let packages = tests.packages.join(", ");
-    if tests.packages.is_empty() {
-        return Some("No package with conformance tests depends on what changed.".into());
-    }
     if tests.failed.is_empty() {
         return Some(format!("All {} tests of {packages} passed.", tests.passed));
     }

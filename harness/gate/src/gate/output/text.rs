@@ -3,11 +3,32 @@
 
 use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
+use super::causes::causes;
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
 
 /// Columns of the terminal that is written for.
 const WIDTH: u16 = 100;
+
+/// The verdict with its causes, on one screen.
+pub(super) fn summary(report: &GateReport) -> String {
+    let causes = causes(report);
+    let mut parts =
+        vec![format!("{}\n{}", wording::short_headline(report), paragraph(&wording::sides(report), ""))];
+    parts.extend(
+        (!causes.is_empty())
+            .then(|| Vec::from_iter(causes.iter().map(|cause| paragraph(cause, ""))).join("\n")),
+    );
+    parts.push(tiers(report));
+    let controls = report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::control));
+    parts.extend(
+        controls.chain(report.notes.iter().map(|note| wording::clean(note))).map(|note| paragraph(&note, "")),
+    );
+    let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
+    let details = if has_values { " (`--details` shows every value)" } else { "" };
+    parts.push(format!("To reproduce{details}:\n  {}", wording::command(report)));
+    parts.join("\n\n")
+}
 
 pub(super) fn text(report: &GateReport) -> String {
     let mut parts = vec![
@@ -38,14 +59,11 @@ fn tiers(report: &GateReport) -> String {
             wording::seconds(tier),
         ]);
     }
-    let mut lines = vec![table.terminal()];
-    for tier in &report.tiers {
+    let said = report.tiers.iter().flat_map(|tier| {
         let notes = tier.notes.iter().map(|note| wording::clean(note));
-        for line in wording::why_not(tier).into_iter().chain(notes) {
-            lines.push(paragraph(&format!("{}: {line}", tier.tier), "  "));
-        }
-    }
-    lines.join("\n")
+        wording::why_not(tier).into_iter().chain(notes).map(|line| (tier.tier.to_string(), line))
+    });
+    Vec::from_iter([table.terminal()].into_iter().chain(each_once(said))).join("\n")
 }
 
 /// A table of what was measured in pairs, and one for each other row in which something changed.
@@ -107,18 +125,21 @@ fn of_pairs(tier: &TierReport, found: &[&Finding]) -> String {
 
 /// What else is to be said, once for all findings of which it is said.
 fn remarks(found: &[&Finding], name: impl Fn(&Finding) -> String) -> Vec<String> {
-    let mut of_findings: Vec<(String, Vec<String>)> = Vec::new();
-    for finding in found {
-        let remark = wording::remark(finding);
-        match of_findings.iter_mut().find(|(said, _)| *said == remark) {
-            Some((_, names)) => names.push(name(finding)),
-            None => of_findings.push((remark, vec![name(finding)])),
+    each_once(found.iter().map(|finding| (name(finding), wording::remark(finding))))
+}
+
+/// A paragraph for each remark, after the names of all that it is said of.
+fn each_once(remarks: impl Iterator<Item = (String, String)>) -> Vec<String> {
+    let mut all: Vec<(String, Vec<String>)> = Vec::new();
+    for (name, remark) in remarks.filter(|(_, remark)| !remark.is_empty()) {
+        match all.iter_mut().find(|(said, _)| *said == remark) {
+            Some((_, names)) => names.push(name),
+            None => all.push((remark, vec![name])),
         }
     }
-    of_findings.retain(|(remark, _)| !remark.is_empty());
-    let said =
-        |(remark, names): (String, Vec<String>)| paragraph(&format!("{}: {remark}", names.join(", ")), "  ");
-    of_findings.into_iter().map(said).collect()
+    all.into_iter()
+        .map(|(remark, names)| paragraph(&format!("{}: {remark}", names.join(", ")), "  "))
+        .collect()
 }
 
 fn table(heads: &[&str], rows: impl Iterator<Item = impl IntoIterator<Item = String>>) -> String {
@@ -184,6 +205,11 @@ mod tests {
     }
 
     #[test]
+    fn a_summary_has_a_line_for_each_cause() {
+        insta::assert_snapshot!(summary(&samples::everything()));
+    }
+
+    #[test]
     fn a_pass_is_short() {
         insta::assert_snapshot!(text(&samples::pass()));
     }
@@ -198,7 +224,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_moves_the_cursor(report in samples::any_report()) {
-            let shown = text(&report);
+            let shown = text(&report) + &summary(&report);
             prop_assert!(!shown.chars().any(|c| c.is_control() && c != '\n'), "{shown:?}");
             for finding in report.tiers.iter().flat_map(wording::reported) {
                 if let Some(reason) = &finding.reason {

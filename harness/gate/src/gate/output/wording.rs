@@ -22,11 +22,16 @@ pub(super) fn command(report: &GateReport) -> String {
     printable(report.reproduce.trim())
 }
 
-/// The verdict and how it came about: the first line of every format for people.
+/// The verdict, and how much it rests on.
+pub(super) fn short_headline(report: &GateReport) -> String {
+    let judged: usize = report.tiers.iter().map(|tier| tier.judged).sum();
+    format!("{}: {judged} metrics judged", verdict_in_words(report))
+}
+
+/// The same with the numbers of findings.
 pub(super) fn headline(report: &GateReport) -> String {
     let of = |fits: &dyn Fn(&Finding) -> bool| findings(report).filter(|finding| fits(finding)).count();
-    let judged: usize = report.tiers.iter().map(|tier| tier.judged).sum();
-    let mut parts = vec![format!("{judged} metrics judged")];
+    let mut parts = vec![short_headline(report)];
     let kept_out = of(&keeps_out);
     if kept_out > 0 {
         parts.push(format!("{kept_out} blocking"));
@@ -39,7 +44,7 @@ pub(super) fn headline(report: &GateReport) -> String {
     if inconclusive > 0 {
         parts.push(format!("{inconclusive} inconclusive"));
     }
-    format!("{}: {}", verdict_in_words(report), parts.join(", "))
+    parts.join(", ")
 }
 
 /// The verdict; where only tiers without one stand between a change and a pass, these by name.
@@ -115,8 +120,13 @@ pub(super) fn reported(tier: &TierReport) -> Vec<&Finding> {
             || !matches!(finding.verdict, FindingVerdict::Passed | FindingVerdict::Inconclusive)
     };
     let mut reported: Vec<&Finding> = tier.findings.iter().filter(is_told).collect();
-    reported.sort_by_key(|finding| (!keeps_out(finding), severity(finding.verdict)));
+    reported.sort_by_key(|finding| gravity(finding));
     reported
+}
+
+/// The order of findings, the worst first.
+pub(super) fn gravity(finding: &Finding) -> (bool, u8) {
+    (!keeps_out(finding), severity(finding.verdict))
 }
 
 /// Inconclusive findings.
@@ -164,13 +174,31 @@ pub(super) fn verdict(finding: &Finding) -> String {
     if is_warning(finding) { format!("{name} (warning)") } else { name.into() }
 }
 
-/// A value of a finding. Rounding would make counts look equal that are compared for equality.
+/// A value of a finding. Counts are compared for equality, so they get the digits that tell base and head apart.
 pub(super) fn value(tier: Tier, finding: &Finding, value: Option<f64>) -> String {
     match value {
         None => NOTHING.into(),
-        Some(value) if matches!(tier, Tier::Exact | Tier::Instructions) => value.to_string(),
+        Some(value) if matches!(tier, Tier::Exact | Tier::Instructions) => {
+            let time = |value: Option<f64>| value.map(|value| quantity::in_unit(value, "ns"));
+            match finding.unit == "ns" && time(finding.base) != time(finding.head) {
+                true => quantity::in_unit(value, "ns"),
+                false => told_apart(value, finding.base, finding.head),
+            }
+        }
         Some(value) => clean(&quantity::of_metric(&finding.metric, value, &finding.unit)),
     }
+}
+
+/// A value with three significant digits, or with as many decimals as it takes for base and head to differ.
+pub(super) fn told_apart(value: f64, base: Option<f64>, head: Option<f64>) -> String {
+    const MOST_DECIMALS: usize = 17;
+    let shown = |value: f64, decimals: usize| format!("{value:.decimals$}");
+    let usual = (2.0 - value.abs().log10().floor()).clamp(0.0, MOST_DECIMALS as f64) as usize;
+    let differ = |decimals: &usize| {
+        base == head || base.map(|one| shown(one, *decimals)) != head.map(|one| shown(one, *decimals))
+    };
+    let text = shown(value, (usual..MOST_DECIMALS).find(differ).unwrap_or(MOST_DECIMALS));
+    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').into() } else { text }
 }
 
 /// The value of the head as it follows from that of the base: where both were measured in pairs, the base's with the change

@@ -108,7 +108,9 @@ pub(super) fn judge_rounds(
             false => Measured { bench, stage: Stage::Screened, blocks: screened },
         })
         .collect();
-    let control = control_of(verdicts(contest, &measured, COPY));
+    let of_copy = verdicts(contest, &measured, COPY);
+    let noise_of_cpu_time = largest_shift(of_copy.iter().filter(|finding| finding.metric == CPU_TIME));
+    let control = control_of(of_copy);
     let mut findings = verdicts(contest, &measured, HEAD);
     if !control.alarms.is_empty() {
         for finding in &mut findings {
@@ -120,7 +122,7 @@ pub(super) fn judge_rounds(
     for (finding, one) in findings.iter_mut().zip(&measured) {
         admit(finding, noise, || is_beyond_noise(contest, one));
     }
-    Outcome { findings, control, notes: notes(contest, quiet) }
+    Outcome { findings, control, notes: notes(contest, quiet), noise_of_cpu_time }
 }
 
 fn notes(contest: &Contest<'_>, quiet: bool) -> Vec<String> {
@@ -222,9 +224,12 @@ fn finding_of(policy: &Policy, one: &Measured<'_>, pairs: &[(f64, f64)], judged:
     }
 }
 
+fn largest_shift<'a>(findings: impl Iterator<Item = &'a Finding>) -> f64 {
+    findings.filter_map(|finding| Some(finding.shift?.relative.abs())).fold(0.0, f64::max)
+}
+
 fn control_of(findings: Vec<Finding>) -> Control {
-    let shift = |finding: &Finding| finding.shift.map_or(0.0, |shift| shift.relative.abs());
-    let largest_shift = findings.iter().map(shift).fold(0.0, f64::max);
+    let largest_shift = largest_shift(findings.iter());
     let judged = findings.len();
     let differs =
         |finding: &Finding| matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved);

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_data::child::run_to_end;
 use serde::Serialize;
 
 use super::{ProveError, first_error};
-use crate::gate::source::cargo::flags;
+use crate::gate::source::cargo::optimised;
 use crate::gate::source::metadata::{Metadata, Package};
 
 /// The package that has these tests.
@@ -22,7 +21,7 @@ const HANGS: Duration = Duration::from_secs(3 * 3_600);
 /// What the tests said.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Conformance {
-    /// Whose tests ran; none when the change reaches no package that has some.
+    /// Whose tests ran.
     pub packages: Vec<String>,
     /// Tests that passed.
     pub passed: usize,
@@ -44,44 +43,77 @@ pub struct FailedTest {
 /// What a change touches.
 #[derive(Clone, Debug)]
 pub(super) enum Touched {
-    /// These files, as paths from the workspace.
-    Files(Vec<String>),
+    /// These files, as paths from the top of the repository.
+    Files { files: Vec<String>, top: PathBuf },
     /// Packages that were put in place of others.
     Packages(Vec<String>),
 }
 
-/// Runs the tests of a workspace that a change can break.
-pub(super) fn test(
-    tree: &Path,
-    target: &Path,
-    touched: &Touched,
-    progress: impl Fn(&str),
-) -> Result<Conformance, ProveError> {
+/// The tests of a workspace that a change can break, not run yet.
+pub(super) fn find(tree: &Path, touched: &Touched) -> Result<Conformance, ProveError> {
     let not_read = |printed: String| ProveError::Tests { reason: first_error(&printed) };
     let metadata = Metadata::of(tree, &["--locked"]).map_err(not_read)?;
     let packages = tested(&metadata, touched);
-    let changed = judges(&metadata, touched);
     if packages.is_empty() {
-        return Ok(Conformance { changed, ..Conformance::default() });
+        let reason = format!(
+            "no package of the workspace depends on `{TESTS}`; docs/new-protocol.md says how to add them"
+        );
+        return Err(ProveError::Tests { reason });
     }
-    progress(&format!("conformance tests of {}", packages.join(", ")));
-    let mut command = Command::new("cargo");
-    command
-        .current_dir(tree)
-        .args(["test", "--release", "--locked", "--no-fail-fast", "--tests"])
-        .args(packages.iter().flat_map(|package| ["-p", package]))
-        .env("CARGO_TARGET_DIR", target)
-        .env("CARGO_ENCODED_RUSTFLAGS", flags(tree));
-    let ended = run_to_end(command, &[], HANGS, Path::new("cargo test"))?;
-    let (printed, errors) = (String::from_utf8_lossy(&ended.output), String::from_utf8_lossy(&ended.errors));
-    let Conformance { passed, failed, .. } = read(&printed);
-    if !ended.status.success() && failed.is_empty() {
-        return Err(ProveError::Tests { reason: first_error(&errors) });
-    }
-    Ok(Conformance { packages, passed, failed, changed })
+    Ok(Conformance { packages, changed: judges(&metadata, touched), ..Conformance::default() })
 }
 
-/// Names of packages with such tests that contain what was touched, or depend on it.
+/// Runs the tests that were found.
+pub(super) fn run(
+    found: Conformance,
+    tree: &Path,
+    target: &Path,
+    progress: impl Fn(&str),
+) -> Result<Conformance, ProveError> {
+    let packages = found.packages.join(", ");
+    progress(&format!("conformance tests of {packages}"));
+    let Conformance { passed, failed, .. } = cargo_test(&found.packages, &[], tree, target)?;
+    if passed == 0 && failed.is_empty() {
+        let reason = format!("{packages} has no tests: call a macro of `{TESTS}` in tests/conformance.rs");
+        return Err(ProveError::Tests { reason });
+    }
+    Ok(Conformance { passed, failed, ..found })
+}
+
+/// The first of the head's failed tests that fails in another tree too.
+pub(super) fn fails_too(
+    head: &Conformance,
+    tree: &Path,
+    target: &Path,
+    progress: impl Fn(&str),
+) -> Option<FailedTest> {
+    head.failed.first()?;
+    progress("the failed tests on the base");
+    let names = Vec::from_iter(head.failed.iter().map(|test| test.name.as_str()));
+    cargo_test(&head.packages, &names, tree, target).ok()?.failed.into_iter().next()
+}
+
+/// Runs the tests of these names, or all.
+fn cargo_test(
+    packages: &[String],
+    names: &[&str],
+    tree: &Path,
+    target: &Path,
+) -> Result<Conformance, ProveError> {
+    let mut command = optimised("test", tree, target);
+    command.args(["--no-fail-fast", "--tests"]).args(packages.iter().flat_map(|package| ["-p", package]));
+    command.args(["--", "--exact"]).args(names);
+    let ended = run_to_end(command, &[], HANGS, Path::new("cargo test"))?;
+    let found = read(&String::from_utf8_lossy(&ended.output));
+    if !ended.status.success() && found.failed.is_empty() {
+        let error = first_error(&String::from_utf8_lossy(&ended.errors));
+        return Err(ProveError::Tests { reason: format!("{error}; `cargo test` shows all of it") });
+    }
+    Ok(found)
+}
+
+/// Names of packages with such tests that contain what was touched, or depend on it. Where that is true of none, the change
+/// is in a place that cargo does not name, and all are tested.
 fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     let has_tests = |package: &&Package| package.dependencies.iter().any(|one| one.name == TESTS);
     let changed: BTreeSet<&str> = match touched {
@@ -91,35 +123,37 @@ fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
             .filter(|one| names.contains(&one.name))
             .map(|one| one.id.as_str())
             .collect(),
-        Touched::Files(files) => files.iter().flat_map(|file| owners(metadata, file)).collect(),
+        Touched::Files { files, top } => {
+            files.iter().flat_map(|file| owners(metadata, &top.join(file))).collect()
+        }
     };
     let reaches = |package: &&Package| metadata.reachable(&package.id).iter().any(|id| changed.contains(id));
-    metadata.members().filter(has_tests).filter(reaches).map(|package| package.name.clone()).collect()
+    let (reached, others): (Vec<_>, Vec<_>) = metadata.members().filter(has_tests).partition(reaches);
+    (if reached.is_empty() { others } else { reached }).iter().map(|package| package.name.clone()).collect()
 }
 
-/// The package that a file belongs to; all for what every build reads, and none for other files.
-fn owners<'a>(metadata: &'a Metadata, file: &str) -> Vec<&'a str> {
-    let file = metadata.workspace_root.join(file);
-    let is_in = |package: &&Package| file.starts_with(package.folder());
-    let depth = |package: &&Package| package.folder().components().count();
-    if let Some(owner) = metadata.members().filter(is_in).max_by_key(depth) {
-        return vec![&owner.id];
-    }
+/// The package that a file belongs to, in the workspace or beside it; all members for what every build reads, and none for
+/// other files.
+fn owners<'a>(metadata: &'a Metadata, file: &Path) -> Vec<&'a str> {
     let of_all = ["Cargo.toml", "Cargo.lock", ".cargo"].map(|name| metadata.workspace_root.join(name));
-    let is_of_all = of_all.iter().any(|one: &PathBuf| file.starts_with(one));
-    metadata.members().filter(|_| is_of_all).map(|package| package.id.as_str()).collect()
+    if of_all.iter().any(|one| file.starts_with(one)) {
+        return metadata.members().map(|package| package.id.as_str()).collect();
+    }
+    let is_in = |package: &&Package| package.source.is_none() && file.starts_with(package.folder());
+    let depth = |package: &&Package| package.folder().components().count();
+    Vec::from_iter(metadata.packages.iter().filter(is_in).max_by_key(depth).map(|owner| owner.id.as_str()))
 }
 
 /// Files of a change that are tests, or code of this program.
 fn judges(metadata: &Metadata, touched: &Touched) -> Vec<String> {
-    let Touched::Files(files) = touched else { return Vec::new() };
+    let Touched::Files { files, top } = touched else { return Vec::new() };
     let is_own = |id: &&str| {
         let name =
             metadata.packages.iter().find(|package| package.id == **id).map(|package| package.name.as_str());
         name.is_some_and(|name| name == TESTS || name.starts_with(ITSELF))
     };
     let is_test = |file: &str| Path::new(file).components().any(|part| part.as_os_str() == "tests");
-    let judges = |file: &&String| match owners(metadata, file).as_slice() {
+    let judges = |file: &&String| match owners(metadata, &top.join(file)).as_slice() {
         [owner] => is_test(file) || is_own(owner),
         _ => false,
     };
@@ -187,7 +221,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
         assert_eq!(found.failed, [FailedTest { name, reason: "command 17 is gone after a crash".into() }]);
     }
 
-    /// An adapter with such tests, its library, the suite that has both, and a package that is beside them.
+    /// An adapter with such tests, its library outside of the workspace, the suite that has both, and a package that is beside them.
     fn workspace() -> Metadata {
         let package = |name: &str, tests: bool| {
             let dependencies = if tests {
@@ -203,7 +237,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
             "packages": [package("adapter", true), package("library", false), package("suite", false), package("other", true),
                 package("consensus-bench", false)],
             "workspace_root": "/w",
-            "workspace_members": ["adapter", "library", "suite", "other", "consensus-bench"],
+            "workspace_members": ["adapter", "suite", "other", "consensus-bench"],
             "resolve": { "nodes": [node("adapter", &["library"]), node("library", &[]), node("suite", &["adapter", "other"]),
                 node("other", &[]), node("consensus-bench", &[])] },
         });
@@ -212,11 +246,13 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
 
     #[test]
     fn tests_run_of_all_that_a_change_can_break() {
-        let of = |file: &str| tested(&workspace(), &Touched::Files(vec![file.into()])).join(" ");
+        let of = |file: &str| {
+            tested(&workspace(), &Touched::Files { files: vec![file.into()], top: "/w".into() }).join(" ")
+        };
         assert_eq!(of("adapter/src/lib.rs"), "adapter");
         assert_eq!(of("library/src/lib.rs"), "adapter");
-        assert_eq!(of("suite/src/main.rs"), "");
-        assert_eq!(of("docs/a.md"), "");
+        assert_eq!(of("suite/src/main.rs"), "adapter other");
+        assert_eq!(of("included.in"), "adapter other");
         assert_eq!(of("Cargo.lock"), "adapter other");
         assert_eq!(tested(&workspace(), &Touched::Packages(vec!["library".into()])), ["adapter"]);
     }
@@ -229,7 +265,8 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
             "consensus-bench/src/lib.rs",
             "Cargo.toml",
         ];
-        let changed = judges(&workspace(), &Touched::Files(files.map(String::from).into()));
+        let changed =
+            judges(&workspace(), &Touched::Files { files: files.map(String::from).into(), top: "/w".into() });
         assert_eq!(changed, ["adapter/tests/conformance.rs", "consensus-bench/src/lib.rs"]);
     }
 }

@@ -1,8 +1,9 @@
 //! What a commit costs in virtual time, by the programs of both sides, and which of these counts changed.
 
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::results::{Better, Metric};
+use consensus_bench_data::results::{Better, Metric, Outcome};
 
+use super::{ProveError, unsafe_base};
 use crate::gate::error::GateError;
 use crate::gate::exact::{Counted, counted_scenarios, judge_counts};
 use crate::gate::options::{BASE, HEAD};
@@ -57,14 +58,15 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     let mut changed: Vec<(usize, ChangedCount)> = Vec::new();
     // A row that the base does not have was not compared, which is a note.
     let is_told = |finding: &&Finding| {
-        !(finding.verdict == FindingVerdict::New && finding.metric.is_empty())
-            && finding.verdict != FindingVerdict::Passed
+        let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_empty();
+        !is_new_row && !is_of_a_variant(finding) && finding.verdict != FindingVerdict::Passed
     };
     for finding in counts.findings.iter().filter(is_told) {
         let (place, metric) = split(&finding.metric);
         let known = COUNTS.iter().position(|(name, ..)| *name == metric);
-        let (name, role) = known
-            .map_or((in_words(metric), Role::Cost), |index| (COUNTS[index].1.to_string(), COUNTS[index].2));
+        let (name, role) = known.map_or((in_words(metric), role_of(metric)), |index| {
+            (COUNTS[index].1.to_string(), COUNTS[index].2)
+        });
         let one = ChangedCount {
             name,
             role,
@@ -81,20 +83,33 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
             others: 0,
         };
         match changed.iter_mut().find(|(_, known)| known.name == one.name) {
-            Some((_, known)) if is_worse(one.verdict) && !is_worse(known.verdict) => {
+            Some((_, known)) if badness(one.verdict) > badness(known.verdict) => {
                 *known = ChangedCount { others: known.others + 1, ..one };
             }
             Some((_, known)) => known.others += 1,
             None => changed.push((known.unwrap_or(COUNTS.len()), one)),
         }
     }
-    changed.sort_by_key(|(order, _)| *order);
+    changed.sort_by_key(|(order, one)| (one.verdict != FindingVerdict::Unsafe, *order));
     changed.into_iter().map(|(_, one)| one).collect()
+}
+
+fn role_of(metric: &str) -> Role {
+    if metric.ends_with("allocations_per_read") { Role::CpuTime } else { Role::Cost }
+}
+
+/// Whether it counts one variant of messages. A change may send one variant instead of another, so only their sum is judged.
+fn is_of_a_variant(finding: &Finding) -> bool {
+    finding.metric.ends_with("_sent_per_commit")
 }
 
 /// A metric without a name of its own here; a row as a whole has none at all.
 fn in_words(metric: &str) -> String {
     if metric.is_empty() { "all counts of a scenario".into() } else { metric.replace('_', " ") }
+}
+
+fn badness(verdict: FindingVerdict) -> (bool, bool) {
+    (verdict == FindingVerdict::Unsafe, is_worse(verdict))
 }
 
 /// Whether a finding of a count speaks against a change.
@@ -113,10 +128,13 @@ fn split(metric: &str) -> (&str, &str) {
 impl Gate<'_> {
     /// What both programs count, the head's against the base's. A count below what any protocol of its kind needs is a
     /// broken promise, whatever else it is.
-    pub(super) fn counts_of_both(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
-        let scenarios = counted_scenarios(&self.options.policy)?;
+    pub(super) fn counts_of_both(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
+        let scenarios = counted_scenarios(&self.options.policy).map_err(GateError::from)?;
         let Some(built) = self.built(progress)? else { return Ok(ran(Tier::Exact)) };
         let base = self.results_of(&built.base, BASE, &scenarios, progress)?;
+        if let Some(broken) = base.iter().find(|result| result.outcome == Outcome::Unsafe) {
+            return Err(unsafe_base(&format!("{}: {}", row_of(broken), broken.safety.violations.join("; "))));
+        }
         let head = self.results_of(&built.head, HEAD, &scenarios, progress)?;
         let metrics_of_base = |row: &str| {
             let result = base.iter().find(|result| row_of(result) == row);

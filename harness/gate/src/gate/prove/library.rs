@@ -3,24 +3,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::str::FromStr;
 
 use serde::Serialize;
 use thiserror::Error;
-use toml::{Table, Value};
 
 use super::first_error;
+use super::patches::{FOLDER, Manifest};
 use crate::gate::source::Repository;
+use crate::gate::source::cargo::configured_as;
 use crate::gate::source::metadata::{Metadata, Package};
-
-/// Where the copies are, within a workspace.
-const FOLDER: &str = "patched";
-/// How cargo names the source of most packages.
-const REGISTRY: &str = "registry+";
-const CRATES_IO: &str = "https://github.com/rust-lang/crates.io-index";
-/// What is not part of a library's source.
-const NOT_SOURCE: [&str; 2] = ["target", ".git"];
 
 /// A changed library, as someone asks for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,14 +72,92 @@ impl FromStr for Patch {
     }
 }
 
+/// Puts the changed libraries in place of what the workspace of the head uses, and copies of what it uses now into the base.
+pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Vec<Library>, PatchError> {
+    let Some(first) = patches.first() else { return Ok(Vec::new()) };
+    let uses = Metadata::of(base, &[]).map_err(|printed| first.not_resolved(&printed))?;
+    let read = |tree: &Path| Manifest::of(tree).map_err(failed_at(tree));
+    let (mut of_base, mut of_head) = (read(base)?, read(head)?);
+    let (mut libraries, mut workspaces) = (Vec::new(), Vec::new());
+    for patch in patches {
+        let (workspace, new) = patch.find(head)?;
+        patch.check_use(&uses, &of_base)?;
+        libraries.push(Library {
+            package: new.name.clone(),
+            version: new.version.clone(),
+            commit: commit_of(&patch.path),
+        });
+        let root = &workspace.workspace_root;
+        if workspaces.contains(root) {
+            continue;
+        }
+        workspaces.push(root.clone());
+        let copy = Path::new(FOLDER).join(&patch.package);
+        copy_source(root, &head.join(&copy))?;
+        // Its siblings come with it: a second version of one would have other types.
+        for new in &workspace.packages {
+            let Some(old) = used_for(new, &uses, &of_base) else { continue };
+            let (source, original) =
+                (old.source.as_deref(), Metadata::seen_from(base, old.folder(), &["--no-deps"]));
+            let original = original.map_err(|printed| patch.not_resolved(&printed))?.workspace_root;
+            of_base.patch(&old.name, source, &copy_once(&original, old, base, &mut workspaces)?);
+            of_head.patch(
+                &new.name,
+                source,
+                &copy.join(new.folder().strip_prefix(root).unwrap_or(Path::new(""))),
+            );
+        }
+        of_head.adopt(&read(root)?, &copy);
+    }
+    for (manifest, tree) in [(of_base, base), (of_head, head)] {
+        manifest.write().map_err(failed_at(tree))?;
+        for (patch, library) in patches.iter().zip(&libraries) {
+            if !patch.is_used_in(tree).map_err(|printed| patch.not_resolved(&printed))? {
+                return Err(patch.other_version(&uses, &library.version));
+            }
+        }
+    }
+    Ok(libraries)
+}
+
+/// The package of a workspace that a changed one can take the place of.
+fn used_for<'a>(new: &Package, uses: &'a Metadata, manifest: &Manifest) -> Option<&'a Package> {
+    let can_be_patched = |one: &&Package| one.source.is_some() || manifest.patch_of(&one.name).is_some();
+    let is_it = |one: &&Package| one.name == new.name && is_compatible(&one.version, &new.version);
+    uses.packages.iter().filter(is_it).find(can_be_patched)
+}
+
+/// Copies the source that the base uses, unless another package of its workspace has brought it; gives the package's place.
+fn copy_once(
+    root: &Path,
+    package: &Package,
+    base: &Path,
+    copied: &mut Vec<PathBuf>,
+) -> Result<PathBuf, PatchError> {
+    let copy = Path::new(FOLDER).join(root.file_name().unwrap_or_default());
+    if root.starts_with(base) {
+        return Ok(package.folder().into());
+    }
+    if !copied.contains(&base.join(&copy)) {
+        copied.push(base.join(&copy));
+        copy_source(root, &base.join(&copy))?;
+    }
+    Ok(copy.join(package.folder().strip_prefix(root).unwrap_or(Path::new(""))))
+}
+
+fn failed_at(path: &Path) -> impl FnOnce(std::io::Error) -> PatchError {
+    let path = path.to_path_buf();
+    move |source| PatchError::Io { path, source }
+}
+
 impl Patch {
-    /// The changed package.
-    fn find(&self) -> Result<(Metadata, Package), PatchError> {
+    /// The changed package and its workspace. The library may ask for a toolchain, which the builds in `tree` do not use.
+    fn find(&self, tree: &Path) -> Result<(Metadata, Package), PatchError> {
         let (package, path) = (self.package.clone(), self.path.clone());
         if !path.join("Cargo.toml").is_file() {
             return Err(PatchError::NoManifest { package, path });
         }
-        let metadata = match Metadata::of(&path, &["--no-deps"]) {
+        let metadata = match Metadata::seen_from(tree, &path, &["--no-deps"]) {
             Ok(metadata) => metadata,
             Err(printed) => {
                 return Err(PatchError::NotReadable { package, path, reason: first_error(&printed) });
@@ -103,42 +173,35 @@ impl Patch {
         }
     }
 
-    /// Puts the library in place of what the workspaces of base and head use.
-    pub(super) fn apply(&self, [base, head]: &[PathBuf; 2]) -> Result<Library, PatchError> {
-        let package = || self.package.clone();
-        let not_resolved =
-            |printed: String| PatchError::NotResolved { package: package(), reason: first_error(&printed) };
-        let (changed, new) = self.find()?;
-        let uses = Metadata::of(base, &[]).map_err(not_resolved)?;
-        let versions: Vec<&Package> = uses.packages.iter().filter(|one| one.name == self.package).collect();
-        let old = versions.iter().find(|one| is_compatible(&one.version, &new.version)).or(versions.first());
-        let old = old.ok_or_else(|| PatchError::NotUsed { package: package() })?;
-        let source = old.source.as_deref().ok_or_else(|| PatchError::InFolder { package: package() })?;
-        let original = Metadata::of(old.folder(), &["--no-deps"]).map_err(not_resolved)?;
-        for (tree, metadata, package) in [(base, &original, *old), (head, &changed, &new)] {
-            let copy = Path::new(FOLDER).join(&self.package);
-            copy_source(&metadata.workspace_root, &tree.join(&copy))?;
-            let within = package.folder().strip_prefix(&metadata.workspace_root).unwrap_or(Path::new(""));
-            name_in_manifest(&tree.join("Cargo.toml"), source, &self.package, &copy.join(within))?;
-            if !self.is_used_in(tree).map_err(not_resolved)? {
-                return Err(self.other_version(&uses, &new.version));
-            }
+    /// Refuses a package that the workspace does not take from a registry, a repository or a patch.
+    fn check_use(&self, uses: &Metadata, manifest: &Manifest) -> Result<(), PatchError> {
+        let (package, mut used) =
+            (self.package.clone(), uses.packages.iter().filter(|one| one.name == self.package));
+        if used.clone().next().is_none() {
+            Err(PatchError::NotUsed { package })
+        } else if used.all(|one| one.source.is_none()) && manifest.patch_of(&package).is_none() {
+            Err(PatchError::InFolder { package })
+        } else {
+            Ok(())
         }
-        Ok(Library { package: self.package.clone(), version: new.version, commit: commit_of(&self.path) })
     }
 
-    /// Fits the lock file, and says whether a build would have the copy.
+    fn not_resolved(&self, printed: &str) -> PatchError {
+        PatchError::NotResolved { package: self.package.clone(), reason: first_error(printed) }
+    }
+
+    /// Fits the lock file, and says whether a build would take the package from a folder of the tree.
     fn is_used_in(&self, tree: &Path) -> Result<bool, String> {
-        let copies = tree.canonicalize().unwrap_or_else(|_| tree.into()).join(FOLDER);
-        let is_copy = |one: &Package| one.name == self.package && one.folder().starts_with(&copies);
+        let top = tree.canonicalize().unwrap_or_else(|_| tree.into());
+        let is_copy = |one: &Package| one.name == self.package && one.folder().starts_with(&top);
         let is_used = || Ok::<_, String>(Metadata::of(tree, &[])?.packages.iter().any(is_copy));
-        if is_used()? {
+        if is_used() == Ok(true) {
             return Ok(true);
         }
         // The lock file may hold it at an older version, though a newer one would do.
-        let mut update = Command::new("cargo");
-        update.current_dir(tree).args(["update", "--quiet", &self.package]);
-        update.stdin(Stdio::null()).output().map_err(|error| format!("cargo: {error}"))?;
+        let mut update = configured_as(tree);
+        update.args(["update", "--quiet", &self.package, "--manifest-path"]).arg(top.join("Cargo.toml"));
+        update.output().map_err(|error| format!("cargo: {error}"))?;
         is_used()
     }
 
@@ -173,67 +236,26 @@ fn is_compatible(one: &str, other: &str) -> bool {
     leading(one) == leading(other)
 }
 
-/// Writes that a workspace has a package in a folder, and not where it is from.
-fn name_in_manifest(manifest: &Path, source: &str, package: &str, folder: &Path) -> Result<(), PatchError> {
-    let io = |source| PatchError::Io { path: manifest.into(), source };
-    let invalid = |error: String| io(std::io::Error::new(std::io::ErrorKind::InvalidData, error));
-    let text = fs::read_to_string(manifest).map_err(io)?;
-    let mut table: Table = text.parse().map_err(|error: toml::de::Error| invalid(error.message().into()))?;
-    let mut patches = match table.remove("patch") {
-        Some(Value::Table(patches)) => patches,
-        _ => Table::new(),
-    };
-    // One that is there already would be a second place for the same package.
-    for others in patches.iter_mut().filter_map(|(_, others)| others.as_table_mut()) {
-        others.remove(package);
-    }
-    let place = Table::from_iter([("path".to_string(), Value::from(folder.display().to_string()))]);
-    let of_source = patches.entry(patched_source(source)).or_insert_with(|| Table::new().into());
-    if let Some(of_source) = of_source.as_table_mut() {
-        of_source.insert(package.into(), place.into());
-    }
-    table.insert("patch".into(), patches.into());
-    let workspace = table.entry("workspace").or_insert_with(|| Table::new().into());
-    if let Some(workspace) = workspace.as_table_mut() {
-        let excluded = workspace.entry("exclude").or_insert_with(|| Vec::<Value>::new().into());
-        if let Some(excluded) = excluded.as_array_mut().filter(|all| !all.contains(&FOLDER.into())) {
-            excluded.push(FOLDER.into());
-        }
-    }
-    fs::write(manifest, table.to_string()).map_err(io)
-}
-
-/// What a section of patches calls the source of a package: `crates-io`, or an address.
-fn patched_source(source: &str) -> String {
-    match source.strip_prefix(REGISTRY) {
-        Some(CRATES_IO) => "crates-io".into(),
-        Some(registry) => registry.into(),
-        None => {
-            let address = source.strip_prefix("git+").unwrap_or(source);
-            address.split(['?', '#']).next().unwrap_or(address).into()
-        }
-    }
-}
-
 /// Copies a library's source. The copies are new files: cargo tells by their times that they have to be built.
 fn copy_source(from: &Path, to: &Path) -> Result<(), PatchError> {
-    let io = |path: &Path| {
-        let path = path.to_path_buf();
-        move |source| PatchError::Io { path, source }
-    };
-    fs::create_dir_all(to).map_err(io(to))?;
-    for entry in fs::read_dir(from).map_err(io(from))? {
-        let entry = entry.map_err(io(from))?;
+    let is_package = from.join("Cargo.toml").exists();
+    fs::create_dir_all(to).map_err(failed_at(to))?;
+    for entry in fs::read_dir(from).map_err(failed_at(from))? {
+        let entry = entry.map_err(failed_at(from))?;
         let (path, copy) = (entry.path(), to.join(entry.file_name()));
-        if NOT_SOURCE.iter().any(|name| entry.file_name() == *name) {
+        // Elsewhere `target` may be a module.
+        if path.ends_with(".git")
+            || is_package && path.ends_with("target")
+            || path.join("CACHEDIR.TAG").exists()
+        {
             continue;
         }
         // What a link leads to, as it is elsewhere from the copy.
-        let about = fs::metadata(&path).map_err(io(&path))?;
+        let about = fs::metadata(&path).map_err(failed_at(&path))?;
         if about.is_dir() {
             copy_source(&path, &copy)?;
         } else if about.is_file() {
-            fs::read(&path).and_then(|bytes| fs::write(&copy, bytes)).map_err(io(&path))?;
+            fs::read(&path).and_then(|bytes| fs::write(&copy, bytes)).map_err(failed_at(&path))?;
         }
     }
     Ok(())
@@ -261,23 +283,68 @@ mod tests {
         }
     }
 
+    fn write(path: &Path, text: &str) {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    /// A workspace whose package `library` depends on its sibling `types`.
+    fn library(root: &Path) {
+        write(
+            &root.join("Cargo.toml"),
+            "[workspace]\nmembers = ['library', 'types']\npackage.version = '0.3.0'\n",
+        );
+        for (name, more) in [("library", "dependencies.types.path = '../types'"), ("types", "")] {
+            let manifest = format!("package = {{ name = '{name}', version.workspace = true }}\n{more}");
+            write(&root.join(name).join("Cargo.toml"), &manifest);
+            write(&root.join(name).join("src/lib.rs"), "mod target;");
+            write(&root.join(name).join("src/target/mod.rs"), "");
+        }
+    }
+
     #[test]
-    fn a_workspace_has_the_copy_in_place_of_every_other() {
+    fn a_workspace_is_patched_as_a_whole_however_many_of_its_packages_are_named() {
         let folder = tempfile::tempdir().unwrap();
-        let manifest = folder.path().join("Cargo.toml");
-        fs::write(&manifest, "[patch.\"https://example.org/raft\"]\nraft = { git = \"x\" }\n").unwrap();
-        let source = "registry+https://github.com/rust-lang/crates.io-index";
-        name_in_manifest(&manifest, source, "raft", Path::new("patched/raft")).unwrap();
-        insta::assert_snapshot!(fs::read_to_string(&manifest).unwrap(), @r#"
-        [patch.crates-io.raft]
-        path = "patched/raft"
-
-        [patch."https://example.org/raft"]
-
-        [workspace]
-        exclude = ["patched"]
-        "#);
-        assert_eq!(patched_source("git+https://example.org/raft?rev=1#12"), "https://example.org/raft");
+        let top = folder.path().canonicalize().unwrap();
+        let (released, changed) = (top.join("released"), top.join("changed"));
+        [&released, &changed].into_iter().for_each(|root| library(root));
+        write(&changed.join("rust-toolchain.toml"), "toolchain.channel = 'not-installed'");
+        write(&changed.join("target/debug/large"), "");
+        let git =
+            "git init --quiet && git add . && git -c user.name=a -c user.email=a@example.org commit -qm a";
+        assert!(
+            std::process::Command::new("sh")
+                .args(["-c", git])
+                .current_dir(&released)
+                .status()
+                .unwrap()
+                .success()
+        );
+        for named in [&["library"][..], &["library", "types"]] {
+            let trees = ["base", "head"].map(|side| top.join(format!("{side}{}", named.len())));
+            let source = format!("{{ git = 'file://{}' }}", released.display());
+            for tree in &trees {
+                write(
+                    &tree.join("Cargo.toml"),
+                    &format!("package.name = 'suite'\n[dependencies]\nlibrary = {source}\ntypes = {source}"),
+                );
+                write(&tree.join("src/lib.rs"), "");
+            }
+            let patches = Vec::from_iter(
+                named.iter().map(|name| Patch { package: name.to_string(), path: changed.clone() }),
+            );
+            assert_eq!(apply(&patches, &trees).unwrap().len(), named.len());
+            for tree in &trees {
+                let packages = Metadata::of(tree, &["--locked"]).unwrap().packages;
+                assert_eq!(
+                    Vec::from_iter(packages.iter().map(|one| one.name.as_str())),
+                    ["library", "suite", "types"]
+                );
+                assert!(packages.iter().all(|one| one.folder().starts_with(tree)));
+            }
+            let copy = trees[1].join("patched/library");
+            assert!(copy.join("types/src/target/mod.rs").exists() && !copy.join("target").exists());
+        }
     }
 
     #[test]
@@ -285,8 +352,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let error = |patch: &str| {
             let patch: Patch = patch.parse().unwrap();
-            let error =
-                patch.find().unwrap_err().to_string().replace(&folder.path().display().to_string(), "X");
+            let error = patch
+                .find(Path::new("."))
+                .unwrap_err()
+                .to_string()
+                .replace(&folder.path().display().to_string(), "X");
             assert_eq!(error.lines().count(), 1, "{error}");
             error
         };

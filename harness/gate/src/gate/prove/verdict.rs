@@ -44,9 +44,9 @@ pub struct Proof {
     pub safety: Option<TierReport>,
     /// How many of them there should be.
     pub schedules: u64,
-    /// Those of them that have a Byzantine replica; none where the protocol tolerates none.
+    /// The plain ones among them that have a Byzantine replica; none where the protocol tolerates none.
     pub byzantine_schedules: u64,
-    /// CPU time, throughput and latency.
+    /// CPU time, throughput and latency. The largest shift of its control is that of CPU time.
     pub speed: Option<TierReport>,
     /// What else a reader should know, a sentence each.
     pub notes: Vec<String>,
@@ -58,7 +58,7 @@ pub struct Proof {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProofVerdict {
-    /// The change is faster and safe.
+    /// The change is faster, and no test or schedule found a violation.
     Proven,
     /// It was not shown to be faster, or not looked at long enough.
     Undecided,
@@ -87,7 +87,7 @@ impl Proof {
             ProofVerdict::Unsafe
         } else if self.costs_more() {
             ProofVerdict::Worse
-        } else if self.is_faster() && self.is_safe() {
+        } else if self.is_faster() && self.passed_all_checks() {
             ProofVerdict::Proven
         } else {
             ProofVerdict::Undecided
@@ -96,7 +96,7 @@ impl Proof {
     }
 
     /// Findings of broken promises.
-    pub(in crate::gate) fn broken(&self) -> impl Iterator<Item = &Finding> {
+    fn broken(&self) -> impl Iterator<Item = &Finding> {
         let tiers = [&self.counts, &self.safety, &self.speed].into_iter().flatten();
         tiers.flat_map(|tier| &tier.findings).filter(|finding| finding.verdict == FindingVerdict::Unsafe)
     }
@@ -114,12 +114,14 @@ impl Proof {
     /// Whether anything got worse. Allocations are work of the CPU, whose time is judged by itself.
     fn costs_more(&self) -> bool {
         let counted = self.changed_counts();
-        let measured = self.speed.iter().flat_map(|speed| &speed.findings);
         counted.iter().any(|count| count.role != Role::CpuTime && is_worse(count.verdict))
-            || measured.into_iter().any(|finding| {
-                finding.effect == Effect::Block
-                    && matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Missing)
-            })
+            || self.slower().is_some()
+    }
+
+    /// The first measured value that got worse.
+    pub(in crate::gate) fn slower(&self) -> Option<&Finding> {
+        let mut measured = self.speed.iter().flat_map(|speed| &speed.findings);
+        measured.find(|finding| finding.effect == Effect::Block && is_worse(finding.verdict))
     }
 
     /// The change of CPU time per commit.
@@ -139,7 +141,7 @@ impl Proof {
     }
 
     /// Whether all schedules were run and nothing was broken.
-    pub(in crate::gate) fn is_safe(&self) -> bool {
+    pub(in crate::gate) fn passed_all_checks(&self) -> bool {
         let run = self.safety.as_ref().map_or(0, |safety| safety.judged as u64);
         self.schedules > 0 && run >= self.schedules && self.conformance.is_some() && !self.breaks_a_promise()
     }
@@ -151,7 +153,7 @@ mod tests {
     use crate::gate::prove::samples;
 
     #[test]
-    fn what_is_faster_and_safe_is_proven() {
+    fn what_is_faster_and_passes_all_checks_is_proven() {
         let proof = samples::proven().judged();
         assert_eq!((proof.verdict, proof.verdict.exit_code()), (ProofVerdict::Proven, 0));
     }
@@ -159,7 +161,7 @@ mod tests {
     #[test]
     fn a_count_below_what_any_protocol_needs_refuses_what_is_faster() {
         let proof = samples::below_the_floor().judged();
-        assert!(proof.is_faster() && !proof.is_safe());
+        assert!(proof.is_faster() && !proof.passed_all_checks());
         assert_eq!((proof.verdict, proof.verdict.exit_code()), (ProofVerdict::Unsafe, 6));
     }
 
@@ -195,10 +197,10 @@ mod tests {
     }
 
     #[test]
-    fn fewer_schedules_than_asked_for_are_not_safe() {
+    fn fewer_schedules_than_asked_for_prove_nothing() {
         for schedules in [20_001, 0] {
             let proof = Proof { schedules, ..samples::proven() }.judged();
-            assert!(!proof.is_safe());
+            assert!(!proof.passed_all_checks());
             assert_eq!(proof.verdict, ProofVerdict::Undecided);
         }
     }

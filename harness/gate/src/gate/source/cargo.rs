@@ -1,5 +1,6 @@
 //! What cargo alone knows: where a workspace is, which flags a build there has, and where its program is.
 
+use std::io::{BufRead, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -19,14 +20,60 @@ pub(super) fn workspace_here() -> Option<PathBuf> {
     Path::new(&text(&output)).parent().map(Path::to_path_buf)
 }
 
+/// The top of the checkout that a folder is in.
+pub(in crate::gate) fn checkout_of(folder: &Path) -> Option<&Path> {
+    folder.ancestors().find(|above| above.join(".git").exists())
+}
+
+/// Cargo with the configuration and the toolchain of a folder. Cargo also reads the configuration of all folders above, and a
+/// commit's folder is within the working tree. So cargo runs outside of the working tree, and is told the commit's own files.
+pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
+    let mut command = Command::new("cargo");
+    command.stdin(Stdio::null());
+    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
+    let top = checkout_of(&folder);
+    let Some((top, outside)) = top.zip(top.and_then(|top| checkout_of(top.parent()?)?.parent())) else {
+        command.current_dir(&folder);
+        return command;
+    };
+    command.current_dir(outside).envs(toolchain_of(&folder).map(|name| ("RUSTUP_TOOLCHAIN", name)));
+    let own = Vec::from_iter(folder.ancestors().take_while(|above| above.starts_with(top)));
+    for above in own.into_iter().rev() {
+        let files = ["config", "config.toml"].map(|name| above.join(".cargo").join(name));
+        files.into_iter().find(|file| file.is_file()).map(|file| command.arg("--config").arg(file));
+    }
+    command
+}
+
+/// The toolchain that rustup chooses in a folder; none without rustup.
+fn toolchain_of(folder: &Path) -> Option<String> {
+    let mut command = Command::new("rustup");
+    let output =
+        command.current_dir(folder).args(["show", "active-toolchain"]).stdin(Stdio::null()).output().ok()?;
+    text(&output).split_whitespace().next().filter(|_| output.status.success()).map(String::from)
+}
+
+/// A subcommand that builds the workspace in a folder, optimised, with its lock file as it is.
+pub(in crate::gate) fn optimised(subcommand: &str, folder: &Path, target: &Path) -> Command {
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
+    let mut command = configured_as(folder);
+    command
+        .args([subcommand, "--release", "--locked", "--manifest-path"])
+        .arg(absolute(folder).join("Cargo.toml"));
+    command.arg("--target-dir").arg(absolute(target));
+    command.envs(flags(folder).map(|flags| ("CARGO_ENCODED_RUSTFLAGS", flags)));
+    command
+}
+
 /// The flags of a build in a folder, as `CARGO_ENCODED_RUSTFLAGS` takes them: those of a usual build there, and
-/// [`SAME_LAYOUT`]. Cargo takes flags from one of several places and tells them to build scripts alone, so one is asked.
-pub(in crate::gate) fn flags(folder: &Path) -> String {
-    let usual = usual_flags(folder).unwrap_or_default();
-    match has_layout(&usual) {
+/// [`SAME_LAYOUT`]. Cargo takes flags from one of several places and tells them to build scripts alone, so one is asked. None
+/// when that fails: then the build keeps its usual flags.
+pub(super) fn flags(folder: &Path) -> Option<String> {
+    let usual = usual_flags(folder)?;
+    Some(match has_layout(&usual) {
         true => usual,
         false => format!("{usual}{FLAG_ENDS}{}", layout()).trim_start_matches(FLAG_ENDS).into(),
-    }
+    })
 }
 
 /// Whether usual builds in a folder have the flags of the gate's, so that each can use what the other made.
@@ -55,23 +102,38 @@ fn usual_flags(folder: &Path) -> Option<String> {
         "build.rs",
         r#"fn main() { std::fs::write("flags", std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap()).unwrap() }"#,
     )?;
-    let mut command = Command::new("cargo");
-    command.current_dir(folder).args(["check", "--quiet", "--manifest-path"]);
+    let mut command = configured_as(folder);
+    command.args(["check", "--quiet", "--manifest-path"]);
     command.arg(package.path().join("Cargo.toml")).arg("--target-dir").arg(package.path().join("target"));
-    command.stdin(Stdio::null()).output().ok()?;
-    let told = std::fs::read_to_string(package.path().join("flags")).ok()?;
-    // A commit's folder is within the working tree, and cargo joins the flags of both.
-    let flags: Vec<&str> = told.split(FLAG_ENDS).collect();
-    let (first, second) = flags.split_at(flags.len() / 2);
-    Some(if first == second { first.join(&FLAG_ENDS.to_string()) } else { told })
+    command.output().ok()?;
+    std::fs::read_to_string(package.path().join("flags")).ok()
 }
 
-/// A program among what cargo says that it made. It may be elsewhere than expected, as with a `build.target`.
-pub(super) fn program_in(messages: &[u8], program: &str) -> Option<PathBuf> {
+/// Runs a build that prints JSON messages, and gives the programs that it made; or its errors, if it failed.
+pub(super) fn programs_of(
+    mut build: Command,
+    progress: &dyn Fn(&str),
+) -> std::io::Result<Result<Vec<PathBuf>, String>> {
     #[derive(Deserialize)]
     struct Made {
-        executable: PathBuf,
+        target: Named,
+        executable: Option<PathBuf>,
     }
-    let made = messages.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
-    made.map(|made: Made| made.executable).find(|path| path.ends_with(program))
+    #[derive(Deserialize)]
+    struct Named {
+        name: String,
+    }
+    let mut errors = tempfile::tempfile()?;
+    let mut child = build.stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
+    let lines = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).split(b'\n'));
+    let made = lines.map_while(Result::ok).filter_map(|line| serde_json::from_slice::<Made>(&line).ok());
+    let programs =
+        made.inspect(|made| progress(&made.target.name)).filter_map(|made| made.executable).collect();
+    if child.wait()?.success() {
+        return Ok(Ok(programs));
+    }
+    let mut printed = Vec::new();
+    errors.rewind()?;
+    errors.read_to_end(&mut printed)?;
+    Ok(Err(String::from_utf8_lossy(&printed).into_owned()))
 }

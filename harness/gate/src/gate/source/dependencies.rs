@@ -6,14 +6,19 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::cargo::checkout_of;
 use super::metadata::Metadata;
 
 /// Where cargo builds with optimisations, within a target folder or that of a platform in it.
 const OPTIMISED: &str = "release";
 /// What cargo knows of all that it made there, by package.
 const KNOWN: &str = ".fingerprint";
-/// What it made.
-const MADE: [&str; 2] = ["deps", "build"];
+/// The libraries and programs that it made.
+const COMPILED: &str = "deps";
+/// Build scripts, and what they made.
+const SCRIPTS: &str = "build";
+/// The compiler replaces such files and never writes into them, so two folders can share them.
+const LIBRARIES: [&str; 3] = ["rlib", "rmeta", "so"];
 
 /// Begins a target folder that is not there yet with what the other one has of dependencies. `tree` is what is to be
 /// built there: its own packages are left out, as cargo would tell by the times of their files alone whether what was
@@ -31,7 +36,9 @@ pub(in crate::gate) fn lend(other: &Path, target: &Path, tree: &Path) {
     let lend_folder = |folder: PathBuf| {
         let (from, to) = (other.join(&folder), begun.join(&folder));
         copy(&from.join(KNOWN), &to.join(KNOWN), &is_lent)?;
-        MADE.iter().try_for_each(|part| copy(&from.join(part), &to.join(part), &|_| true))
+        // Programs have no extension, and no dependency is one.
+        copy(&from.join(COMPILED), &to.join(COMPILED), &|entry| entry.contains('.'))?;
+        copy(&from.join(SCRIPTS), &to.join(SCRIPTS), &|_| true)
     };
     let copied = optimised_in(other)
         .and_then(|folders| folders.into_iter().try_for_each(lend_folder))
@@ -53,10 +60,15 @@ fn optimised_in(target: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
-/// Names of the packages whose sources are in folders and may change; none when cargo can't tell.
+/// Names of the packages whose sources are part of the commit; none when cargo can't tell.
 fn own_packages(tree: &Path) -> Option<BTreeSet<String>> {
     let metadata = Metadata::of(tree, &["--locked"]).ok()?;
-    let own = metadata.packages.into_iter().filter(|package| package.source.is_none());
+    let top = checkout_of(tree).unwrap_or(tree).canonicalize().ok()?;
+    let is_outside = |folder: &Path| folder.canonicalize().is_ok_and(|folder| !folder.starts_with(&top));
+    let own = metadata
+        .packages
+        .into_iter()
+        .filter(|package| package.source.is_none() && !is_outside(package.folder()));
     Some(own.map(|package| package.name).collect())
 }
 
@@ -70,9 +82,11 @@ fn copy(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::Result<
         if !is_wanted(&entry.file_name().to_string_lossy()) {
             continue;
         }
+        let is_library =
+            from.ends_with(COMPILED) && LIBRARIES.iter().any(|one| path.extension() == Some(one.as_ref()));
         if kind.is_dir() {
             copy(&path, &copied, &|_| true)?;
-        } else if kind.is_file() {
+        } else if kind.is_file() && !(is_library && fs::hard_link(&path, &copied).is_ok()) {
             fs::copy(&path, &copied)?;
             File::open(&copied)?.set_modified(entry.metadata()?.modified()?)?;
         }

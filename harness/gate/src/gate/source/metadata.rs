@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use serde::Deserialize;
+
+use super::cargo::configured_as;
 
 /// A workspace with all that its packages depend on.
 #[derive(Clone, Debug, Deserialize)]
@@ -48,9 +49,22 @@ struct Node {
 impl Metadata {
     /// Of a folder's workspace; `flags` such as `--locked`. The error is what cargo prints.
     pub(in crate::gate) fn of(folder: &Path, flags: &[&str]) -> Result<Metadata, String> {
-        let mut command = Command::new("cargo");
-        command.current_dir(folder).args(["metadata", "--format-version", "1", "--quiet"]).args(flags);
-        let output = command.stdin(Stdio::null()).output().map_err(|error| format!("cargo: {error}"))?;
+        Metadata::seen_from(folder, folder, flags)
+    }
+
+    /// The same with the toolchain and the configuration of another folder.
+    pub(in crate::gate) fn seen_from(
+        other: &Path,
+        folder: &Path,
+        flags: &[&str],
+    ) -> Result<Metadata, String> {
+        let manifest = std::path::absolute(folder.join("Cargo.toml")).map_err(|error| error.to_string())?;
+        let mut command = configured_as(other);
+        command
+            .args(["metadata", "--format-version", "1", "--quiet", "--manifest-path"])
+            .arg(manifest)
+            .args(flags);
+        let output = command.output().map_err(|error| format!("cargo: {error}"))?;
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());
         }

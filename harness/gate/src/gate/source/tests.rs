@@ -163,12 +163,31 @@ fn a_build_has_the_flags_and_the_target_that_the_project_configures() {
         };
         let only = commit(&repository, ".cargo/config.toml", &config);
         let tree = repository.worktree(&only, &folder.path().join("target/base")).unwrap();
-        let flags = cargo::flags(&tree.folder);
+        let flags = cargo::flags(&tree.folder).unwrap();
         assert_eq!(flags, "--cfg\u{1f}needed\u{1f}-C\u{1f}llvm-args=-align-all-functions=6");
         let built = tree.build("base", &[], "own", &folder.path().join("target/base-target")).unwrap();
         assert_eq!(printed(&built), "built");
         let error = tree.build("base", &[], "other", &folder.path().join("target/base-target")).unwrap_err();
         assert_eq!(error.to_string(), "base built no other");
+    }
+}
+
+#[test]
+fn the_base_is_not_built_with_the_configuration_of_the_working_tree() {
+    let folder = tempfile::tempdir().unwrap();
+    let repository = repository(folder.path());
+    program(&repository, ".", "built");
+    let base = commit(
+        &repository,
+        "src/main.rs",
+        "fn main() { print!(\"{:?}\", (cfg!(new), option_env!(\"NEW\"))) }",
+    );
+    let head =
+        commit(&repository, ".cargo/config.toml", "build.rustflags = ['--cfg', 'new']\nenv.NEW = '1'\n");
+    for (side, commit, expected) in [("base", base, "(false, None)"), ("head", head, "(true, Some(\"1\"))")] {
+        let tree = repository.worktree(&commit, &folder.path().join("target").join(side)).unwrap();
+        let target = folder.path().join(format!("target/{side}-target"));
+        assert_eq!(printed(&tree.build(side, &[], "own", &target).unwrap()), expected);
     }
 }
 

@@ -1,0 +1,153 @@
+//! One line for each cause. One change of a protocol moves hundreds of values, and the most basic of them says what it was.
+
+use consensus_bench_table::quantity;
+
+use super::wording;
+use crate::report::{Finding, FindingVerdict, GateReport, Tier};
+
+/// Causes that are shown; the others are counted.
+const MOST_CAUSES: usize = 8;
+/// A smaller relative change is more often an effect than a cause.
+const NOTABLE: f64 = 0.05;
+/// The variant of a message comes before this name.
+const SENT: &str = "_sent_per_commit";
+/// Metrics from causes to effects: their names, and the words before and after their values.
+const BASIC: [(&str, &str, &str); 13] = [
+    (SENT, "", " per commit"),
+    ("messages_per_commit", "messages", " per commit"),
+    ("syncs_per_commit", "fsyncs", " per commit"),
+    ("signatures_per_commit", "signatures", " per commit"),
+    ("verifications_per_commit", "verifications", " per commit"),
+    ("macs_per_commit", "MACs", " per commit"),
+    ("messages_per_read", "messages", " per read"),
+    ("rounds_per_commit", "one-way delays", " per commit"),
+    ("allocations_per_commit", "allocations", " per commit"),
+    ("allocations_per_read", "allocations", " per read"),
+    ("instructions_per_commit", "instructions", " per commit"),
+    ("cpu_ns_per_commit", "CPU time", " per commit"),
+    ("unavailability_ns", "outage", ""),
+];
+
+/// What one tier found of one protocol.
+struct Cause<'a> {
+    tier: Tier,
+    protocol: &'a str,
+    findings: Vec<&'a Finding>,
+}
+
+/// A line for each protocol and tier in which something changed, the worst first.
+pub(super) fn causes(report: &GateReport) -> Vec<String> {
+    let mut causes: Vec<Cause<'_>> = Vec::new();
+    for tier in &report.tiers {
+        for finding in tier.findings.iter().filter(|finding| finding.verdict != FindingVerdict::Passed) {
+            let protocol = finding.row.split('/').nth(1).unwrap_or(&finding.row);
+            match causes.iter_mut().find(|cause| (cause.tier, cause.protocol) == (tier.tier, protocol)) {
+                Some(cause) => cause.findings.push(finding),
+                None => causes.push(Cause { tier: tier.tier, protocol, findings: vec![finding] }),
+            }
+        }
+    }
+    causes.iter_mut().for_each(|cause| cause.findings.sort_by_key(|finding| order(finding)));
+    causes.sort_by_key(|cause| wording::gravity(cause.findings[0]));
+    let left = causes.len().saturating_sub(MOST_CAUSES);
+    let more =
+        (left > 0).then(|| format!("and {} of other protocols or tiers", quantity::counted(left, "finding")));
+    causes.iter().take(MOST_CAUSES).map(Cause::line).chain(more).collect()
+}
+
+/// The finding that explains the others comes first.
+fn order(finding: &Finding) -> impl Ord + use<> {
+    let is_small =
+        finding.base.zip(finding.head).is_some_and(|(base, head)| (head - base).abs() < NOTABLE * base.abs());
+    (wording::gravity(finding), is_small, basic(&finding.metric).unwrap_or(BASIC.len()))
+}
+
+fn basic(metric: &str) -> Option<usize> {
+    BASIC.iter().position(|(name, ..)| metric.ends_with(name))
+}
+
+impl Cause<'_> {
+    fn line(&self) -> String {
+        let first = self.findings[0];
+        let what = if self.tier == Tier::Safety { "schedule" } else { "value" };
+        let others = match self.findings.len() - 1 {
+            0 => String::new(),
+            count => format!("; {} too", quantity::counted(count, &format!("other {what}"))),
+        };
+        wording::clean(&format!(
+            "{} {}: {}{others}",
+            self.protocol,
+            wording::verdict(first),
+            in_words(self.tier, first)
+        ))
+    }
+}
+
+/// What changed from which value to which, and where.
+pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
+    let scenario = finding.row.split('/').next().unwrap_or_default();
+    let remark = wording::remark(finding);
+    if finding.metric.is_empty() {
+        // A run lists every violation, and the first says enough.
+        let is_list = finding.verdict == FindingVerdict::Unsafe && tier != Tier::Safety;
+        let said = remark.split("; ").next().filter(|_| is_list).unwrap_or(&remark);
+        return format!("{scenario}: {}", if said.is_empty() { "the whole row" } else { said });
+    }
+    let (place, name, per) = match basic(&finding.metric).map(|index| BASIC[index]) {
+        Some((SENT, _, per)) => {
+            let before = finding.metric.trim_end_matches(SENT);
+            let (place, variant) = before.rsplit_once('_').unwrap_or(("", before));
+            (place, variant, per)
+        }
+        Some((metric, name, per)) => (finding.metric.trim_end_matches(metric), name, per),
+        None => ("", finding.metric.as_str(), ""),
+    };
+    let head = wording::head(tier, finding);
+    let values = match wording::has_base(tier) {
+        true => format!("{} → {head}", wording::value(tier, finding, finding.base)),
+        false => head,
+    };
+    let interval = finding.shift.as_ref().map(wording::interval).unwrap_or_default();
+    let place = place.replace('_', " ");
+    let about = Vec::from_iter(
+        [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()),
+    );
+    let values = finding.base.or(finding.head).map_or(String::new(), |_| format!(": {values}{per}"));
+    format!("{name}{values} ({})", about.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gate::output::samples;
+    use crate::gate::tiers::ran;
+    use crate::report::{Effect, TierReport};
+
+    fn lines(changes: &[(&str, &str, f64, f64)]) -> Vec<String> {
+        let finding = |&(row, metric, base, head): &(&str, &str, f64, f64)| Finding {
+            metric: format!("lan_replicas_3_clients_1_{metric}"),
+            verdict: FindingVerdict::Regressed,
+            base: Some(base),
+            head: Some(head),
+            ..Finding::about(row, Effect::Block)
+        };
+        let tier = TierReport { findings: changes.iter().map(finding).collect(), ..ran(Tier::Exact) };
+        causes(&GateReport { tiers: vec![tier], ..samples::pass() })
+    }
+
+    #[test]
+    fn the_message_that_is_sent_more_often_is_named_before_all_that_follows_from_it() {
+        let lines = lines(&[
+            ("cost/a", "bytes_per_commit", 300.0, 900.0),
+            ("cost/a", "messages_per_commit", 4.0, 6.0),
+            ("cost/a", "AppendEntriesCall_sent_per_commit", 2.0, 2.001),
+            ("cost/a", "AppendEntriesReply_sent_per_commit", 2.0, 4.0),
+            ("wan/a/seed=2", "client_latency_ns_p99", 1.0, 2.0),
+            ("cost/b", "syncs_per_commit", 9.0 / 11.0, 0.8183),
+        ]);
+        insta::assert_snapshot!(lines.join("\n"), @r"
+        a regressed: AppendEntriesReply: 2 → 4 per commit (cost; lan replicas 3 clients 1); 4 other values too
+        b regressed: fsyncs: 0.8182 → 0.8183 per commit (cost; lan replicas 3 clients 1)
+        ");
+    }
+}

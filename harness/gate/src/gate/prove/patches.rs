@@ -1,0 +1,136 @@
+//! The `[patch]` tables of a workspace's manifest.
+
+use std::fs;
+use std::io::{Error, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+/// Where the copies of libraries are, within a workspace.
+pub(super) const FOLDER: &str = "patched";
+/// How cargo names the source of most packages.
+const REGISTRY: &str = "registry+";
+const CRATES_IO: &str = "https://github.com/rust-lang/crates.io-index";
+
+/// The manifest of a workspace.
+pub(super) struct Manifest {
+    pub(super) path: PathBuf,
+    table: Table,
+}
+
+impl Manifest {
+    pub(super) fn of(workspace: &Path) -> Result<Manifest, Error> {
+        let path = workspace.join("Cargo.toml");
+        let invalid = |error: toml::de::Error| Error::new(ErrorKind::InvalidData, error.message());
+        Ok(Manifest { table: fs::read_to_string(&path)?.parse().map_err(invalid)?, path })
+    }
+
+    /// Each patch as its source, its key and its entry.
+    fn patches(&self) -> impl Iterator<Item = (&String, &String, &Value)> {
+        let sources = self.table.get("patch").and_then(Value::as_table).into_iter().flatten();
+        sources.flat_map(|(source, patches)| {
+            patches.as_table().into_iter().flatten().map(move |(key, entry)| (source, key, entry))
+        })
+    }
+
+    /// The source and the key under which a package is patched already.
+    pub(super) fn patch_of(&self, package: &str) -> Option<(String, String)> {
+        let is_it = |(_, key, entry): &(&String, &String, &Value)| {
+            entry.get("package").and_then(Value::as_str).unwrap_or(key) == package
+        };
+        self.patches().find(is_it).map(|(source, key, _)| (source.clone(), key.clone()))
+    }
+
+    /// Takes a package from a folder: instead of its present patch, or else of its source.
+    pub(super) fn patch(&mut self, package: &str, source: Option<&str>, folder: &Path) {
+        let usual = || (patched_source(source.unwrap_or_default()), package.into());
+        let (source, key) = self.patch_of(package).unwrap_or_else(usual);
+        let mut entry = Table::from_iter([("path".into(), folder.display().to_string().into())]);
+        entry.extend((key != package).then(|| ("package".into(), package.into())));
+        self.insert(&source, &key, entry.into());
+    }
+
+    /// Takes over the patches of a library's workspace, which is in a folder of this one. Cargo reads only those of the root.
+    pub(super) fn adopt(&mut self, library: &Manifest, folder: &Path) {
+        for (source, key, entry) in library.patches() {
+            let mut entry = entry.clone();
+            if let Some(Value::String(path)) = entry.get_mut("path") {
+                *path = folder.join(&path).display().to_string();
+            }
+            if self.patch_of(entry.get("package").and_then(Value::as_str).unwrap_or(key)).is_none() {
+                self.insert(source, key, entry);
+            }
+        }
+    }
+
+    fn insert(&mut self, source: &str, key: &str, entry: Value) {
+        let patches = table_in(&mut self.table, "patch").and_then(|all| table_in(all, source));
+        patches.map(|patches| patches.insert(key.into(), entry));
+    }
+
+    /// Writes it, with the copies left out of its members.
+    pub(super) fn write(mut self) -> Result<(), Error> {
+        let excluded = table_in(&mut self.table, "workspace").and_then(|workspace| {
+            workspace.entry("exclude").or_insert(Value::Array(Vec::new())).as_array_mut()
+        });
+        if let Some(excluded) = excluded {
+            excluded.push(FOLDER.into());
+        }
+        fs::write(&self.path, self.table.to_string())
+    }
+}
+
+fn table_in<'a>(table: &'a mut Table, key: &str) -> Option<&'a mut Table> {
+    table.entry(key).or_insert_with(|| Table::new().into()).as_table_mut()
+}
+
+/// What a table of patches calls the source of a package: `crates-io`, or an address.
+fn patched_source(source: &str) -> String {
+    match source.strip_prefix(REGISTRY) {
+        Some(CRATES_IO) => "crates-io".into(),
+        Some(registry) => registry.into(),
+        None => {
+            let address = source.strip_prefix("git+").unwrap_or(source);
+            address.split(['?', '#']).next().unwrap_or(address).into()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_takes_the_place_of_a_patch_or_of_a_source_and_other_patches_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let manifest = |text: &str| {
+            fs::write(folder.path().join("Cargo.toml"), text).unwrap();
+            Manifest::of(folder.path()).unwrap()
+        };
+        let library =
+            manifest("[patch.crates-io]\ncodec = { path = 'codec' }\nother = { path = 'theirs' }\n");
+        let mut own = manifest(
+            "[patch.crates-io]\nraft = { git = 'https://example.org/raft' }\nother = { path = 'ours' }\n",
+        );
+        own.patch("raft", Some("git+https://example.org/raft?rev=1#12"), Path::new("patched/raft"));
+        own.patch("log", Some("git+https://example.org/log#12"), Path::new("patched/log"));
+        own.adopt(&library, Path::new("patched/raft"));
+        own.write().unwrap();
+        insta::assert_snapshot!(fs::read_to_string(folder.path().join("Cargo.toml")).unwrap(), @r#"
+        [patch.crates-io.codec]
+        path = "patched/raft/codec"
+
+        [patch.crates-io.other]
+        path = "ours"
+
+        [patch.crates-io.raft]
+        path = "patched/raft"
+
+        [patch."https://example.org/log".log]
+        path = "patched/log"
+
+        [workspace]
+        exclude = ["patched"]
+        "#);
+    }
+}

@@ -1,0 +1,56 @@
+//! The schedules of a proof. The head's own program runs them, and the base's shows whether a violation is the change's.
+
+use consensus_bench_run::suite::Registration;
+use consensus_bench_study::explore::ExploreError;
+
+use super::{Proof, ProveError, unsafe_base};
+use crate::gate::error::GateError;
+use crate::gate::safety::Batch;
+use crate::gate::sides::Built;
+use crate::gate::tiers::ran;
+use crate::report::{Effect, FindingVerdict, Tier, TierReport};
+
+/// After a violation the base runs at least this many schedules of its kind: a change of timing moves a fault of the base to
+/// other seeds.
+const FEWEST_ON_THE_BASE: u64 = 1_000;
+
+/// Runs `count` schedules of each kind, until one violates a guarantee.
+pub(super) fn run(
+    proof: &mut Proof,
+    built: &Built,
+    registration: &Registration,
+    count: u64,
+    progress: &impl Fn(&str),
+) -> Result<(), ProveError> {
+    let name = &registration.name;
+    let batches =
+        Batch::all(registration, count, count).map_err(|error| GateError::from(ExploreError::from(error)))?;
+    proof.schedules = batches.iter().map(|batch| batch.count).sum();
+    proof.byzantine_schedules = batches.iter().filter(|batch| batch.liars > 0).map(|batch| batch.count).sum();
+    let mut report: TierReport = ran(Tier::Safety);
+    for batch in batches {
+        let explored = batch.run_in(&built.head, name, progress)?;
+        report.judged += explored.schedules as usize;
+        report.findings.extend(batch.findings(name, &explored, Effect::Block));
+        if explored.findings.is_empty() {
+            continue;
+        }
+        let again = Batch { count: (3 * explored.schedules).max(FEWEST_ON_THE_BASE), ..batch };
+        match again.run_in(&built.base, name, |what| progress(&format!("base: {what}"))) {
+            Ok(of_base) => {
+                let found = again.findings(name, &of_base, Effect::Block);
+                if let Some(first) = found.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
+                    return Err(unsafe_base(first.reason.as_deref().unwrap_or_default()));
+                }
+                let run = of_base.schedules;
+                proof
+                    .notes
+                    .push(format!("the base has no violation in the first {run} schedules of this kind"));
+            }
+            Err(error) => proof.notes.push(format!("the base could not run these schedules: {error}")),
+        }
+        break;
+    }
+    proof.safety = Some(report);
+    Ok(())
+}
