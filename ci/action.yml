@@ -51,9 +51,11 @@ runs:
         BASE: ${{ inputs.base }}
       run: |
         zeros=0000000000000000000000000000000000000000
-        echo "commit=${BASE:-$zeros}" >> "$GITHUB_OUTPUT"
-        [[ ${BASE:-$zeros} == "$zeros" ]] || git cat-file -e "$BASE^{commit}" 2>/dev/null ||
-          git fetch --no-tags --depth=1 origin "$BASE"
+        BASE=${BASE:-$zeros}
+        # After a forced push no branch has the former commit, and it may be gone.
+        [[ $BASE == "$zeros" ]] || git cat-file -e "$BASE^{commit}" 2>/dev/null ||
+          git fetch --no-tags --depth=1 origin "$BASE" || [[ $GITHUB_EVENT_NAME != push ]] || BASE=$zeros
+        echo "commit=$BASE" >> "$GITHUB_OUTPUT"
 
     - name: Valgrind
       if: inputs.valgrind == 'true' && runner.os == 'Linux'

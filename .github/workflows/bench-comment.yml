@@ -36,9 +36,11 @@ jobs:
             }
             const marker = '<!-- consensus-bench gate -->';
             // Of an earlier commit's verdict nothing may be left standing.
-            const body = fs.existsSync('report/comment.md')
+            const report = fs.existsSync('report/comment.md')
               ? fs.readFileSync('report/comment.md', 'utf8').slice(0, 65000)
-              : `${marker}\n**The gate came to no report on ${pull.head.sha}.** Its log says why.`;
+              : `**The gate came to no report on ${pull.head.sha}.** Its log says why.`;
+            // Without the marker the next run would not find this comment.
+            const body = report.startsWith(marker) ? report : `${marker}\n${report}`;
             const comments = await github.paginate(github.rest.issues.listComments,
               { ...context.repo, issue_number: number });
             const own = comments.find(comment => comment.user.type === 'Bot' && comment.body.startsWith(marker));

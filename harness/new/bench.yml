@@ -24,7 +24,8 @@ jobs:
         id: rust
       - name: Valgrind, which counts instructions
         run: command -v valgrind || { sudo apt-get update && sudo apt-get install -y valgrind; }
-      - uses: actions/cache@v6
+      - uses: actions/cache/restore@v6
+        id: cache
         with:
           path: |
             ~/.cargo/registry
@@ -43,8 +44,20 @@ jobs:
         run: |
           mkdir -p "$REPORT"
           echo "$NUMBER" > "$REPORT/pull-request"
+          # After a forced push no branch has the former commit. Without it the gate judges what needs no base.
+          git cat-file -e "$BASE^{commit}" 2>/dev/null || git fetch --no-tags origin "$BASE" ||
+            BASE=0000000000000000000000000000000000000000
           cargo consensus-bench gate --base "$BASE" \
             --write "markdown=$REPORT/comment.md" --write "markdown=$GITHUB_STEP_SUMMARY"
+      # Also after a blocked change, whose next push needs the same builds.
+      - uses: actions/cache/save@v6
+        if: always() && steps.cache.outputs.cache-hit != 'true'
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cargo/git
+            PLACE/target
+          key: ${{ steps.cache.outputs.cache-primary-key }}
       - uses: actions/upload-artifact@v7
         if: always()
         with:
