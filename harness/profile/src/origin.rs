@@ -7,7 +7,7 @@ use super::Frame;
 const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 
 /// Packages whose folder is not called as they are, by the end of its path.
-const FOLDERS: [(&str, &str); 21] = [
+const FOLDERS: [(&str, &str); 22] = [
     ("/harness", "consensus-bench"),
     ("/harness/compare", "consensus-bench-compare"),
     ("/harness/data", "consensus-bench-data"),
@@ -24,6 +24,7 @@ const FOLDERS: [(&str, &str); 21] = [
     ("/harness/study", "consensus-bench-study"),
     ("/harness/table", "consensus-bench-table"),
     ("/benches", "consensus-bench-suite"),
+    ("/benches/bugs", "consensus-bench-bugs"),
     ("/benches/comparison", "consensus-bench-comparison"),
     ("/benches/extra", "consensus-bench-extra"),
     ("/benches/instructions", "consensus-bench-instructions"),

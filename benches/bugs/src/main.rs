@@ -1,0 +1,220 @@
+//! The track record: puts real bugs back into a checkout, and runs the gate or `prove` on each. `ci/study bugs` calls it.
+
+mod bug;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::time::Instant;
+
+use anyhow::{Context, Result, bail, ensure};
+
+use bug::Bug;
+
+/// Exit codes of a change that is refused: it is worse, its counts have changed, or it violates a guarantee.
+const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
+const REFUSED_BY_PROOF: [i32; 2] = [3, 6];
+
+/// A checkout that may be changed, with copies of the libraries beside it.
+struct Study {
+    tree: PathBuf,
+    /// Copies of libraries, and built programs.
+    work: PathBuf,
+    /// Where the registry has each library.
+    libraries: BTreeMap<String, PathBuf>,
+}
+
+fn main() -> ExitCode {
+    let arguments = Vec::from_iter(std::env::args().skip(1));
+    let outcome = match &arguments[..] {
+        [judge, tree, work, names @ ..] => run(judge, tree.into(), work.into(), names),
+        _ => Err(anyhow::anyhow!("call it as `ci/study bugs gate|prove [NAME…]`")),
+    };
+    outcome.unwrap_or_else(|error| {
+        eprintln!("error: {error:#}");
+        ExitCode::from(2)
+    })
+}
+
+fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<ExitCode> {
+    let mut bugs = Bug::all(&tree)?;
+    let study = Study { libraries: bug::libraries(&tree, &bugs)?, tree, work };
+    if let Some(unknown) = names.iter().find(|name| bugs.iter().all(|bug| bug.name != **name)) {
+        bail!("no bug `{unknown}`; the names are those of the files in ci/planted/bugs");
+    }
+    bugs.retain(|bug| names.is_empty() || names.contains(&bug.name));
+    fs::create_dir_all(&study.work)?;
+    for (name, folder) in study.libraries.iter().filter(|(name, _)| !study.work.join(name).exists()) {
+        succeed(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
+    }
+    let (caught, wanted_percent) = match judge {
+        "gate" => (study.gate(&bugs)?, 80),
+        "prove" => (study.prove(&bugs)?, 90),
+        other => bail!("`{other}` is neither `gate` nor `prove`"),
+    };
+    println!("{judge}: {caught} of {} bugs caught", bugs.len());
+    Ok(ExitCode::from(u8::from(100 * caught < wanted_percent * bugs.len())))
+}
+
+impl Study {
+    /// Runs the gate's tiers that need no second commit, and the paired tier for slow-downs that they miss.
+    fn gate(&self, bugs: &[Bug]) -> Result<usize> {
+        let (mut left, mut caught) = (Vec::from_iter(bugs), 0);
+        let base = self.build(&[], "base")?;
+        while !left.is_empty() {
+            // Bugs of different protocols share a build.
+            let mut planted: Vec<&Bug> = Vec::new();
+            left.retain(|bug| {
+                let waits = planted.iter().any(|other| other.protocol == bug.protocol);
+                planted.extend((!waits).then_some(bug));
+                waits
+            });
+            let head = self.build(&planted, "head")?;
+            for bug in planted {
+                let tier = |tier| {
+                    self.refuses(
+                        bug,
+                        Command::new(&head).args(["gate", "--tier", tier]),
+                        tier,
+                        &REFUSED_BY_GATE,
+                    )
+                };
+                let paired = || {
+                    self.refuses(bug, Command::new(&base).arg("pair").args([&base, &head]), "paired", &[3, 6])
+                };
+                let (by_safety, by_counts) = (tier("safety")?, tier("exact")?);
+                caught += usize::from(by_safety || by_counts || bug.kind == "performance" && paired()?);
+            }
+        }
+        Ok(caught)
+    }
+
+    /// Commits each bug with the libraries that it edits, and proves that commit against the one before.
+    fn prove(&self, bugs: &[Bug]) -> Result<usize> {
+        let (judge, mut caught) = (self.build(&[], "base")?, 0);
+        for bug in bugs {
+            self.plant(&[bug])?;
+            self.git(&["checkout", "--quiet", "Cargo.lock"])?;
+            let mut prove = Command::new(&judge);
+            prove.arg("prove");
+            let edits_this_repository = bug.edit.iter().any(|edit| edit.package.is_none());
+            if edits_this_repository {
+                self.commit_with_libraries(bug)?;
+                prove.args(["--base", "HEAD^"]);
+            } else {
+                prove.args(
+                    libraries_of(bug)
+                        .map(|name| format!("--patch={name}={}", self.work.join(name).display())),
+                );
+            }
+            caught += usize::from(self.refuses(bug, &mut prove, "prove", &REFUSED_BY_PROOF)?);
+            if edits_this_repository {
+                self.git(&["reset", "--quiet", "--hard", "HEAD^"])?;
+            }
+        }
+        Ok(caught)
+    }
+
+    fn commit_with_libraries(&self, bug: &Bug) -> Result<()> {
+        let manifest = self.tree.join("Cargo.toml");
+        let patches = String::from_iter(
+            libraries_of(bug).map(|name| format!("{name}.path = {:?}\n", self.work.join(name))),
+        );
+        fs::write(&manifest, fs::read_to_string(&manifest)? + "[patch.crates-io]\n" + &patches)?;
+        succeed(Command::new("cargo").current_dir(&self.tree).args(["update", "--quiet", "--workspace"]))?;
+        self.git(&[
+            "-c",
+            "user.name=study",
+            "-c",
+            "user.email=study@localhost",
+            "commit",
+            "--quiet",
+            "-am",
+            &bug.name,
+        ])
+    }
+
+    /// Prints a line with the verdict of a judge, and keeps its whole report.
+    fn refuses(&self, bug: &Bug, judge: &mut Command, what: &str, codes: &[i32]) -> Result<bool> {
+        let began = Instant::now();
+        let output = judge.current_dir(&self.tree).args(["--protocol", &bug.protocol]).output()?;
+        let report = self.work.join(format!("{}.{what}.txt", bug.name));
+        fs::write(&report, [output.stdout, output.stderr].concat())?;
+        let is_refused = output.status.code().is_some_and(|code| codes.contains(&code));
+        let (verdict, seconds) =
+            (if is_refused { "caught" } else { "missed" }, began.elapsed().as_secs_f64());
+        println!(
+            "{}: {what}: {verdict} after {seconds:.0} s ({}); see {}",
+            bug.name,
+            output.status,
+            report.display()
+        );
+        Ok(is_refused)
+    }
+
+    /// Builds the program with these bugs, and gives the path of its copy.
+    fn build(&self, bugs: &[&Bug], name: &str) -> Result<PathBuf> {
+        self.plant(bugs)?;
+        let mut cargo = Command::new("cargo");
+        cargo.current_dir(&self.tree).args(["build", "--quiet", "--release", "--bin", "consensus-bench"]);
+        for library in self.libraries.keys() {
+            cargo.arg(format!("--config=patch.crates-io.{library}.path={:?}", self.work.join(library)));
+        }
+        succeed(&mut cargo)?;
+        let target =
+            PathBuf::from(std::env::var_os("CARGO_TARGET_DIR").context("CARGO_TARGET_DIR is not set")?);
+        fs::copy(target.join("release/consensus-bench"), self.work.join(name))?;
+        Ok(self.work.join(name))
+    }
+
+    /// Makes every file that any bug edits what it is with just these bugs. A file that stays the same is not written, so that
+    /// cargo builds little.
+    fn plant(&self, bugs: &[&Bug]) -> Result<()> {
+        let mut texts: BTreeMap<PathBuf, String> = BTreeMap::new();
+        let place = |edit: &bug::Edit| {
+            edit.package.as_ref().map_or(self.tree.clone(), |name| self.work.join(name)).join(&edit.file)
+        };
+        for edit in Bug::all(&self.tree)?.iter().flat_map(|bug| &bug.edit) {
+            texts.insert(place(edit), self.original(edit.package.as_ref(), &edit.file)?);
+        }
+        for edit in bugs.iter().flat_map(|bug| &bug.edit) {
+            texts.insert(place(edit), edit.applied_to(&texts[&place(edit)])?);
+        }
+        for (path, text) in texts {
+            if fs::read_to_string(&path)? != text {
+                fs::write(path, text)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn original(&self, package: Option<&String>, file: &Path) -> Result<String> {
+        match package {
+            Some(name) => Ok(fs::read_to_string(self.libraries[name].join(file))?),
+            None => succeed(
+                Command::new("git")
+                    .current_dir(&self.tree)
+                    .arg("show")
+                    .arg(format!("HEAD:{}", file.display())),
+            ),
+        }
+    }
+
+    fn git(&self, arguments: &[&str]) -> Result<()> {
+        succeed(Command::new("git").current_dir(&self.tree).args(arguments)).map(drop)
+    }
+}
+
+/// Each library that a bug edits, once.
+fn libraries_of(bug: &Bug) -> impl Iterator<Item = &String> {
+    std::collections::BTreeSet::from_iter(bug.edit.iter().filter_map(|edit| edit.package.as_ref()))
+        .into_iter()
+}
+
+/// Runs a command, and gives what it printed.
+fn succeed(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("{command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
