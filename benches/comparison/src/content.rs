@@ -106,7 +106,8 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
              connected by TCP on one machine, and flush their logs where they keep any. Compare only systems under one \
              heading, and use the times to compare, not to plan. Replicas of a library share one thread and have their \
              client next to the leader; servers are processes, and their times include a client's round trip through a \
-             proxy. All threads sleep between requests. no-op does nothing, so it shows what the benchmark adds to every library.",
+             proxy. The replicas of pbft-signed and tendermint check all their signatures on their one thread, so their times \
+             include waiting for each other. All threads sleep between requests. no-op does nothing, so it shows what the benchmark adds to every library.",
         ),
         Folded("Medians and CPU time", tables::latency(&rows)),
     ])

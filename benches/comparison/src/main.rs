@@ -25,7 +25,7 @@ const DATA: &str = "target/comparison";
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure again; by default everything, which takes about two hours.
+    /// What to measure again; by default everything, which takes hours.
     /// Sections whose parts were not all measured stay as the page has them
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,

@@ -60,7 +60,6 @@ pub static PARTS: &[Part] = &[
     part("servers-etcd", SERVERS, OUTAGES_OF_SERVERS, "etcd"),
     part("servers-zookeeper", SERVERS, OUTAGES_OF_SERVERS, "zookeeper"),
     part("servers-rabbitmq", SERVERS, OUTAGES_OF_SERVERS, "rabbitmq"),
-    part("servers-nats", SERVERS, OUTAGES_OF_SERVERS, "nats"),
     part("servers-redis", SERVERS, OUTAGES_OF_SERVERS, "redis,redis-valkey"),
     part("growth", LIBRARIES, "--scenario virtual_scalability", "raft-rs,pbft,dynamo,plumtree"),
     part("cost", LIBRARIES, "--scenario cost", "all"),
