@@ -39,7 +39,7 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let queueing = Vec::from_iter(queueing).join(", ");
     let mut notes = Vec::new();
     if !queueing.is_empty() {
-        notes.push(format!("{QUEUEING_MARK} mostly waiting behind other requests at this rate: {queueing}"));
+        notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
     }
     if rows.iter().any(|row| row.protocol == NO_OP) {
         notes
