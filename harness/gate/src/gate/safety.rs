@@ -73,7 +73,7 @@ fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierR
 pub(super) struct Batch {
     pub(super) is_varied: bool,
     /// Byzantine replicas of plain schedules.
-    pub(super) liars: usize,
+    pub(super) byzantine: usize,
     pub(super) count: u64,
 }
 
@@ -88,13 +88,16 @@ impl Batch {
         let settings = Settings::checked(registration.settings.clone(), &protocol)?;
         let tolerates_one = !protocol.particulars.behaviours.is_empty()
             && (protocol.tolerates)(plan_of(registration).replicas, &settings) > 0;
-        let plain =
-            (0..=usize::from(tolerates_one)).map(|liars| Batch { is_varied: false, liars, count: plain });
-        Ok(plain.chain([Batch { is_varied: true, liars: 0, count: varied }]).collect())
+        let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
+            is_varied: false,
+            byzantine,
+            count: plain,
+        });
+        Ok(plain.chain([Batch { is_varied: true, byzantine: 0, count: varied }]).collect())
     }
 
     fn name(self) -> &'static str {
-        match (self.is_varied, self.liars) {
+        match (self.is_varied, self.byzantine) {
             (true, _) => "varied schedules",
             (false, 0) => "plain schedules",
             (false, _) => "schedules with a Byzantine replica",
@@ -113,7 +116,7 @@ impl Batch {
             progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
             let count = AT_ONCE.min(self.count - all.schedules);
             let Explored { schedules, findings, undecided } =
-                explore(Schedules { protocol: protocol.into(), liars: self.liars, first_seed, count })?;
+                explore(Schedules { protocol: protocol.into(), liars: self.byzantine, first_seed, count })?;
             (first_seed, all.schedules, all.findings) =
                 (first_seed + count, all.schedules + schedules, findings);
             let is_rare = self.is_varied && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
@@ -149,10 +152,10 @@ impl Batch {
         let open = |&seed: &u64| {
             (seed, FindingVerdict::Inconclusive, format!("no verdict: {}", Survey::why_undecided()))
         };
-        let (kind, flag) = match (self.is_varied, self.liars) {
+        let (kind, flag) = match (self.is_varied, self.byzantine) {
             (true, _) => ("varied_", " --varied".into()),
             (false, 0) => ("", String::new()),
-            (false, liars) => ("", format!(" --liars {liars}")),
+            (false, byzantine) => ("", format!(" --liars {byzantine}")),
         };
         let finding = |(seed, verdict, why)| Finding {
             verdict,
@@ -256,7 +259,7 @@ mod tests {
                     undecided,
                 })
             };
-            let explored = Batch { is_varied, liars: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
+            let explored = Batch { is_varied, byzantine: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
             (explored.schedules, explored.undecided.len())
         };
         assert_eq!([run(true, 100), run(true, 10), run(false, 100)], [(1_000, 0), (90, 10), (99, 1)]);

@@ -39,10 +39,12 @@ impl Timeline {
         let drawn_size = size(&descriptor, settings, &mut random);
         let replicas = replicas.unwrap_or(drawn_size);
         let behaviours = descriptor.particulars.behaviours;
-        let most_liars = if behaviours.is_empty() { 0 } else { (descriptor.tolerates)(replicas, settings) };
-        let liars = random.random_range(0..=most_liars);
+        let most_byzantine =
+            if behaviours.is_empty() { 0 } else { (descriptor.tolerates)(replicas, settings) };
+        let byzantine = random.random_range(0..=most_byzantine);
         let commands = *[30, 100, 100, 300].choose(&mut random).unwrap_or(&100);
-        let plan = Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars, behaviours };
+        let plan =
+            Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars: byzantine, behaviours };
 
         let mut timeline = Timeline::of(protocol, settings, &plan, seed);
         // A strike has to come before the messages of its moment arrive, so the cluster is looked at once in each delay.
@@ -63,9 +65,9 @@ impl Timeline {
         if has_strikes {
             timeline.strikes = strikes(protocol, &plan, &mut random);
         }
-        let doubts_answers = can_fail && liars == 0 && random.random_bool(0.5);
+        let doubts_answers = can_fail && byzantine == 0 && random.random_bool(0.5);
         let mut drawn = tunables(&descriptor, settings, replicas, &mut random);
-        if liars > 0 {
+        if byzantine > 0 {
             // Protocols that believe a snapshot for its copies stand still if a single honest replica is ahead of the others.
             drawn.remove(StorageSpec::COMPACTION.name);
         }

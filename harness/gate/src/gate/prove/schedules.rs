@@ -26,7 +26,8 @@ pub(super) fn run(
     let batches =
         Batch::all(registration, count, count).map_err(|error| GateError::from(ExploreError::from(error)))?;
     proof.schedules = batches.iter().map(|batch| batch.count).sum();
-    proof.byzantine_schedules = batches.iter().filter(|batch| batch.liars > 0).map(|batch| batch.count).sum();
+    proof.byzantine_schedules =
+        batches.iter().filter(|batch| batch.byzantine > 0).map(|batch| batch.count).sum();
     let mut report: TierReport = ran(Tier::Safety);
     for batch in batches {
         let explored = batch.run_in(&built.head, name, progress)?;
