@@ -33,7 +33,7 @@ use crate::policy::Policy;
 use crate::report::{Side, Tier};
 
 pub use conformance::{Conformance, FailedTest};
-pub(super) use counts::{ChangedCount, Role, is_worse};
+pub(super) use counts::{ChangedCount, Role};
 pub use library::{Library, Patch, PatchError};
 pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 

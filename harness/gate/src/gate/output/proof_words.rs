@@ -5,7 +5,7 @@ use consensus_bench_table::quantity;
 
 use super::causes::in_words;
 use super::wording::{clean, told_apart};
-use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role, is_worse};
+use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
 use crate::report::{Finding, FindingVerdict, Tier};
 
 /// Broken promises that are told; one is enough to refuse a change.
@@ -45,9 +45,7 @@ pub(super) fn sentences(proof: &Proof) -> Vec<String> {
 
 /// What refuses the change, where that is a count or a measured value. Tests and schedules have their own sentences.
 fn cause(proof: &Proof) -> Option<String> {
-    let mut counts = proof.changed_counts().into_iter();
-    let worse = counts.find(|count| count.role != Role::CpuTime && is_worse(count.verdict));
-    let counted = worse.map(|worse| match worse.base.or(worse.head) {
+    let counted = proof.worse_count().map(|worse| match worse.base.or(worse.head) {
         Some(_) => format!("{} ({})", count(&worse), clean(&worse.place)),
         None => count(&worse),
     });

@@ -33,7 +33,7 @@ pub(in crate::gate) enum Role {
     Promise,
     /// A cost that CPU time does not show.
     Cost,
-    /// A cost that CPU time includes: more of it is told, and speaks against nothing.
+    /// A cost that CPU time includes: more of it is accepted if CPU time falls.
     CpuTime,
 }
 

@@ -111,11 +111,15 @@ impl Proof {
         self.counts.as_ref().map(changed_counts).unwrap_or_default()
     }
 
-    /// Whether anything got worse. Allocations are work of the CPU, whose time is judged by itself.
     fn costs_more(&self) -> bool {
-        let counted = self.changed_counts();
-        counted.iter().any(|count| count.role != Role::CpuTime && is_worse(count.verdict))
-            || self.slower().is_some()
+        self.worse_count().is_some() || self.slower().is_some()
+    }
+
+    /// The first count that speaks against the change. Allocations may rise if CPU time, which includes them, falls.
+    pub(in crate::gate) fn worse_count(&self) -> Option<ChangedCount> {
+        let excuses_allocations = self.speed.is_none() || self.is_faster();
+        let is_excused = |count: &ChangedCount| count.role == Role::CpuTime && excuses_allocations;
+        self.changed_counts().into_iter().find(|count| is_worse(count.verdict) && !is_excused(count))
     }
 
     /// The first measured value that got worse.
@@ -178,6 +182,8 @@ mod tests {
         assert_eq!(messages.judged().verdict, ProofVerdict::Worse);
         let allocations =
             samples::with_count("allocations_per_commit", (8.0, 9.0), FindingVerdict::Regressed);
+        let not_faster = samples::with_cpu_time(FindingVerdict::Inconclusive, 0.001).speed;
+        assert_eq!(Proof { speed: not_faster, ..allocations.clone() }.judged().verdict, ProofVerdict::Worse);
         assert_eq!(allocations.judged().verdict, ProofVerdict::Proven, "CPU time includes them");
     }
 
