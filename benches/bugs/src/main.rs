@@ -15,6 +15,7 @@ use bug::Bug;
 /// Exit codes of a change that is refused: it is worse, its counts have changed, or it violates a guarantee.
 const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
 const REFUSED_BY_PROOF: [i32; 2] = [3, 6];
+const WRONG_USAGE: i32 = 2;
 
 /// A checkout that may be changed, with copies of the libraries beside it.
 struct Study {
@@ -44,6 +45,7 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
         bail!("no bug `{unknown}`; the names are those of the files in ci/planted/bugs");
     }
     bugs.retain(|bug| names.is_empty() || names.contains(&bug.name));
+    bugs.sort_by_key(|bug| names.iter().position(|name| *name == bug.name));
     fs::create_dir_all(&study.work)?;
     for (name, folder) in study.libraries.iter().filter(|(name, _)| !study.work.join(name).exists()) {
         succeed(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
@@ -138,9 +140,17 @@ impl Study {
     /// Prints a line with the verdict of a judge, and keeps its whole report.
     fn refuses(&self, bug: &Bug, judge: &mut Command, what: &str, codes: &[i32]) -> Result<bool> {
         let began = Instant::now();
-        let output = judge.current_dir(&self.tree).args(["--protocol", &bug.protocol]).output()?;
+        // `cargo run` has named this program's package, whose workspace the judge would take for its own.
+        judge.current_dir(&self.tree).env_remove("CARGO_MANIFEST_DIR");
+        let output = judge.args(["--protocol", &bug.protocol]).output()?;
         let report = self.work.join(format!("{}.{what}.txt", bug.name));
         fs::write(&report, [output.stdout, output.stderr].concat())?;
+        ensure!(
+            output.status.code() != Some(WRONG_USAGE),
+            "{}: no verdict; see {}",
+            bug.name,
+            report.display()
+        );
         let is_refused = output.status.code().is_some_and(|code| codes.contains(&code));
         let (verdict, seconds) =
             (if is_refused { "caught" } else { "missed" }, began.elapsed().as_secs_f64());
