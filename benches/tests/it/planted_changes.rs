@@ -1,9 +1,14 @@
 //! Slips of leases, members and snapshots, planted around a replica of raft-rs: random schedules have to find each.
 
+use std::sync::Arc;
+
 use consensus_bench::explore::{Plan, Promise, Schedule, run};
+use consensus_bench::results::Outcome;
+use consensus_bench::scenario::{find, profile};
+use consensus_bench::suite::Suite;
 use protocol_core::{
-    Application, Change, ClusterSpec, Command, Descriptor, DriverOptions, Effects, Input, LaunchError,
-    Members, Protocol, Replica, ReplicaId, Replicas, Settings, Time,
+    Application, Change, ClusterSpec, Command, CommandId, Descriptor, DriverOptions, Effects, Input,
+    LaunchError, Members, Protocol, Replica, ReplicaId, Replicas, Settings, Slot, Time,
 };
 use protocol_raft_rs::{Elections, RaftMessage, RaftReplica, RaftRs, RaftSetup, Record};
 use raft::eraftpb::MessageType;
@@ -23,6 +28,10 @@ enum Slip {
     SnapshotForgetsLastCommand,
     /// A leader that was asked to leave goes on answering reads.
     RemovedLeaderAnswers,
+    /// A leader that has left applies a command that no other replica has.
+    RemovedLeaderDiverges,
+    /// A leader ignores every change of members, and applies such a command instead.
+    DivergesInsteadOfChanging,
 }
 
 impl Protocol for Slip {
@@ -97,6 +106,9 @@ impl Replica for Planted {
 
     fn change(&mut self, now: Time, change: Change, effects: &mut Effects<Self>) {
         if let Change::Members(wanted) = &change {
+            if self.slip == Slip::DivergesInsteadOfChanging {
+                return self.diverge();
+            }
             self.was_removed = !wanted.contains(&self.id);
             self.added
                 .extend(self.application.standing().members.iter().flat_map(|members| wanted - members));
@@ -106,6 +118,34 @@ impl Replica for Planted {
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.raft.flush(now, effects);
+        if self.slip == Slip::RemovedLeaderDiverges
+            && self.was_removed
+            && self.application.standing().members.is_some_and(|members| !members.contains(&self.id))
+        {
+            self.was_removed = false;
+            self.diverge();
+        }
+    }
+}
+
+impl Planted {
+    fn diverge(&mut self) {
+        self.application.log().apply(Slot(u64::MAX / 2), &Command::new(CommandId(500_000), b"x"));
+    }
+}
+
+#[test]
+fn logs_of_removed_members_and_of_procedures_that_hang_are_checked() {
+    let scenarios = profile("quick").unwrap();
+    for (slip, procedure) in
+        [(Slip::RemovedLeaderDiverges, "remove_leader"), (Slip::DivergesInsteadOfChanging, "add_member")]
+    {
+        let suite = Suite::of([Arc::new(slip) as Arc<dyn Protocol>]).unwrap();
+        let pair = suite.all()[0].pair(find(&scenarios, "virtual_members").unwrap(), Default::default());
+        let result = pair.run(tempfile::tempdir().unwrap().path(), &Default::default());
+        assert_eq!(result.outcome, Outcome::Unsafe, "{slip:?}");
+        let first = &result.safety.violations[0];
+        assert!(first.starts_with(procedure) && first.contains("command 500000"), "{first}");
     }
 }
 

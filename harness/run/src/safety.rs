@@ -193,6 +193,20 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
     }
 }
 
+/// What these logs of one order contradict each other in. Replicas may be behind, so they need not have settled.
+pub(crate) fn conflicts(logs: &[(ReplicaId, AppliedLog)]) -> Vec<String> {
+    let Some((longest_id, longest)) = logs.iter().max_by_key(|(_, log)| log.delivered()) else {
+        return Vec::new();
+    };
+    let conflict = |(id, log): &(ReplicaId, AppliedLog)| {
+        disagreement(*id, log, *longest_id, longest).or_else(|| {
+            let names = named(log.ids().difference(longest.ids()))?;
+            Some(format!("replica {id} applied {names}, which the longer log of replica {longest_id} lacks"))
+        })
+    };
+    logs.iter().filter(|(_, log)| log.order() == Order::Total).filter_map(conflict).collect()
+}
+
 /// Whether a replica has to have applied everything that was acknowledged.
 fn must_have_all(log: &AppliedLog, id: ReplicaId, observation: &Observation) -> bool {
     match log.order() {

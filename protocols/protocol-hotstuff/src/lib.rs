@@ -54,6 +54,7 @@ impl Protocol for HotStuff {
                 Timing::HEARTBEAT,
                 Timing::ELECTION_MIN,
                 Operation::READ_PERCENT_OF_LOG,
+                Operation::KEYS,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("hotstuff", Family::Byzantine)

@@ -83,6 +83,7 @@ impl Protocol for Omnipaxos {
                 StorageSpec::COMPACTION,
                 StorageSpec::MESSAGES_WAIT,
                 Operation::READ_PERCENT_OF_LOG,
+                Operation::KEYS,
             ],
             constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("omnipaxos", Family::Paxos)

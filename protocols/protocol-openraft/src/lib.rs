@@ -117,6 +117,7 @@ impl Protocol for Openraft {
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
+                Operation::KEYS,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
             // Its assertions allocate.

@@ -37,7 +37,7 @@ pub use records::Record;
 pub use replica::PbftReplica;
 pub use setup::Setup;
 
-const fn tunables(authentication: Authentication) -> [Tunable; 12] {
+const fn tunables(authentication: Authentication) -> [Tunable; 13] {
     [
         setup::LARGEST_BATCH,
         setup::WINDOW,
@@ -51,6 +51,7 @@ const fn tunables(authentication: Authentication) -> [Tunable; 12] {
         StorageSpec::GROUP_COMMIT,
         StorageSpec::COMPACTION,
         Operation::READ_PERCENT_OF_LOG,
+        Operation::KEYS,
     ]
 }
 

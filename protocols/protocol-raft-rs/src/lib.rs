@@ -108,6 +108,7 @@ impl Protocol for RaftRs {
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
+                Operation::KEYS,
             ],
             constraints: &[
                 Timing::WHOLE_HEARTBEAT,

@@ -52,6 +52,7 @@ impl Protocol for Simplex {
                 Timing::HEARTBEAT,
                 Timing::ELECTION_MIN,
                 Operation::READ_PERCENT_OF_LOG,
+                Operation::KEYS,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             particulars: Particulars {

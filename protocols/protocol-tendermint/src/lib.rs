@@ -85,7 +85,7 @@ impl Tendermint {
 }
 
 /// Its proposals begin with a height and not with a request: there is nothing to linger for.
-const fn tunables(authentication: Authentication) -> [Tunable; 6] {
+const fn tunables(authentication: Authentication) -> [Tunable; 7] {
     [
         LARGEST_BATCH,
         setup::client_signatures(authentication),
@@ -93,6 +93,7 @@ const fn tunables(authentication: Authentication) -> [Tunable; 6] {
         Timing::ELECTION_MIN,
         StorageSpec::COMPACTION,
         Operation::READ_PERCENT_OF_LOG,
+        Operation::KEYS,
     ]
 }
 

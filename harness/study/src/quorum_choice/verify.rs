@@ -42,7 +42,7 @@ pub fn verify(
     let descriptor = protocol.descriptor();
     let mut values = base.values().clone();
     values.extend(choice.settings.clone());
-    if descriptor.tunables.contains(&Operation::KEYS) {
+    if descriptor.tunables.contains(&Operation::READ_PERCENT) {
         values.insert(Operation::READ_PERCENT.name.into(), (read_share * 100.0).min(MOST_READS));
         values.insert(Operation::KEYS.name.into(), KEYS);
     }

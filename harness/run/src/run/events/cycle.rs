@@ -12,6 +12,7 @@ use super::scene::Scene;
 use super::timeline::{Timeline, nanos};
 use super::tolerance::Tolerance;
 use crate::measure::{ChangeCycle, DiskCycle, FaultMarks, Succession};
+use crate::safety::conflicts;
 
 /// Requests count as due during a procedure for at least so long: most are over before the next request.
 const DURING_NS: u64 = 100_000_000;
@@ -48,7 +49,13 @@ impl Cycle {
     /// Runs it. In the end the members run, and no other replica.
     pub(super) fn run(self, scene: &mut dyn Scene, tolerance: &Tolerance) -> Result<Seen, EventError> {
         let mut timeline = Timeline::new(scene, tolerance, self.index);
-        let seen = self.watch(&mut timeline);
+        let mut seen = self.watch(&mut timeline);
+        // A procedure may hang because replicas have diverged.
+        if matches!(seen, Err(EventError::Run(_)))
+            && let Err(conflicts @ EventError::Conflicts(_)) = compare_logs(&timeline)
+        {
+            seen = Err(conflicts);
+        }
         timeline.abandon();
         seen
     }
@@ -74,6 +81,7 @@ impl Cycle {
         }
         timeline.finish()?;
         let (caught_up_ns, watched_ns, after) = recover(timeline)?;
+        compare_logs(timeline)?;
         operator.stop_others(timeline)?;
         let over = &timeline.over;
         if over.iter().any(|given| given.is_unseen()) {
@@ -115,6 +123,15 @@ impl Cycle {
             caught_up_ns,
         })
     }
+}
+
+/// Compares the logs of all running replicas after procedures, also of those that are no longer members.
+fn compare_logs(timeline: &Timeline) -> Result<(), EventError> {
+    if timeline.tolerance.episode.procedures().next().is_none() {
+        return Ok(());
+    }
+    let found = conflicts(&timeline.scene.audit()?);
+    if found.is_empty() { Ok(()) } else { Err(EventError::Conflicts(found)) }
 }
 
 /// Lets the undisturbed time pass, and tells whether the lead rotates. That is looked at only where a successor is

@@ -16,6 +16,9 @@ pub(super) enum EventError {
         "nothing was flushed while it lasted, so it changed nothing; settings may make it flush before it answers"
     )]
     Unseen,
+    /// Logs that the final check would not see contradict each other.
+    #[error("the logs of replicas conflict")]
+    Conflicts(Vec<String>),
     /// The cluster did not survive.
     #[error(transparent)]
     Run(#[from] RunError),

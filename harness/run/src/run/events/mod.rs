@@ -17,7 +17,7 @@ mod virtual_time;
 use std::path::Path;
 
 use consensus_bench_data::plan::{Clock, Episode};
-use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, ScenarioResult};
+use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 
@@ -84,6 +84,11 @@ pub(super) fn run(
                 // What was cut off has not failed.
                 _ if interrupt::requested() && (ended.is_err() || found.cycles.is_empty()) => break,
                 Ok(()) => {}
+                Err(EventError::Conflicts(violations)) => {
+                    let mut safety = Safety { checked: true, violations, ..Safety::default() };
+                    found.note_check(&mut safety);
+                    result.safety.include(safety);
+                }
                 // What a cluster can't be given is said; what it does not survive fails the pair.
                 Err(error) => {
                     failed.extend(

@@ -12,7 +12,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Ended};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{
-    Action, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing, patient,
+    Action, AppliedLog, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing, patient,
 };
 
 use super::super::observed::{is_led, most_delivered};
@@ -230,6 +230,10 @@ impl Scene for RealScene<'_> {
 
     fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError> {
         self.stage.ask("disk_seen", move |cluster| cluster.disk_seen(id))
+    }
+
+    fn audit(&self) -> Result<Vec<(ReplicaId, AppliedLog)>, RunError> {
+        self.stage.ask("audit", |cluster| cluster.audit())
     }
 
     fn acknowledged(&self) -> u64 {

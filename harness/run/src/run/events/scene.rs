@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol_core::{Action, Change, ChangeError, DiskSeen, Observation, ReplicaId, Standing};
+use protocol_core::{Action, AppliedLog, Change, ChangeError, DiskSeen, Observation, ReplicaId, Standing};
 
 use super::super::RunError;
 use super::error::EventError;
@@ -45,6 +45,8 @@ pub(super) trait Scene {
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError>;
     fn standing(&self, id: ReplicaId) -> Result<Standing, RunError>;
     fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError>;
+    /// What the running replicas have applied so far.
+    fn audit(&self) -> Result<Vec<(ReplicaId, AppliedLog)>, RunError>;
     /// Requests that were acknowledged so far, reads included.
     fn acknowledged(&self) -> u64;
     /// A count that rises whenever a write is served.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use consensus_bench_data::plan::Episode;
 use consensus_bench_data::results::Metric;
 use protocol_core::{
-    Action, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec, Standing,
+    Action, AppliedLog, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec,
+    Standing,
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -169,6 +170,10 @@ impl Scene for VirtualLoad {
 
     fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError> {
         Ok(self.clients.simulation.disk_seen(id))
+    }
+
+    fn audit(&self) -> Result<Vec<(ReplicaId, AppliedLog)>, RunError> {
+        Ok(self.clients.simulation.audit())
     }
 
     fn acknowledged(&self) -> u64 {
