@@ -1,7 +1,9 @@
 //! Faults under load: how long no request is served, and that nothing is lost.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(&["fault_tolerance"], &REFERENCES, &consensus_bench_suite::suite())
+    bench::overview(&["fault_tolerance"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["fault_tolerance"], &FAMILIES, &suite()))
 }

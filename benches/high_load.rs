@@ -1,7 +1,9 @@
 //! The scenario `high_load`: closed loop under Criterion, then its phases in an open loop.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(&["high_load"], &REFERENCES, &consensus_bench_suite::suite())
+    bench::overview(&["high_load"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["high_load"], &FAMILIES, &suite()))
 }

@@ -1,11 +1,9 @@
 //! Latency in all percentiles, and where it goes inside the cluster; in memory and with a log on disk.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(
-        &["latency", "latency_wal"],
-        &REFERENCES,
-        &consensus_bench_suite::suite(),
-    )
+    bench::overview(&["latency"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["latency", "latency_wal"], &FAMILIES, &suite()))
 }

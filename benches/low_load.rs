@@ -1,5 +1,8 @@
 //! The scenario `low_load`: closed loop under Criterion, then its phases in an open loop.
 
+use consensus_bench::bench;
+use consensus_bench_suite::suite;
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios(&["low_load"], &consensus_bench_suite::suite())
+    bench::overview(&["low_load"], &[], &suite()).unwrap_or_else(|| bench::scenarios(&["low_load"], &suite()))
 }

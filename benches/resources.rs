@@ -1,11 +1,9 @@
 //! What a load costs in CPU, memory, network and storage, and what limits it.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(
-        &["resources", "resources_wal"],
-        &REFERENCES,
-        &consensus_bench_suite::suite(),
-    )
+    bench::overview(&["resources"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["resources", "resources_wal"], &FAMILIES, &suite()))
 }

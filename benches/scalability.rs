@@ -1,7 +1,9 @@
 //! Throughput over sizes of the cluster and numbers of clients.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(&["scalability"], &REFERENCES, &consensus_bench_suite::suite())
+    bench::overview(&["scalability"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["scalability"], &FAMILIES, &suite()))
 }

@@ -1,7 +1,9 @@
 //! The scenario `stress`: closed loop under Criterion, then all five phases, breaking point and recovery.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(&["stress"], &REFERENCES, &consensus_bench_suite::suite())
+    bench::overview(&["stress"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["stress"], &FAMILIES, &suite()))
 }

@@ -1,7 +1,9 @@
 //! Throughput under a rising load, the highest rate that holds the target, latency against rate.
 
-use consensus_bench_suite::REFERENCES;
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios_of(&["throughput"], &REFERENCES, &consensus_bench_suite::suite())
+    bench::overview(&["throughput"], &FAMILIES, &suite())
+        .unwrap_or_else(|| bench::scenarios_of(&["throughput"], &FAMILIES, &suite()))
 }

@@ -1,5 +1,9 @@
 //! Byzantine replicas in virtual time: what they cost. The same numbers on every machine.
 
+use consensus_bench::bench;
+use consensus_bench_suite::suite;
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios(&["virtual_byzantine"], &consensus_bench_suite::suite())
+    bench::overview(&["virtual_byzantine"], &["pbft"], &suite())
+        .unwrap_or_else(|| bench::scenarios(&["virtual_byzantine"], &suite()))
 }

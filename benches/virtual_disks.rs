@@ -1,5 +1,8 @@
 //! Faults of disks in virtual time, seed by seed.
 
+use consensus_bench::bench;
+use consensus_bench_suite::suite;
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios(&["virtual_disks"], &consensus_bench_suite::suite())
+    bench::overview(&[], &[], &suite()).unwrap_or_else(|| bench::scenarios(&["virtual_disks"], &suite()))
 }

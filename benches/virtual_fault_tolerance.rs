@@ -1,5 +1,9 @@
 //! Faults under load in virtual time: how long no request is served, seed by seed.
 
+use consensus_bench::bench;
+use consensus_bench_suite::suite;
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios(&["virtual_fault_tolerance"], &consensus_bench_suite::suite())
+    bench::overview(&[], &[], &suite())
+        .unwrap_or_else(|| bench::scenarios(&["virtual_fault_tolerance"], &suite()))
 }

@@ -1,5 +1,9 @@
 //! What a commit costs from 3 replicas to 101, counted in virtual time.
 
+use consensus_bench::bench;
+use consensus_bench_suite::suite;
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios(&["virtual_scalability"], &consensus_bench_suite::suite())
+    bench::overview(&[], &[], &suite())
+        .unwrap_or_else(|| bench::scenarios(&["virtual_scalability"], &suite()))
 }

@@ -1,5 +1,8 @@
 //! Latency and recovery on every topology, counted in virtual time.
 
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::scenarios(&["wan"], &consensus_bench_suite::suite())
+    bench::overview(&["wan"], &FAMILIES, &suite()).unwrap_or_else(|| bench::scenarios(&["wan"], &suite()))
 }

@@ -9,7 +9,10 @@ use consensus_bench::suite::Suite;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// What targets that take long measure by default.
+/// One protocol of each family: Raft, Byzantine, gossip and quorum. Targets that take long measure these by default.
+pub const FAMILIES: [&str; 4] = ["raft-rs", "pbft", "plumtree", "abd"];
+
+/// The default protocols of the targets about disks, members and groups.
 pub const REFERENCES: [&str; 2] = ["raft-rs", "openraft"];
 
 /// The default protocols of the target about Byzantine replicas.

@@ -66,6 +66,13 @@ impl Call {
         asked.ends_with(&own_name()?, Path::new(&std::env::var_os("CARGO_MANIFEST_DIR")?))
     }
 
+    /// Whether cargo runs the usual targets, because none is named.
+    pub(crate) fn runs_all_targets(self) -> bool {
+        command_line(self.process)
+            .and_then(|line| Asked::parse(&line))
+            .is_some_and(|asked| asked.names_none())
+    }
+
     /// The runs that the call made so far, in their order.
     pub(crate) fn runs(self, store: &Store) -> Vec<String> {
         made(store).filter(|made| made.call == self).map(|made| made.runs).unwrap_or_default()

@@ -7,6 +7,7 @@ mod doubled;
 mod ending;
 pub(crate) mod other_work;
 mod pace;
+mod profiles;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,6 +19,7 @@ use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::plan::{PlannedRun, RunPlans};
 use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{
     Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
@@ -28,6 +30,7 @@ use consensus_bench_load::progress::{Line, Progress, Verbosity};
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;
+use consensus_bench_run::suite::Suite;
 use pace::Pace;
 use protocol_core::Descriptor;
 use thiserror::Error;
@@ -104,6 +107,8 @@ pub struct Session {
     fails_on_regression: bool,
     /// Every row is run again with each of these doubled.
     knobs: Vec<Knob>,
+    /// The protocols that the last target of a plain `cargo bench` profiles.
+    to_profile: Option<Suite>,
     stopped: bool,
     worst: u8,
 }
@@ -153,6 +158,7 @@ impl Session {
             details: false,
             fails_on_regression: false,
             knobs: Vec::new(),
+            to_profile: None,
             stopped: false,
             worst: EXIT_OK,
         })
@@ -193,6 +199,15 @@ impl Session {
         if admission.exceeds_machine {
             self.worst = self.worst.max(EXIT_USAGE);
         }
+    }
+
+    /// The job under a load that suits its protocol, or under that of the baseline.
+    pub(crate) fn scaled(&self, job: Job, written: &Scenario) -> Job {
+        let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.results);
+        let mut earlier =
+            rows.filter(|row| row.protocol == job.pair.name && row.scenario.name == written.name);
+        let earlier = earlier.next_back().map(|row| &row.scenario);
+        job.scaled(written, earlier, &self.store.home)
     }
 
     /// Where logs and results will be.

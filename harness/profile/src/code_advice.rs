@@ -1,6 +1,8 @@
 //! Advice on code: the places in which the time of a commit goes, by a profile, what would help there, and what the whole
 //! would gain. Settings are advised on by the results of a run, see [`consensus_bench_data::advice`].
 
+use std::cmp::Reverse;
+
 use consensus_bench_data::advice::CODE_RULES;
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::with_own_command;
@@ -44,7 +46,9 @@ struct Remedy {
 
 /// The places of a profile that are worth a change, the most expensive first.
 pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<Recommendation> {
-    let spent = places.to_change();
+    let mut spent = places.to_change();
+    spent.extend(places.with_spread_cost(WORTH_A_LOOK));
+    spent.sort_by_key(|place| Reverse(place.alone.samples));
     let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MOST);
     let costly = worth_it.map(|place| recommendation(place, &spent, (profile, places), source));
     costly.chain(needless(profile, places, source)).collect()

@@ -24,6 +24,7 @@ mod rules;
 mod sampling;
 mod sensitivity;
 mod stacks;
+mod take;
 mod text;
 mod waits;
 mod work;
@@ -48,6 +49,8 @@ pub use rules::Kind;
 pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, SeenCauses};
 pub use sensitivity::Sensitivity;
 pub use stacks::{Folded, FoldedError, Frame, Stack};
+#[doc(hidden)]
+pub use take::{TakenProfile, take_profile};
 pub use text::{allocations_text, attribution_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};
 pub use work::Work;

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::text;
 
+use super::Frame;
+
 /// For each function of each stack, in their order, a line of it that ran; none without debug information.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lines(Vec<Vec<u32>>);
@@ -27,6 +29,16 @@ impl Lines {
 }
 
 impl Sources {
+    /// The frame with the name of its function, if it is the inlined body of an `async fn` or an async block, which the
+    /// compiler calls `{async_fn#0}` and `{async_block#0}`.
+    pub(super) fn with_name(&self, frame: Frame, line: u32) -> Frame {
+        let is_async = frame.function.starts_with("{async_");
+        match is_async.then(|| self.function_at(&frame.file, line, &frame.function)).flatten() {
+            Some((function, _)) => Frame { function, ..frame },
+            None => frame,
+        }
+    }
+
     /// The name and the line of the function called `name` that begins last before `line`; of a closure, whose
     /// name is none, of the function around it. None where the source says nothing.
     pub(super) fn function_at(&self, file: &str, line: u32, name: &str) -> Option<(String, u32)> {
@@ -60,6 +72,19 @@ fn declared(line: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_async_function_is_called_by_its_name() {
+        let source = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(source.path(), "fn other() {}\npub async fn replicate() {\n    send().await\n}\n")
+            .unwrap();
+        let name = |function: &str, file: &str| {
+            Sources::default().with_name(Frame { function: function.into(), file: file.into() }, 3).function
+        };
+        let file = source.path().to_str().unwrap();
+        assert_eq!([name("{async_fn#0}<a::B>", file), name("send", file)], ["replicate", "send"]);
+        assert_eq!(name("{async_fn#0}", "/nowhere.rs"), "{async_fn#0}");
+    }
 
     const SOURCE: &str = "impl Keys {\n    /// Not fn decode (this).\n    pub(crate) async fn decode<T>(&self) {\n        \
                           let all = self.0.iter().map(|key| {\n            parse(key)\n        });\n    }\n\n    \

@@ -28,7 +28,7 @@ const NEARLY_ALL: f64 = 0.9;
 /// Samples of each half of a profile, at least, that say whether a cost grows.
 const FEWEST_OF_HALF: u64 = 10;
 /// Parts of the harness that run the load: what calls them is not part of the protocol.
-const HARNESS: [&str; 2] = ["consensus-bench", "consensus-bench-run"];
+const HARNESS: [&str; 3] = ["consensus-bench", "consensus-bench-load", "consensus-bench-run"];
 
 const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };
 
@@ -262,6 +262,20 @@ impl Places {
         places
     }
 
+    /// Functions whose cost is spread over many that they call, so that `least` of the CPU time is reached by none of these
+    /// but by the function with all that it calls. Each has that cost as its own, and none calls another one.
+    pub(crate) fn with_spread_cost(&self, least: f64) -> Vec<CodePlace> {
+        let is_costly = |place: &&CodePlace| place.inclusive.share.value >= least;
+        let calls = |outer: &CodePlace, inner: &CodePlace| {
+            inner.path.contains(&outer.name) || outer.passes_on_to.as_ref() == Some(&inner.name)
+        };
+        let costly = || self.functions.iter().filter(is_costly);
+        costly()
+            .filter(|place| place.alone.share.value < least && !costly().any(|inner| calls(place, inner)))
+            .map(|place| CodePlace { alone: place.inclusive, work: BTreeMap::new(), ..place.clone() })
+            .collect()
+    }
+
     fn whom_it_serves(&self, place: &CodePlace) -> CodePlace {
         let Some(served) = place.serves.and_then(|index| self.functions.get(index)) else {
             return place.clone();
@@ -348,8 +362,8 @@ impl Known {
                 } else if seen.insert(id) {
                     on_stack.functions.push(id);
                 }
-            } else if HARNESS.contains(&package(origin).as_str()) {
-                // Further out is what started the load.
+            } else if is_harness(frame, origin) {
+                // Further out is what started the load, or a replica that has answered a client.
                 break;
             }
             let serves_all = origin.krate.is_empty()
@@ -380,6 +394,13 @@ impl Known {
         }
         id
     }
+}
+
+/// Whether a function runs the load or is a client. The allocator that counts works for its caller.
+fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
+    let is_client = origin.krate == "protocol-core" && origin.file.starts_with("src/client");
+    (is_client || HARNESS.contains(&package(origin).as_str()))
+        && kind_of(frame, origin) != Some(Kind::Allocation)
 }
 
 /// Samples of all functions, by their numbers.

@@ -19,6 +19,7 @@ use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
 use ticks::{Tick, Ticks};
 
+use super::lines::Sources;
 use super::{Frame, Lines, Origin, Stack};
 
 /// Samples per CPU second that are asked for. Prime, so that nothing periodic is seen at its own pace.
@@ -99,12 +100,18 @@ impl Sampling {
         let ticks: Vec<(Tick, u64)> = self.ticks.stop()?.into_iter().map(|tick| (tick, 1)).collect();
         let mut named = Named::default();
         let (of_second_half, _) = named.stacks(ticks[ticks.len() / 2..].iter().cloned());
+        let (by_lines, their_lines): (Vec<_>, _) = named.by_lines(ticks.clone()).into_iter().unzip();
         let (stacks, lines) = named.stacks(ticks);
         let disturbed = waited.and_then(|waited| disturbance(waited as f64 / 1e9 / wall_s));
         let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns));
         let samples = Samples {
             disturbed: disturbed.into_iter().chain(without_lines(&stacks)).collect(),
-            encoded: encoding::encoded(&stacks, &lines, process, (self.started_at, length)),
+            encoded: encoding::encoded(
+                &by_lines,
+                &Lines::of(their_lines),
+                process,
+                (self.started_at, length),
+            ),
             stacks,
             asked_per_s: f64::from(ASKED_PER_S),
             cpu_s: process.map(|cpu| cpu.as_secs_f64()),
@@ -125,32 +132,50 @@ type Place = (Frame, u32);
 
 /// Names of functions by their addresses, each looked up once.
 #[derive(Default)]
-struct Named(BTreeMap<usize, Vec<Place>>);
+struct Named {
+    by_address: BTreeMap<usize, Vec<Place>>,
+    sources: Sources,
+}
 
 impl Named {
+    fn at(&mut self, address: usize) -> Vec<Place> {
+        let with_name = |(frame, line): Place| (self.sources.with_name(frame, line), line);
+        self.by_address
+            .entry(address)
+            .or_insert_with(|| named(address).into_iter().map(with_name).collect())
+            .clone()
+    }
+
     /// Weighed stacks with the names of their functions, each once, and the lines of these.
     fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, Lines) {
-        let mut by_functions: BTreeMap<(String, Vec<Frame>), (u64, Vec<u32>)> = BTreeMap::new();
+        let mut by_lines = self.by_lines(ticks);
+        // Stacks of the same functions differ in lines, of which one is enough to find each function.
+        by_lines.dedup_by(|(later, _), (first, _)| {
+            let is_same = (&later.thread, &later.frames) == (&first.thread, &first.frames);
+            first.samples += if is_same { later.samples } else { 0 };
+            is_same
+        });
+        let (stacks, lines) = by_lines.into_iter().unzip();
+        (stacks, Lines::of(lines))
+    }
+
+    /// The same with a stack for each combination of lines, in the order of threads and functions.
+    fn by_lines(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> Vec<(Stack, Vec<u32>)> {
+        let mut weights: BTreeMap<(String, Vec<Frame>, Vec<u32>), u64> = BTreeMap::new();
         for (tick, weight) in ticks {
             let addresses = tick.addresses.iter().enumerate().map(|(index, address)| {
                 // Names are looked up for the instruction before the one that a function returns to.
                 address + usize::from(index == 0 && tick.begins_where_it_was)
             });
-            let mut calls: Vec<Vec<Place>> = addresses
-                .map(|address| self.0.entry(address).or_insert_with(|| named(address)).clone())
-                .collect();
+            let mut calls: Vec<Vec<Place>> = addresses.map(|address| self.at(address)).collect();
             if !tick.begins_where_it_was {
                 leave_out_the_profiler(&mut calls);
             }
             let (frames, lines): (Vec<Frame>, Vec<u32>) = calls.into_iter().flatten().unzip();
-            // Stacks of the same functions differ in lines, of which one is enough to find each function.
-            by_functions.entry((tick.thread, frames)).or_insert((0, lines)).0 += weight;
+            *weights.entry((tick.thread, frames, lines)).or_default() += weight;
         }
-        let (stacks, lines) = by_functions
-            .into_iter()
-            .map(|((thread, frames), (samples, lines))| (Stack { thread, frames, samples }, lines))
-            .unzip();
-        (stacks, Lines::of(lines))
+        let stack = |((thread, frames, lines), samples)| (Stack { thread, frames, samples }, lines);
+        weights.into_iter().map(stack).collect()
     }
 }
 
@@ -265,7 +290,8 @@ mod tests {
         assert!(found * 10 >= all * 9, "{found} of {all}: {of_busy:?}");
         assert!(samples.cpu_s.unwrap() >= 0.4 && samples.wall_s > 0.0);
         let decoded = Profile::decode(&samples.encoded[..]).unwrap();
-        assert_eq!(decoded.sample.len(), samples.stacks.len());
+        let counted: i64 = decoded.sample.iter().map(|sample| sample.value[0]).sum();
+        assert_eq!(counted as u64, count(&samples.stacks));
         let time_ns: i64 = decoded.sample.iter().map(|sample| sample.value[1]).sum();
         let ratio = time_ns as f64 / 1e9 / samples.cpu_s.unwrap();
         assert!((ratio - 1.0).abs() < 1e-6, "{ratio}: other tools show the CPU time that was counted");

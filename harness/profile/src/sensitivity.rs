@@ -106,7 +106,8 @@ impl Sensitivity {
 }
 
 fn gain(share: f64, follows: Bounded) -> Bounded {
-    let of = |follows: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-follows);
+    // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
+    let of = |follows: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-follows.min(1.0));
     Bounded { value: of(follows.value), lower: of(follows.lower), upper: of(follows.upper) }
 }
 

@@ -51,7 +51,7 @@ const DERIVED: [&str; 10] =
 /// Functions that turn values into bytes.
 const ENCODERS: [&str; 3] = ["encode", "encoded_len", "encode_to_vec"];
 /// Modules of the standard library that find things.
-const LOOKUPS: [&str; 3] = ["src/collections/", "hashbrown", "src/raw/"];
+const LOOKUPS: [&str; 4] = ["src/collections/btree/", "src/collections/hash/", "hashbrown", "src/raw/"];
 const LOCKS: [&str; 6] = ["src/sync/", "src/sys/sync/", "futex", "pthread_mutex", "parking_lot", "lock_api"];
 
 /// Whether a function of the author's only serves its caller, as a derived `clone` does: then the caller is what can be
@@ -147,6 +147,7 @@ mod tests {
             ),
             (vec![("malloc", ""), ("push", "/rustc/1/library/alloc/src/vec/mod.rs")], Work::Allocation),
             (vec![sip, ("get", "/rust/deps/hashbrown-0.16.1/src/map.rs")], Work::Lookups),
+            (vec![("push_back", "/rustc/1/library/alloc/src/collections/vec_deque/mod.rs")], Work::Own),
             (vec![sip], Work::Hashing),
             (vec![("sha2::compress", "")], Work::Hashing),
             (vec![("lock", "/rustc/1/library/std/src/sync/poison/mutex.rs")], Work::Waking),

@@ -26,6 +26,7 @@ pub mod reading;
 pub mod resources;
 pub mod run;
 pub mod safety;
+mod scaling;
 pub mod serve;
 pub mod suite;
 

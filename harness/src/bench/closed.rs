@@ -84,7 +84,7 @@ impl ClosedLoops<'_> {
         if !table.is_empty() && !talks {
             say!("\n{table}");
             if !without.is_empty() {
-                say!("No closed loop for {}: an update may miss a replica for good.", without.join(", "));
+                say!("No closed loop for {}: gossip does not guarantee delivery.", without.join(", "));
             }
         }
     }

@@ -8,6 +8,7 @@ mod aside;
 mod closed;
 mod matching;
 mod overhead;
+mod overview;
 mod profiler;
 mod samples;
 mod times;
@@ -126,6 +127,27 @@ pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCo
     }
 }
 
+/// The short form of a target in a plain `cargo bench`: these scenarios of these protocols, or of all if none is named, with the first four faults of a
+/// list and without Criterion's closed loop, which the target `commit` measures. None if `cargo bench` was given a target, a
+/// filter or a baseline, or the environment chooses protocols or scenarios.
+pub fn overview(names: &[&str], protocols: &[&str], suite: &Suite) -> Option<ExitCode> {
+    take_over(suite).or_else(|| {
+        let take = |file: Plans| {
+            names.iter().map(|name| file.take(name).map(overview::shortened)).collect::<Result<Vec<_>, _>>()
+        };
+        let chosen = || suite.select(&Vec::from_iter(protocols.iter().map(|name| name.to_string())));
+        overview::is_plain(&BenchArgs::from_env()).then(|| {
+            match (configured_plans().and_then(take), chosen()) {
+                (Ok(plans), Ok(suite)) => {
+                    target(names.first().unwrap_or(&"overview"), &suite, &plans, Closed::Nothing)
+                }
+                (Err(error), _) => usage(&error),
+                (_, Err(error)) => usage(&error),
+            }
+        })
+    })
+}
+
 /// The target of response times where this share of commands reads, in percent: every protocol that can read, in each of its
 /// ways, without Criterion.
 pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
@@ -186,6 +208,12 @@ fn configured_plans() -> Result<Plans, ScenarioError> {
     }
 }
 
+/// Whether the scenarios are those of the profile `quick`, whose loads are scaled to each protocol. Others run as written.
+fn has_quick_loads() -> bool {
+    let profile = std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| scenario::usual_profile().into());
+    std::env::var_os(FILE_VARIABLE).is_none() && profile == "quick"
+}
+
 /// A path as its writer meant it; one that is relative to the package is found as well.
 fn from_caller(path: PathBuf) -> PathBuf {
     let meant = folder_of_caller().join(&path);
@@ -233,6 +261,7 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
             return failed(&error, exit_code_of(&error));
         }
     };
+    session = session.profiling(overview::is_plain(&args).then_some(suite));
     let samples = Samples::of(&args, &manner);
     if let Some(missing) = samples.missing(&args, label).filter(|_| !measures) {
         return failed(&missing, EXIT_BASELINE);
@@ -289,6 +318,9 @@ fn open(session: &mut Session, args: &BenchArgs, suite: &Suite, plan: &Plan) {
     // The floor belongs to the table, whichever protocols it has. Tools that run single benchmarks do not get it.
     if !(wanted.is_empty() || args.list || args.test || args.exact.is_some()) {
         wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
+    }
+    if !(args.list || args.test) && has_quick_loads() {
+        wanted = wanted.into_iter().map(|(id, job)| (id, session.scaled(job, &plan.scenario))).collect();
     }
     if args.list {
         wanted.iter().for_each(|(id, _)| println!("{id}: benchmark"));

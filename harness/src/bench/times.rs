@@ -52,7 +52,7 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
     for name in protocols {
         table.add_row(std::iter::once(name.to_string()).chain(clients.iter().map(|&all| of(name, all))));
     }
-    format!("{scenario}: time per commit in a closed loop{note}\n{}", table.terminal())
+    format!("{scenario}: time per commit in a closed loop{note}\n{}", table.compact().terminal())
 }
 
 fn in_words(clients: usize) -> String {

@@ -71,6 +71,10 @@ impl Asked {
         Some(asked)
     }
 
+    pub(super) fn names_none(&self) -> bool {
+        self.patterns.is_empty()
+    }
+
     fn wants(&self, target: &Target) -> bool {
         match self.patterns.as_slice() {
             [] => target.is_usual,

@@ -6,17 +6,15 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::machine;
 use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::plan::{Plan, placement_of};
 use consensus_bench_data::scenario::Place;
-use consensus_bench_data::store::git_commit;
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::{
-    AllocationSites, Attribution, Authors, Causes, HeapProfile, HeapProfileError, LoadRecord, PLACES_FILE,
+    AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
     PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
-    Sensitivity, Size, WatchedLoad, allocations_text, attribute, difference, difference_text, over_floor,
-    profile_text, run_load, watch_load,
+    Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
+    watch_load,
 };
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::Pair;
@@ -217,47 +215,25 @@ impl MakeProfile {
     ) -> Result<(), Failure> {
         let line = step_line();
         line.set_message(format!("profiling {} for {}", pair.id(), humantime::format_duration(time)));
-        let watched = watch_load(
-            pair,
-            load,
-            time,
-            run_folder,
-            || Ok(Sampling::start()?),
-            |one| Ok(one.stop_with_details()?),
-        );
-        let measured = watched.as_ref().map(WatchedLoad::measured).unwrap_or_default();
-        let (record, counters, sampled) = match watched {
-            Ok(WatchedLoad { record, counters, seen, .. }) => (record, counters, seen),
-            Err(error) => {
-                line.finish_and_clear();
-                return Err(error.into());
-            }
-        };
-        let authors = Authors::of(&sampled.samples.stacks);
-        let mut places = Places::of(&sampled, &authors, measured);
-        line.set_message(format!(
-            "counting what functions of {} cause, and what savings are worth",
-            pair.id()
-        ));
-        let more = self.beside_time(pair, load, &record, run_folder);
+        let taken = take_profile(pair, load, time, run_folder).and_then(|taken| {
+            line.set_message(format!(
+                "counting what functions of {} cause, and what savings are worth",
+                pair.id()
+            ));
+            let more = self.beside_time(pair, load, taken.attribution.cpu_ns_per_commit, run_folder)?;
+            Ok((taken, more))
+        });
         line.finish_and_clear();
-        let (seen, commits, sensitivity) = more?;
-        places = places.with_causes(&seen, &authors, commits);
-        places.sensitivity = sensitivity;
-        places.over_floor = over_floor(&pair.protocol.descriptor(), pair.scenario.replicas, &counters);
+        let (mut taken, (seen, commits, sensitivity)) = taken?;
+        taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
+        taken.places.sensitivity = sensitivity;
         if self.growth {
-            let messages = messages_per_commit(&counters, record.commits);
-            self.compare_sizes(pair, (load, messages), time, run_folder, &authors, &mut places)?;
+            let messages =
+                messages_per_commit(&taken.counters, taken.attribution.profiled.commits.unwrap_or(0));
+            self.compare_sizes(pair, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
         }
-        let samples = sampled.samples;
-        let mut attribution = attribute(&samples, profiled(pair, load, &record), record.cpu_ns_per_commit);
-        if !record.disturbed.is_empty() {
-            attribution.disturbed = record.disturbed;
-        }
-        (attribution.waits, attribution.runtime) = (record.waits, record.runtime);
-        let files = ProfileFiles::write(&run_folder.join(PROFILE_FOLDER), &samples, &attribution)?;
-        files.write_places(&places)?;
-        self.print(&attribution, &places, &files)
+        let files = taken.write(run_folder)?;
+        self.print(&taken.attribution, &taken.places, &files)
     }
 
     /// Notes which functions cost more per commit in a larger cluster and with more clients.
@@ -313,7 +289,7 @@ impl MakeProfile {
         &self,
         pair: &Pair,
         load: ProfiledLoad,
-        record: &LoadRecord,
+        cpu_ns_per_commit: Option<Bounded>,
         run_folder: &Path,
     ) -> Result<(Vec<SeenCauses>, u64, Option<Sensitivity>), ProfileError> {
         if interrupt::requested() {
@@ -322,7 +298,7 @@ impl MakeProfile {
         let start = || Ok(Causes::start());
         let stop = |causes: Option<Causes>| Ok(causes.map(Causes::stop).unwrap_or_default());
         let (counted, seen) = run_load(pair, load, CAUSES_TIME, run_folder, start, stop)?;
-        let sensitivity = match (load, record.cpu_ns_per_commit) {
+        let sensitivity = match (load, cpu_ns_per_commit) {
             (ProfiledLoad::Closed { clients }, Some(cpu)) => {
                 Sensitivity::measure(pair, clients, cpu.value, run_folder)?
             }
@@ -364,7 +340,7 @@ impl MakeProfile {
             move || Ok(HeapProfile::start(&folder)?)
         };
         let (record, heap) = run_load(pair, load, time, run_folder, start, |heap| Ok(heap.stop()?))?;
-        let sites = AllocationSites::of(&heap, profiled(pair, load, &record), record.commits);
+        let sites = AllocationSites::of(&heap, Profiled::of(pair, load, &record), record.commits);
         let path = sites.write(&folder)?;
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&sites)?);
@@ -390,18 +366,6 @@ fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option
 
 fn messages_per_commit(counters: &Counters, commits: u64) -> f64 {
     counters.of(MessageKind::Protocol).messages as f64 / commits.max(1) as f64
-}
-
-fn profiled(pair: &Pair, load: ProfiledLoad, record: &LoadRecord) -> Profiled {
-    Profiled {
-        scenario: pair.scenario.name.clone(),
-        protocol: pair.name.clone(),
-        settings: pair.settings.clone(),
-        load,
-        commits: Some(record.commits),
-        machine: machine::describe().fingerprint,
-        commit: git_commit(),
-    }
 }
 
 impl ProfileDifference {

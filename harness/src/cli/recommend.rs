@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
-use consensus_bench_data::results::{Advice, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Advice, Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::ProfileFiles;
@@ -24,6 +24,9 @@ use crate::advice::{
     read, text, verify, write,
 };
 use crate::call::newest_runs;
+
+/// Runs and profiles that are looked through for the newest one of a protocol.
+const LOOKED_THROUGH: usize = 100;
 
 #[derive(Args)]
 pub(super) struct Recommend {
@@ -185,15 +188,59 @@ impl Recommend {
         suite: &Suite,
         store: &Store,
     ) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
-        let is_profile_alone =
-            self.run.is_none() && store.latest().is_err() && ProfileFiles::all(store).next().is_some();
-        if is_profile_alone { Ok(Vec::new()) } else { self.runs(suite, store) }
+        if self.run.is_some() {
+            return self.runs(suite, store, self.run.iter().cloned().collect());
+        }
+        let profiles = Vec::from_iter(ProfileFiles::all(store).take(LOOKED_THROUGH).filter_map(|files| {
+            let protocol = files.attribution().ok()?.profiled.protocol;
+            Some((files.folder.parent()?.file_name()?.to_string_lossy().into_owned(), protocol))
+        }));
+        let is_profiled = |name: &String| profiles.iter().any(|(_, protocol)| protocol == name);
+        let mut runs = match self.runs(suite, store, self.newest_with_protocols(store)) {
+            Err(_) if !self.protocol.is_empty() && self.protocol.iter().all(is_profiled) => Vec::new(),
+            Err(_) if self.protocol.is_empty() && !profiles.is_empty() && store.latest().is_err() => {
+                Vec::new()
+            }
+            runs => runs?,
+        };
+        // A later profile shows that the protocol runs again. Names of folders sort by time.
+        for (run, _) in &mut runs {
+            let works_since =
+                |name: &String| profiles.iter().any(|(id, protocol)| protocol == name && *id > run.run_id);
+            run.results
+                .retain(|one| !(matches!(one.outcome, Outcome::Failed { .. }) && works_since(&one.protocol)));
+        }
+        Ok(runs)
+    }
+
+    /// The newest runs, and for each protocol that is asked for and not in them the newest run that has it.
+    fn newest_with_protocols(&self, store: &Store) -> Vec<String> {
+        let mut ids = newest_runs(store);
+        let has = |id: &String, name: &String| {
+            let runs = store.locate(id).map(|(found, _)| found.runs).unwrap_or_default();
+            runs.iter().flat_map(|run| &run.results).any(|one| one.protocol == *name)
+        };
+        let folders = store.run_folders();
+        let mut earlier = Vec::from_iter(
+            folders.iter().filter_map(|folder| folder.file_name()?.to_str().map(String::from)),
+        );
+        earlier.sort_by(|a, b| b.cmp(a));
+        for name in &self.protocol {
+            if !ids.iter().any(|id| has(id, name)) {
+                ids.extend(earlier.iter().take(LOOKED_THROUGH).find(|id| has(id, name)).cloned());
+            }
+        }
+        ids
     }
 
     /// What to advise on: the runs with results of protocols that were asked for, each of which one of them has; with
     /// their folders, where there are some.
-    fn runs(&self, suite: &Suite, store: &Store) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
-        let named = self.run.clone().map_or_else(|| newest_runs(store), |run| vec![run]);
+    fn runs(
+        &self,
+        suite: &Suite,
+        store: &Store,
+        named: Vec<String>,
+    ) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
         let mut runs = Vec::new();
         for run in &named {
             let (found, folder) = store.locate(run).map_err(Failure::no_run)?;

@@ -99,17 +99,29 @@ impl Session {
             Some(false) => None,
             None => reported,
         };
-        let Some((material, path)) = reported else { return };
+        let Some((mut material, mut path)) = reported else { return };
+        if is_last == Some(true) && !has_failed && self.profile(&material) {
+            (material, path) = self.with_profiles().unwrap_or((material, path));
+        }
         if is_last == Some(true) {
             say!("\n{}", terminal::summary(&material, terminal::colours()));
         }
         for line in against(&self.store.home, &self.results.results) {
             say!("{line}");
         }
-        if is_last == Some(true) {
+        if is_last == Some(true) && !terminal::is_by_family(&material) {
             self.tell_of_code();
         }
         say!("report: {}", path.display());
+    }
+
+    /// Reads the runs of all targets again, and writes their page with the profiles.
+    fn with_profiles(&mut self) -> Option<(Material, PathBuf)> {
+        let (material, path) = self.of_other_targets()?;
+        if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
+            self.failed("report on all targets", &error.to_string());
+        }
+        Some((material, path))
     }
 
     /// Prints which place in the code costs most, or how to find it. Only replicas in this process can be profiled.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use consensus_bench_data::advice::is_defect;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Recommendation, Status};
 
@@ -27,8 +28,8 @@ pub fn text(advice: &Advice) -> String {
     if advice.recommendations.is_empty() {
         let _ = writeln!(text, "{}", nothing(advice));
     }
-    if let Some(observations) = observations(advice) {
-        let _ = writeln!(text, "{observations}");
+    for defect in defects(advice) {
+        let _ = writeln!(text, "{defect}");
     }
     for withheld in &advice.withheld {
         let _ =
@@ -65,8 +66,8 @@ pub fn markdown(advice: &Advice) -> String {
     if !advice.symptoms.is_empty() || !advice.withheld.is_empty() {
         text.push('\n');
     }
-    if let Some(observations) = observations(advice) {
-        let _ = writeln!(text, "- {observations}");
+    for defect in defects(advice) {
+        let _ = writeln!(text, "- {}", markdown_text(&defect));
     }
     for withheld in &advice.withheld {
         let why = format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
@@ -75,13 +76,9 @@ pub fn markdown(advice: &Advice) -> String {
     text.trim_end().into()
 }
 
-/// How many observations have no known fix: the page lists them, for nobody can act on them.
-fn observations(advice: &Advice) -> Option<String> {
-    match advice.symptoms.len() {
-        0 => None,
-        1 => Some("1 observation without a known fix is on the report's page".into()),
-        many => Some(format!("{many} observations without a known fix are on the report's page")),
-    }
+fn defects(advice: &Advice) -> impl Iterator<Item = String> {
+    let defects = advice.symptoms.iter().filter(|one| is_defect(one));
+    defects.map(|one| format!("defect of {}, {}: {}", one.protocol, one.scenario, one.bottleneck.evidence))
 }
 
 /// Why there is nothing to recommend.

@@ -21,6 +21,7 @@ pub struct Table {
     /// The columns that are aligned to the right, if not all but the first.
     right: Option<Vec<usize>>,
     is_ruled: bool,
+    is_compact: bool,
     most_columns: Option<u16>,
     class: Option<&'static str>,
     label: Option<String>,
@@ -68,6 +69,11 @@ impl Table {
     /// Aligns these columns to the right, and all others to the left. Pages leave that to their style sheet.
     pub fn right_aligned(self, columns: &[usize]) -> Table {
         Table { right: Some(columns.into()), ..self }
+    }
+
+    /// Draws no rules around it and below its heads in a terminal.
+    pub fn compact(self) -> Table {
+        Table { is_compact: true, ..self }
     }
 
     /// Draws a rule between rows in a terminal, which helps where rows have several lines.

@@ -1,7 +1,7 @@
 //! The pages of explanation, one for each rule: what it means, how it is found, what helps and when it misleads.
 
 /// Pages by the names of their rules, in alphabetical order.
-const PAGES: [(&str, &str); 30] = [
+const PAGES: [(&str, &str); 31] = [
     ("allocation-heavy", include_str!("../../rules/allocation-heavy.md")),
     ("avoidable-copies", include_str!("../../rules/avoidable-copies.md")),
     ("batch-too-small", include_str!("../../rules/batch-too-small.md")),
@@ -31,6 +31,7 @@ const PAGES: [(&str, &str); 30] = [
     ("slow-replica", include_str!("../../rules/slow-replica.md")),
     ("snapshot-storm", include_str!("../../rules/snapshot-storm.md")),
     ("throughput-degradation", include_str!("../../rules/throughput-degradation.md")),
+    ("unbatched-commands", include_str!("../../rules/unbatched-commands.md")),
     ("window-too-small", include_str!("../../rules/window-too-small.md")),
 ];
 

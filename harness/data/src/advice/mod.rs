@@ -14,18 +14,24 @@ use protocol_core::Descriptor;
 pub use explain::{page, pages};
 pub use facts::{Background, Facts, NOT_SERVED, Places};
 pub use finding::Finding;
-pub use rules::{CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, find};
+pub use rules::{
+    CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, UNBATCHED, find,
+};
 pub use tunables::Knob;
 
-use rules::{explains_disturbance, idle_after_failure, quota, stalled_leader};
+use rules::{
+    explains_disturbance, idle_after_failure, is_affordable_linger, quota, stalled_leader, unbatched,
+};
 
 use crate::results::{
-    Advice, Bottleneck, Change, Confidence, Outcome, Recommendation, RunResults, ScenarioResult, Status,
-    Symptom, Withheld,
+    Advice, Bottleneck, Change, Confidence, Outcome, Recommendation, RunResults, ScenarioResult, Severity,
+    Status, Symptom, Withheld,
 };
 
 /// What could bring less than this is not worth a change.
 const WORTH_IT: f64 = 0.05;
+/// The rule that says which resource is exhausted, as one always is under enough load.
+const EXHAUSTED: &str = "resource-constraint";
 
 /// Advice on all results of a run. `descriptor` knows protocols by name: without its descriptor nothing is known of a
 /// protocol's tunables.
@@ -77,7 +83,9 @@ fn findings(
     let mut kept: Vec<Finding> = Vec::new();
     let facts = Facts::of_result(result, descriptor, background);
     let of_result = [quota, stalled_leader, idle_after_failure].into_iter().filter_map(|rule| rule(result));
-    for found in facts.iter().flat_map(find).chain(of_result) {
+    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, &result.scenario));
+    let all = facts.iter().flat_map(find).chain(of_result).chain(of_cost);
+    for found in all.filter(|found| !is_affordable_linger(found, &result.scenario)) {
         match kept.iter_mut().find(|other| is_same(other, &found)) {
             Some(other) if other.impact < found.impact => *other = found,
             Some(_) => {}
@@ -137,6 +145,12 @@ fn add(advice: &mut Advice, result: &ScenarioResult, finding: Finding) {
             status: Status::Untested,
         }),
     }
+}
+
+/// Whether a finding without a recommendation names something that its owner can fix, such as a leader that keeps its place
+/// with a stalled disk. The others only describe load, and are shown to nobody.
+pub fn is_defect(symptom: &Symptom) -> bool {
+    symptom.bottleneck.severity == Severity::High && symptom.bottleneck.rule != EXHAUSTED
 }
 
 /// Takes over from earlier advice on the same run what was tried.

@@ -4,6 +4,7 @@
 //! The kind follows from what a row stores (cycles, samples, time-outs), so results of earlier versions get theirs too.
 
 mod faults;
+mod ramps;
 #[cfg(test)]
 mod tests;
 

@@ -53,6 +53,8 @@ mod system {
     /// Where the unwinder's own code is: a stack inside of it can't be unwound, for it may hold the lock that the unwinder
     /// waits for.
     static UNWINDER: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    /// Where the C library's code is, if the unwinder takes the lock of its list of libraries, as before glibc 2.35.
+    static LOCKING_LIBC: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
     /// Where the program's own code is, and where all of it is.
     static PROGRAM: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
     static IMAGE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
@@ -77,6 +79,12 @@ mod system {
                 place[0].store(from, SeqCst);
                 place[1].store(to, SeqCst);
             }
+            // SAFETY: the name ends with a zero, and nothing is done with the address.
+            let finds_without_lock =
+                !unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"_dl_find_object".as_ptr()) }.is_null();
+            let [from, to] = if finds_without_lock { [0, 0] } else { parts_of("/libc", "r-x") };
+            LOCKING_LIBC[0].store(from, SeqCst);
+            LOCKING_LIBC[1].store(to, SeqCst);
             let mut ticks = Ticks(vec![0; ROOM]);
             WORDS.store(ticks.0.as_mut_ptr(), SeqCst);
             USED.store(0, SeqCst);
@@ -155,7 +163,8 @@ mod system {
             return;
         }
         let mut stack = [0_usize; HEAD + DEEPEST];
-        let mut length = trace(&mut stack[HEAD..]);
+        // The thread may be taking that lock right now; then its callers are read from the stack.
+        let mut length = if is_within(&LOCKING_LIBC, at) { 0 } else { trace(&mut stack[HEAD..]) };
         if stack[HEAD..HEAD + length]
             .iter()
             .position(|address| *address == at)

@@ -1,5 +1,7 @@
 //! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
 
+use consensus_bench_data::advice::is_defect;
+use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Change, Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_table::quantity;
 use maud::{Markup, html};
@@ -8,32 +10,40 @@ use super::charts::{Card, ids};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 
-/// All recommendations; nothing if none were computed.
-pub(super) fn section(material: &Material, cards: &[Card]) -> Option<Markup> {
-    let advice = material.advice.as_ref()?;
+/// Recommendations that are shown without a click.
+const UNFOLDED: usize = 3;
+
+/// All recommendations.
+pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
+    let Some(advice) = &material.advice else {
+        let command = with_own_command("cargo consensus-bench recommend");
+        return html! { p.muted { "Not analysed yet: run " code { (command) } "." } };
+    };
     let places = Places { cards, profiled: !material.profiles.is_empty() };
-    Some(html! {
-        @if advice.recommendations.is_empty() { p { "The rules found nothing that is worth a change." } }
-        ol.advice {
-            @for one in &advice.recommendations {
-                li data-protocol=(one.protocol) { (recommendation(one, &places)) }
+    let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
+    let item =
+        |one: &Recommendation| html! { li data-protocol=(one.protocol) { (recommendation(one, &places)) } };
+    let (first, more) = advice.recommendations.split_at(UNFOLDED.min(advice.recommendations.len()));
+    html! {
+        @if first.is_empty() { p { "No rule has evidence for a change." } }
+        ol.advice { @for one in first { (item(one)) } }
+        @if !more.is_empty() {
+            details {
+                summary { (more.len()) " more" }
+                ol.advice start=(UNFOLDED + 1) { @for one in more { (item(one)) } }
             }
         }
-        @if !advice.symptoms.is_empty() {
-            h3 { "Observed, no known fix" }
-            ul {
-                @for one in &advice.symptoms {
-                    li { (one.protocol) ", " (one.scenario) ": " (one.bottleneck.evidence) }
-                }
-            }
+        @if !defects.is_empty() {
+            h3 { "Defects" }
+            ul { @for one in defects { li { (one.protocol) ", " (one.scenario) ": " (one.bottleneck.evidence) } } }
         }
         @if !advice.withheld.is_empty() {
-            h3 { "No advice on" }
-            ul {
-                @for one in &advice.withheld { li { (one.protocol) ", " (one.scenario) ": " (one.reason) } }
+            details {
+                summary { "No advice on " (quantity::counted(advice.withheld.len(), "result")) }
+                ul { @for one in &advice.withheld { li { (one.protocol) ", " (one.scenario) ": " (one.reason) } } }
             }
         }
-    })
+    }
 }
 
 /// What of the page evidence may be linked to.

@@ -4,8 +4,10 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
-use consensus_bench_data::results::{ExactCell, ExactResult, Number, Outcome, ScenarioResult, head_of};
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::results::{
+    CurvePoint, ExactCell, ExactResult, Number, Outcome, ScenarioResult, head_of,
+};
+use consensus_bench_data::scenario::{Measure, PhaseKind};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
     DiskSights, QUEUEING_MARK, Table, election_time_out, faults_not_measured, held_back, legend,
@@ -20,9 +22,9 @@ use super::story::is_rising;
 const FAULTS: usize = 3;
 /// The faults of disks that say most, and what they are called.
 const DISKS: [(&str, &str); 3] = [
-    ("disk_stall_leader", "leader's disk stands still"),
-    ("flush_error_once_leader", "its flush fails once"),
-    ("flush_error_once_follower", "a follower's does"),
+    ("disk_stall_leader", "leader disk stall"),
+    ("flush_error_once_leader", "leader fsync error"),
+    ("flush_error_once_follower", "follower fsync error"),
 ];
 /// Places that have a column, at most.
 const TOPOLOGIES: usize = 5;
@@ -87,7 +89,7 @@ fn table(rows: &Rows) -> String {
     let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
     let mut parts = vec![format!("{}{place}: {about}", rows.scenario)];
     if rows.shown().next().is_some() {
-        parts.push(table.terminal());
+        parts.push(table.compact().terminal());
     }
     parts.extend(legend(&numbers));
     parts.extend(response_notes(&Vec::from_iter(rows.shown())));
@@ -118,15 +120,23 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
         about => about.to_string(),
     };
     match &first.scenario.measure {
+        Measure::Load if first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress) => (
+            "a steady load, a rising one until the target breaks, and the steady one again".into(),
+            vec![
+                offered("steady load"),
+                metric("steady p99", "response_ns_p99"),
+                derived("breaking point", ScenarioResult::breaking_point),
+                derived("time to recover", ScenarioResult::recovery_time),
+            ],
+        ),
         Measure::Load if is_rising(first) => (
-            about("a rising load"),
-            metrics(&[
-                "throughput_per_s",
-                "response_ns_p50",
-                "response_ns_p99",
-                "success_ratio",
-                "cpu_ns_per_commit",
-            ]),
+            "a load that rises for as long as requests succeed".into(),
+            vec![
+                offered("offered"),
+                derived("reached", ScenarioResult::reached_rate),
+                metric(head_of("response_ns_p50"), "response_ns_p50"),
+                metric(head_of("cpu_ns_per_commit"), "cpu_ns_per_commit"),
+            ],
         ),
         Measure::Load | Measure::Latency if all_read(rows) => (
             about("response times of reads and writes"),
@@ -143,8 +153,12 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             metrics(&["response_ns_p50", "response_ns_p99", "success_ratio", "cpu_ns_per_commit"]),
         ),
         Measure::Throughput(_) => (
-            about("the highest rate that holds the target, and response times there"),
-            metrics(&["sustainable_per_s", "response_ns_p50", "response_ns_p99", "cpu_ns_per_commit"]),
+            "the highest rate that holds the target, and response times at that rate".into(),
+            vec![
+                metric("highest rate", "sustainable_per_s"),
+                at_highest_rate("p50", |probe| probe.p50_ns),
+                at_highest_rate("p99", |probe| probe.p99_ns),
+            ],
         ),
         Measure::Resources => (
             about("what a commit takes"),
@@ -163,7 +177,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             ("most commits per second by size, in a closed loop".into(), peak.collect())
         }
         _ if has_usual_disks(rows) => {
-            ("time without a commit when a disk fails, and the replica then".into(), DISKS.map(disk).into())
+            ("outage by disk fault, and what the replica did".into(), DISKS.map(disk).into())
         }
         Measure::FaultTolerance(_) | Measure::VirtualFaultTolerance(_) => {
             let given = rows.shown().flat_map(|result| &result.faults);
@@ -177,16 +191,14 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 .iter()
                 .take(FAULTS)
                 .map(|name| metric(&name.replace('_', " "), format!("{name}_unavailability_ns")));
-            let lost: Column = (
-                "commands\nlost".into(),
-                Box::new(|result| Some(result.commands_lost()?.to_string().into())),
-            );
+            let lost: Column =
+                ("lost".into(), Box::new(|result| Some(result.commands_lost()?.to_string().into())));
             let about = match names.contains(&TIMELINE) {
-                true => format!("time without a commit; {}", about("events on one timeline")),
-                false => "time without a commit, by fault".into(),
+                true => format!("outage; {}", about("events on one timeline")),
+                false => "outage by fault, and acknowledged commands that were lost".into(),
             };
             let election: Column =
-                ("election\ntime-out".into(), Box::new(|result| Some(election_time_out(result)?.into())));
+                ("election time-out".into(), Box::new(|result| Some(election_time_out(result)?.into())));
             (about, outages.chain([election, lost]).collect())
         }
         Measure::Exact(plan) if plan.topologies.len() > 1 => {
@@ -235,10 +247,35 @@ fn disk((name, head): (&'static str, &str)) -> Column {
 
 fn metric(head: &str, name: impl Into<String>) -> Column {
     let name = name.into();
-    (
-        head.into(),
-        Box::new(move |result| result.number(&name).map(|number| Shown(number.to_string(), Some(number)))),
-    )
+    derived(head, move |result| result.number(&name))
+}
+
+fn derived(head: &str, of: impl Fn(&ScenarioResult) -> Option<Number> + 'static) -> Column {
+    (head.into(), Box::new(move |result| of(result).map(|number| Shown(number.to_string(), Some(number)))))
+}
+
+/// The rates of the measured phase, which may differ between protocols.
+fn offered(head: &str) -> Column {
+    let shown = |result: &ScenarioResult| {
+        let intervals = &result.phases.get(result.scenario.measured_phase()?)?.intervals;
+        let first = intervals.first()?.offered_per_s;
+        let highest = intervals.iter().map(|interval| interval.offered_per_s).fold(first, f64::max);
+        let from = if highest > first { format!("{} to ", quantity::count(first)) } else { String::new() };
+        Some((from + &quantity::in_unit(highest, "1/s")).into())
+    };
+    (head.into(), Box::new(shown))
+}
+
+/// A response time of the probe that confirmed the highest rate.
+fn at_highest_rate(head: &str, of: fn(&CurvePoint) -> u64) -> Column {
+    let shown = move |result: &ScenarioResult| {
+        let found = result.throughput.as_ref()?;
+        let at_knee =
+            |probe: &&CurvePoint| probe.held && Some(probe.offered_per_s) == found.knee.sustainable_per_s;
+        let probe = found.curve.iter().filter(at_knee).max_by_key(|probe| probe.confirming)?;
+        Some(quantity::in_unit(of(probe) as f64, "ns").into())
+    };
+    (head.into(), Box::new(shown))
 }
 
 /// The smallest cluster with the fewest clients at one place.

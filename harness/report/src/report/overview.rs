@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::iter::once;
 
-use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::threshold::Kept;
@@ -12,12 +11,12 @@ use consensus_bench_history::timestamp;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
+use super::charts::Card;
+use super::detail::Detail;
+use super::figures;
 use super::identity::Looks;
 use super::material::Material;
-use super::story::{self, Board, Held, Matrix, ProtocolStory, Row, Story, ordinal};
-
-/// Recommendations that are shown at a glance.
-const ADVICE_SHOWN: usize = 3;
+use super::story::{self, Board, Family, Held, Matrix, ProtocolStory, Row, Story, ordinal};
 
 /// What ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
@@ -57,17 +56,53 @@ pub(super) fn when(unix_s: u64) -> String {
     format!("{} UTC", text.chars().take(16).collect::<String>().replace('T', " "))
 }
 
-/// The four answers, on one screen.
-pub(super) fn glance(material: &Material, story: &Story, looks: &Looks) -> Markup {
+/// What limits the results, and the first charts side by side.
+pub(super) fn pictures(
+    material: &Material,
+    story: &Story,
+    cards: &[Card],
+    looks: &Looks,
+    detail: Detail,
+) -> Option<Markup> {
+    let (warnings, charts) = (warnings(material, story), figures::all(cards, looks, detail));
+    (!warnings.is_empty() || charts.is_some()).then(|| {
+        html! {
+            @for warning in warnings { p.warning { (warning) } }
+            @if let Some(charts) = charts { div.leading { (charts) } }
+        }
+    })
+}
+
+/// The main numbers and the best next steps of each family; none where most of them were not measured.
+pub(super) fn families(material: &Material) -> Option<Markup> {
+    let families = story::families(material);
+    let (table, sources) = story::family_table(&families);
+    families.iter().any(Family::is_answered).then(|| {
+        html! {
+            (table.scrolling("Families").html())
+            p.note { "Measured: " (sources) "." }
+            ul.brief {
+                @for step in families.iter().flat_map(|family| &family.steps) {
+                    @let (change, command) = story::step_in_words(step);
+                    li data-protocol=(step.protocol) {
+                        strong { (step.protocol) } ": " (change) "."
+                        @if let Some(command) = command { " Verify with " code { (command) } "." }
+                    }
+                }
+            }
+        }
+    })
+}
+
+/// Protocols by rate, cost and outage.
+pub(super) fn glance(story: &Story, looks: &Looks) -> Markup {
     html! {
-        @for warning in warnings(material, story) { p.warning { (warning) } }
         div.answers {
             (answer("Which protocol sustains the most load?", story.capacity.as_slice(), looks,
                 "throughput", "searches for the highest rate that holds the target"))
             (cost_answer(story, looks))
             (answer("What happened when the leader crashed?", &story.leader, looks,
                 "fault_tolerance", "crashes leaders under load"))
-            (advice_answer(material))
         }
     }
 }
@@ -200,38 +235,6 @@ fn cost_cell(row: Option<Row>) -> Cell {
         .titled(Some(row.shown))
 }
 
-fn advice_answer(material: &Material) -> Markup {
-    let advice = material.advice.as_ref();
-    html! {
-        article.answer.advised {
-            h3 { "What to change?" }
-            @match advice {
-                None => { p.muted { "Not analysed yet: " code { (with_own_command("cargo consensus-bench recommend")) } " does." } }
-                Some(advice) if advice.recommendations.is_empty() => {
-                    p { "The rules found nothing." }
-                    @if !advice.withheld.is_empty() {
-                        p.note {
-                            (advice.withheld.len()) " of the results get no advice, because something limits them: "
-                            a href="#advice" { "why" }
-                        }
-                    }
-                }
-                Some(advice) => {
-                    ol.brief {
-                        @for one in advice.recommendations.iter().take(ADVICE_SHOWN) {
-                            li {
-                                strong { (super::advice::action(&one.change)) }
-                                " (" (one.protocol) ", " (one.scenario) "): " (one.reason)
-                            }
-                        }
-                    }
-                    p { a href="#advice" { "All advice, with its evidence" } }
-                }
-            }
-        }
-    }
-}
-
 /// A line for each protocol, with its targets.
 pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Markup {
     let mut table =
@@ -321,7 +324,10 @@ fn matrix_cell(cell: &story::Cell) -> Cell {
 /// Under what the numbers were measured.
 pub(super) fn manifest(material: &Material) -> Markup {
     html! {
-        @for run in &material.runs { (manifest_of(run)) }
+        @match material.runs.as_slice() {
+            [run] => { (manifest_of(run)) }
+            runs => { @for run in runs { details { summary { (run.run_id) } (manifest_of(run)) } } }
+        }
         @if !material.not_read.is_empty() {
             h3 { "Not read" }
             ul { @for line in &material.not_read { li { (line) } } }

@@ -19,6 +19,9 @@ const SCRIPT: &str = include_str!("report.js");
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
                       frame-src data:";
 
+/// Charts with which the page begins.
+const LEADING: usize = 3;
+
 /// A page larger than this is drawn anew with less on it.
 pub const MOST_BYTES: usize = 2_000_000;
 
@@ -27,15 +30,22 @@ pub fn page(material: &Material) -> String {
     let story = Story::of(material);
     fitting(|detail| {
         let cards = charts::cards(material, detail.points);
+        let (leading, others) = cards.split_at(LEADING.min(cards.len()));
         let looks = Looks::of(material.protocols());
         let sections = [
-            section("overview", "At a glance", overview::glance(material, &story, &looks)),
+            section(
+                "pictures",
+                "Load, phases and a crash",
+                overview::pictures(material, &story, leading, &looks, detail),
+            ),
+            section("families", "Family by family", overview::families(material)),
+            section("advice", "What to change", advice::section(material, &cards)),
+            section("overview", "Rankings", overview::glance(&story, &looks)),
+            section("charts", "More charts", figures::all(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
             section("results", "Every protocol under every scenario", overview::matrix(&story, &looks)),
             section("series", "Disks, members and groups", sheets::section(material, &looks)),
             section("hosts", "Host by host", hosts::section(material, &looks)),
-            section("advice", "What to change", advice::section(material, &cards)),
-            section("charts", "Charts", figures::all(&cards, &looks, detail)),
             section(charts::ids::PROFILE, PROFILE_TITLE, profiles::section(material, detail.profiles)),
             section("imported", "Measured by other tools", imports::section(material)),
             section("about", "About this run", overview::manifest(material)),

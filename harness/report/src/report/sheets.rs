@@ -6,6 +6,9 @@ use maud::{Markup, html};
 use super::identity::Looks;
 use super::material::{Material, Rows};
 
+/// A table with more rows is folded.
+const UNFOLDED: usize = 16;
+
 /// A table for each scenario that runs a series; none without one.
 pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     let tables: Vec<Markup> = material
@@ -18,7 +21,7 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
 
 fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
     let (heads, lines) = sheet.fill(&rows.shown().collect::<Vec<_>>());
-    lines.first()?;
+    let length = lines.first().map(|_| lines.len())?;
     let mut table = Table::new(&heads).scrolling(format!("Table of {}", rows.scenario));
     for line in lines {
         let protocol = &line.result.protocol;
@@ -28,7 +31,7 @@ fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
     Some(html! {
         h3 { (sheet.title) " (" (rows.scenario) ")" }
         p { (sheet.legend) }
-        (table.html())
+        details open[length <= UNFOLDED] { summary { (length) " rows" } (table.html()) }
     })
 }
 

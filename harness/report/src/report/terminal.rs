@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_data::threshold::Kept;
@@ -10,7 +10,9 @@ use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
-use super::story::{Board, Group, ProtocolStory, Story, documented_losses};
+use super::story::{
+    Board, Group, ProtocolStory, Story, documented_losses, families, family_table, step_in_words,
+};
 
 /// Width of the summary.
 const COLUMNS: usize = 80;
@@ -54,6 +56,10 @@ impl Paint {
 pub fn summary(material: &Material, colours: bool) -> String {
     let (story, paint) = (Story::of(material), Paint(colours));
     let mut lines = vec![paint.bold("Summary")];
+    if is_by_family(material) {
+        lines.extend(by_family(material, &story, &paint));
+        return lines.join("\n");
+    }
     // Of each scenario the cost that comes first: the page has the others beside it.
     let costs = story.costs.iter().filter_map(|boards| boards.first());
     for board in story.capacity.iter().chain(costs).chain(&story.leader) {
@@ -65,6 +71,33 @@ pub fn summary(material: &Material, colours: bool) -> String {
     lines.push(String::new());
     lines.extend(next(material, &paint));
     lines.join("\n")
+}
+
+/// Whether the summary is one table of families, because the material answers most questions for several of them.
+pub fn is_by_family(material: &Material) -> bool {
+    families(material).iter().filter(|family| family.is_answered()).count() > 1
+}
+
+fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
+    let families = families(material);
+    let (table, sources) = family_table(&families);
+    let mut lines = vec![table.compact().terminal()];
+    lines.extend(paragraph(&format!("{}.", capitalised(&sources)), 1));
+    lines.extend(crash_sparklines(material, paint));
+    lines.extend(problems(material, &story.protocols, paint));
+    lines.push(String::new());
+    let head = with_own_command("Try next (`cargo consensus-bench recommend` has the evidence)");
+    lines.push(paint.bold(&head));
+    for family in &families {
+        let Some(step) = family.steps.first() else {
+            lines.push(format!("  {}: no rule has evidence for a change", printable(family.protocol)));
+            continue;
+        };
+        let (change, command) = step_in_words(step);
+        lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", COLUMNS));
+        lines.extend(command.map(|command| format!("    verify: {}", printable(&command))));
+    }
+    lines
 }
 
 /// What a board says, and a line for each row of it.
@@ -208,14 +241,6 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
         }
     }
     let count = |of: fn(&ProtocolStory) -> usize| protocols.iter().map(of).sum::<usize>();
-    let unknown =
-        |one: &ProtocolStory| one.targets.0.iter().filter(|held| held.met == Some(Kept::Unknown)).count();
-    match count(unknown) {
-        0 => {}
-        unknown => {
-            say(format!("? Inconclusive: {}; the page says why.", quantity::counted(unknown, "target")))
-        }
-    }
     match count(|one| one.interrupted_in.len()) {
         0 => {}
         results => say(format!(

@@ -127,7 +127,7 @@ fn summary_metrics(summary: &ThroughputSummary) -> Vec<Metric> {
 
 /// Whether the generator sent what the interval was to offer.
 pub fn generator_kept_up(interval: &Interval) -> bool {
-    interval.reached >= KEPT_UP
+    interval.was_sent()
 }
 
 /// The offered rate of the first interval that broke the target, with the last that held before it

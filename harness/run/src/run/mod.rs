@@ -21,6 +21,7 @@ use thiserror::Error;
 pub use consensus_bench_data::plan::{generators, use_generators};
 pub use events::bears_faults;
 pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
+pub(crate) use real_time::capacity::estimate as estimate_capacity;
 pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,

@@ -19,7 +19,9 @@ pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
         }
         "batch-too-small" | "group-commit-off" | "election-too-twitchy" => Some(Goal::MaxThroughput),
         "linger-too-long" | "window-too-small" | "far-from-default" => Some(Goal::MinP99),
-        "heartbeat-storm" | "message-amplification" | "snapshot-storm" => Some(Goal::MinCost),
+        "unbatched-commands" | "heartbeat-storm" | "message-amplification" | "snapshot-storm" => {
+            Some(Goal::MinCost)
+        }
         _ => None,
     }
 }

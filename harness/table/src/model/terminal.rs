@@ -16,7 +16,11 @@ impl Table {
         let text = |cell: &Cell| Vec::from_iter(cell.text.split('\n').map(printable)).join("\n");
         let mut table = comfy_table::Table::new();
         // Without a terminal's width and colours, so that a table is the same in a file.
-        table.force_no_tty().load_preset(presets::UTF8_HORIZONTAL_ONLY);
+        table.force_no_tty().load_preset(if self.is_compact {
+            presets::NOTHING
+        } else {
+            presets::UTF8_HORIZONTAL_ONLY
+        });
         if !self.is_ruled {
             table.remove_style(TableComponent::HorizontalLines);
             table.remove_style(TableComponent::MiddleIntersections);

@@ -8,7 +8,16 @@ use crate::advice::facts::Facts;
 use crate::advice::finding::{Finding, by_arithmetic, time};
 use crate::advice::tunables::Knob;
 use crate::results::{Confidence, Resource, Severity};
+use crate::scenario::{Measure, Scenario};
 
+/// The name of the rule that recommends a linger.
+pub const UNBATCHED: &str = "unbatched-commands";
+/// The linger that it recommends, and the share of the target for p99 that a linger may take where cost is measured.
+const LINGER_NS: f64 = 1e6;
+const AFFORDABLE: f64 = 0.1;
+/// Commands in a proposal below which it is unbatched, and those that have to arrive during the linger.
+const FEW: f64 = 4.0;
+const ARRIVING: f64 = 8.0;
 /// A batch of this many commands shares what a batch costs well enough: doubling it saves at most 1 in 128 of that.
 const ENOUGH_COMMANDS: f64 = 64.0;
 /// Requests under way for each one that a batch may carry, below which the limit is not felt.
@@ -81,6 +90,41 @@ fn enough(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
     }
     let each = if knob.name.ends_with("_bytes") { payload_bytes.max(1.0) } else { 1.0 };
     knob.within((in_flight.max(ENOUGH_COMMANDS).log2().ceil()).exp2() * each)
+}
+
+/// The wait that a scenario about cost can afford; none for other scenarios.
+fn affordable_ns(scenario: &Scenario) -> Option<f64> {
+    (scenario.measure == Measure::Resources).then_some(AFFORDABLE * scenario.target.response_p99_ms * 1e6)
+}
+
+pub(in crate::advice) fn unbatched(facts: &Facts, scenario: &Scenario) -> Option<Finding> {
+    let (rate, batch) = (facts.commits_per_s?, facts.commands_per_proposal.filter(|&batch| batch > 0.0)?);
+    let knob = facts.knobs_of(Role::Linger).find(|knob| knob.nanoseconds() == Some(0.0))?;
+    let arriving = rate * LINGER_NS / 1e9;
+    let has_room = facts.knobs_of(Role::BatchSize).all(|knob| knob.commands(facts.payload_bytes) >= arriving);
+    if batch >= FEW || arriving < ARRIVING || !has_room || LINGER_NS > affordable_ns(scenario)? {
+        return None;
+    }
+    let reason = format!(
+        "a proposal carries {batch:.1} commands, while {arriving:.0} arrive within {}; responses would take up to that much longer",
+        time(LINGER_NS)
+    );
+    let left = |per_batch: f64| 1.0 - per_batch * (1.0 - batch / arriving);
+    let basis = "a quarter to three quarters of the CPU time is spent per batch";
+    Some(
+        Finding::new(UNBATCHED, Resource::Cpu, Severity::Low, reason)
+            .impact(1.0 - left(0.5))
+            .seen(facts, "commands_per_proposal", batch, Some(FEW), "1")
+            .seen(facts, "throughput_per_s", rate, Some(ARRIVING * 1e9 / LINGER_NS), "1/s")
+            .change(knob.change_to(knob.of_nanoseconds(LINGER_NS)?))
+            .expected(by_arithmetic("cpu_ns_per_commit", (left(0.75), left(0.25)), basis)),
+    )
+}
+
+/// Whether a finding objects to a linger that [`unbatched`] would recommend.
+pub(in crate::advice) fn is_affordable_linger(found: &Finding, scenario: &Scenario) -> bool {
+    let response = found.evidence.first().filter(|_| found.rule == "linger-too-long");
+    response.zip(affordable_ns(scenario)).is_some_and(|(response, most)| response.value <= most)
 }
 
 pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {

@@ -18,6 +18,8 @@ mod views;
 use super::facts::Facts;
 use super::finding::Finding;
 
+pub use batching::UNBATCHED;
+pub(super) use batching::{is_affordable_linger, unbatched};
 pub(super) use disks::{idle_after_failure, stalled_leader};
 pub use generator::GENERATOR_LIMITED;
 pub(super) use machine::quota;

@@ -56,10 +56,10 @@ pub mod ids {
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     let all = [
         load::card(material),
+        over_time::load_card(material),
         faults::outage_card(material),
         faults::recovery_card(material),
         percentiles::card(material),
-        over_time::load_card(material),
         parts::card(material),
         cost::card(material),
         scalability::card(material),

@@ -1,5 +1,7 @@
 //! What happened when: commits, latency and failures of the load's intervals, and samples of resources.
 
+use std::cmp::Reverse;
+
 use consensus_bench_data::results::{Interval, ResourceSample, ScenarioResult};
 
 use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
@@ -33,9 +35,11 @@ const OF_SAMPLES: [(&str, &str, OfSample); 6] = [
 /// The load over time.
 pub(super) fn load_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
-    for rows in
-        material.scenarios().iter().filter(|rows| rows.shown().any(|result| !result.phases.is_empty()))
-    {
+    let mut scenarios = material.scenarios();
+    let phases = |rows: &Rows| rows.shown().map(|result| result.phases.len()).max().unwrap_or(0);
+    // The scenario with the most phases shows most.
+    scenarios.sort_by_key(|rows| Reverse(phases(rows)));
+    for rows in scenarios.iter().filter(|rows| phases(rows) > 0) {
         for (index, (what, unit, of)) in OF_INTERVALS.into_iter().enumerate() {
             let chart = load_chart(rows, what, unit, of);
             // Where nothing failed there is nothing to see.

@@ -1,5 +1,6 @@
 //! The highest rate that holds a target. A coarse search finds its order of magnitude; from there several searches take
-//! turns, a probe each, and their median is the result. A probe that fails is tried again before it counts.
+//! turns, a probe each, and their median is the result. A probe that fails is tried again before it counts. Far from
+//! the knee the searches share their probes; near it each has its own.
 
 use consensus_bench_data::results::KneeLimit;
 use consensus_bench_data::scenario::{KneeSearch, Measure, Scenario};
@@ -10,6 +11,8 @@ pub(crate) const SEARCHES: usize = 3;
 const MOST_CONFIRMATIONS: usize = 12;
 /// The coarse search goes down by this factor while nothing holds.
 const COARSE_STEP_DOWN: f64 = 4.0;
+/// A rate this many times beyond all probes with the other verdict needs no probe of its own.
+const CLEARLY: f64 = 1.25;
 /// Random arrivals come in bursts, which a limit lets through only if the rate is this many times below it.
 const BELOW_A_LIMIT: f64 = 1.1;
 
@@ -63,11 +66,19 @@ pub(crate) struct Searches {
     fine: Vec<Search>,
     /// The search whose probe is next.
     turn: usize,
+    /// All probes that ran.
+    seen: Vec<(f64, Verdict)>,
 }
 
 impl Searches {
     pub(crate) fn new(limits: KneeSearch) -> Searches {
-        Searches { limits, coarse: Search::at(limits.start_per_s), fine: Vec::new(), turn: 0 }
+        Searches {
+            limits,
+            coarse: Search::at(limits.start_per_s),
+            fine: Vec::new(),
+            turn: 0,
+            seen: Vec::new(),
+        }
     }
 
     /// The probe to run next; none when all searches have ended.
@@ -77,6 +88,29 @@ impl Searches {
 
     /// Takes in what the [next](Searches::next) probe showed.
     pub(crate) fn note(&mut self, verdict: Verdict) {
+        self.seen.extend(self.next().map(|probe| (probe.rate_per_s, verdict)));
+        self.advance(verdict);
+        while let Some(verdict) = self.next().and_then(|probe| self.known(probe)) {
+            self.advance(verdict);
+        }
+    }
+
+    /// What earlier probes say of this one, if they leave no doubt.
+    fn known(&self, Probe { rate_per_s, confirming }: Probe) -> Option<Verdict> {
+        let (held, failed): (Vec<_>, Vec<_>) =
+            self.seen.iter().copied().partition(|(_, verdict)| *verdict == Verdict::Held);
+        let failed_below = Vec::from_iter(failed.iter().filter(|(rate, _)| *rate <= rate_per_s));
+        if confirming {
+            None
+        } else if failed_below.len() >= 2 && held.iter().all(|(rate, _)| CLEARLY * rate <= rate_per_s) {
+            failed_below.last().map(|(_, verdict)| *verdict)
+        } else {
+            let is_clear = failed.iter().all(|(rate, _)| CLEARLY * rate_per_s <= *rate);
+            (is_clear && held.iter().any(|(rate, _)| *rate >= rate_per_s)).then_some(Verdict::Held)
+        }
+    }
+
+    fn advance(&mut self, verdict: Verdict) {
         if self.coarse.next.is_none() {
             self.fine[self.turn].note(verdict, &self.limits);
             let turns = (1..=SEARCHES).map(|later| (self.turn + later) % SEARCHES);

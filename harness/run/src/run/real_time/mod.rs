@@ -1,5 +1,6 @@
 //! Runs on the machine's own clock.
 
+pub(crate) mod capacity;
 mod closed;
 mod first_commit;
 mod generator;

@@ -1,0 +1,79 @@
+//! What a rising load shows: the rate that it reached, where it broke the target, and the time to recover. Where the load
+//! ended first, the number is a bound.
+
+use super::{Number, NumberKind};
+use crate::results::{Interval, Metric, PhaseResult, ScenarioResult};
+use crate::scenario::PhaseKind;
+
+/// The generator kept up when it sent this share of an interval's load.
+const KEPT_UP: f64 = 0.97;
+const RAMP_ENDED: &str = "the ramp ended there";
+const GENERATOR: &str = "the generator could not send faster";
+
+impl Interval {
+    /// Whether the generator sent what the interval was to offer.
+    pub fn was_sent(&self) -> bool {
+        self.reached >= KEPT_UP
+    }
+}
+
+impl ScenarioResult {
+    /// The most commits per second in an interval of the measured phase.
+    pub fn reached_rate(&self) -> Option<Number> {
+        let intervals = &self.phases.get(self.scenario.measured_phase()?)?.intervals;
+        let rates = intervals.iter().map(|interval| interval.succeeded as f64 / interval.duration_s);
+        let most = Number::of(&Metric::measured("maximum_per_s", rates.max_by(f64::total_cmp)?, None, 1));
+        let fell_behind =
+            |one: &Interval| (one.succeeded as f64) < self.scenario.target.success * one.sent as f64;
+        Some(match intervals.iter().any(fell_behind) {
+            true => most,
+            false => at_least(most, limit_of(intervals)),
+        })
+    }
+
+    /// The offered rate at which the stress phase first missed the target.
+    pub fn breaking_point(&self) -> Option<Number> {
+        const NAME: &str = "breaking_point_per_s";
+        self.number(NAME).or_else(|| {
+            let intervals = &self.phase_of(PhaseKind::Stress)?.intervals;
+            let sent = intervals.iter().take_while(|interval| interval.was_sent());
+            let highest = sent.map(|interval| interval.offered_per_s).max_by(f64::total_cmp)?;
+            Some(at_least(Number::of(&Metric::measured(NAME, highest, None, 1)), limit_of(intervals)))
+        })
+    }
+
+    /// The time from the end of the overload until p99 was back at its steady value.
+    pub fn recovery_time(&self) -> Option<Number> {
+        const NAME: &str = "recovery_ns";
+        let phase = self.phase_of(PhaseKind::Recovery)?;
+        Some(match self.number(NAME) {
+            Some(number) if number.metric.value == 0.0 => {
+                let first_interval = number.metric.upper?;
+                number.bound(
+                    NumberKind::BelowResolution,
+                    first_interval,
+                    "p99 was back in the first interval",
+                )
+            }
+            Some(number) => number,
+            None => {
+                self.phase_of(PhaseKind::Steady)?;
+                let watched = Number::of(&Metric::measured(NAME, phase.duration_s * 1e9, None, 1));
+                at_least(watched, "p99 was not back within 10 % of its steady value")
+            }
+        })
+    }
+
+    fn phase_of(&self, kind: PhaseKind) -> Option<&PhaseResult> {
+        self.phases.iter().find(|phase| phase.phase == kind)
+    }
+}
+
+fn at_least(number: Number, reason: &'static str) -> Number {
+    let value = number.metric.value;
+    number.bound(NumberKind::AtLeast, value, reason)
+}
+
+fn limit_of(intervals: &[Interval]) -> &'static str {
+    if intervals.iter().all(Interval::was_sent) { RAMP_ENDED } else { GENERATOR }
+}

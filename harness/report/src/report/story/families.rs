@@ -1,0 +1,164 @@
+//! The answer for each family of protocols: highest rate, response times, CPU time, outage, and the best next step.
+
+use consensus_bench_data::advice::GENERATOR_LIMITED;
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{Change, NO_OP, Number, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::scenario::Measure;
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{Table, shows_numbers};
+
+use super::is_rising;
+use crate::report::material::Material;
+
+/// A column: its head, its metric, and which results it prefers; none for those that it does not take.
+type Column = (&'static str, &'static str, fn(&ScenarioResult) -> Option<u8>);
+
+const COLUMNS: [Column; 5] = [
+    ("highest rate", "sustainable_per_s", |_| Some(0)),
+    ("p50", "response_ns_p50", |result| under_constant_load(result, Measure::Latency)),
+    ("p99", "response_ns_p99", |result| under_constant_load(result, Measure::Latency)),
+    ("CPU per commit", "cpu_ns_per_commit", |result| under_constant_load(result, Measure::Resources)),
+    ("outage", "crash_leader_unavailability_ns", |result| Some(result.scenario.measure.is_virtual().into())),
+];
+
+/// A family with the protocol that stands for it.
+#[derive(Clone, Debug)]
+pub struct Family<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// The protocol of it with the most results in real time.
+    pub protocol: &'a str,
+    /// A number for each column, with the result that it is from.
+    numbers: [Option<(Number, &'a ScenarioResult)>; COLUMNS.len()],
+    /// The best change of a setting, and the best one of code, the more promising one first.
+    pub steps: Vec<&'a Recommendation>,
+}
+
+/// The families that were measured most, in the order of their first results. Others only ran beside them in a few tables.
+pub fn families(material: &Material) -> Vec<Family<'_>> {
+    let real = || {
+        let is_real = |result: &&ScenarioResult| !result.scenario.measure.is_virtual();
+        material.results().filter(is_real).filter(|result| result.protocol != NO_OP)
+    };
+    let count = |protocol: &str| real().filter(|result| result.protocol == protocol).count();
+    let mut chosen: Vec<&ScenarioResult> = Vec::new();
+    for result in real() {
+        match chosen.iter_mut().find(|known| known.family == result.family) {
+            Some(known) if count(&result.protocol) > count(&known.protocol) => *known = result,
+            Some(_) => {}
+            None => chosen.push(result),
+        }
+    }
+    let most = chosen.iter().map(|result| count(&result.protocol)).max().unwrap_or(0);
+    chosen.retain(|result| 2 * count(&result.protocol) > most);
+    chosen.into_iter().map(|result| Family::of(material, result)).collect()
+}
+
+fn under_constant_load(result: &ScenarioResult, best: Measure) -> Option<u8> {
+    let measure = &result.scenario.measure;
+    let is_load = matches!(measure, Measure::Load | Measure::Latency | Measure::Resources);
+    (is_load && !is_rising(result)).then_some(u8::from(*measure != best))
+}
+
+impl<'a> Family<'a> {
+    fn of(material: &'a Material, first: &'a ScenarioResult) -> Family<'a> {
+        let results =
+            || material.results().filter(|result| result.protocol == first.protocol && shows_numbers(result));
+        let number = |(_, metric, order): Column| {
+            let found = results().filter_map(|result| Some((order(result)?, result.number(metric)?, result)));
+            found.min_by_key(|(order, ..)| *order).map(|(_, number, result)| (number, result))
+        };
+        let mut steps: Vec<&Recommendation> = Vec::new();
+        for one in material.advice.iter().flat_map(|advice| &advice.recommendations) {
+            let is_code = |one: &Recommendation| matches!(one.change, Change::Code { .. });
+            let is_open = !matches!(one.status, Status::Refuted { .. } | Status::Refused { .. });
+            let is_step = is_open && one.rule != GENERATOR_LIMITED && one.expected.is_some();
+            if one.protocol == first.protocol
+                && is_step
+                && steps.iter().all(|step| is_code(step) != is_code(one))
+            {
+                steps.push(one);
+            }
+        }
+        Family { name: &first.family, protocol: &first.protocol, numbers: COLUMNS.map(number), steps }
+    }
+
+    /// Whether it has a number for most questions, and so says more than the tables of single scenarios.
+    pub fn is_answered(&self) -> bool {
+        self.numbers.iter().flatten().count() >= COLUMNS.len() - 1
+    }
+}
+
+/// A row for each family, and the sentence that says where its numbers are from.
+pub fn family_table(families: &[Family]) -> (Table, String) {
+    let heads = ["family", "protocol"].into_iter().chain(COLUMNS.map(|(head, ..)| head));
+    let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&[2, 3, 4, 5, 6]);
+    for family in families {
+        let cell = |found: &Option<(Number, &ScenarioResult)>| match found {
+            Some((number, result)) if result.disturbed.is_empty() => number.value_text(),
+            Some((number, _)) => format!("{} *", number.value_text()),
+            None => NOTHING.into(),
+        };
+        let names = [family.name, family.protocol].map(String::from);
+        table.add_row_of(Some(family.protocol), names.into_iter().chain(family.numbers.iter().map(cell)));
+    }
+    (table, sources(families))
+}
+
+fn sources(families: &[Family]) -> String {
+    let each = |column: usize, what: &str, text: fn(&ScenarioResult) -> Option<String>| {
+        let results = families.iter().filter_map(|family| Some(family.numbers[column].as_ref()?.1));
+        let mut texts = Vec::from_iter(results.filter_map(text));
+        texts.sort();
+        texts.dedup();
+        (!texts.is_empty()).then(|| format!("{what} {}", texts.join(" or ")))
+    };
+    let rate = |result: &ScenarioResult| {
+        let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
+        Some(quantity::in_unit(phase.rate_per_s, "1/s"))
+    };
+    let parts = [
+        each(0, "highest rate with p99 ≤", |result| {
+            Some(format!("{} ms", result.scenario.target.response_p99_ms))
+        }),
+        each(1, "response times at", rate),
+        each(3, "CPU time of all replicas at", rate),
+        each(4, "outage after", |_| Some("a crash of the leader, or of any replica if none leads".into())),
+    ];
+    let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
+    let mark = has_mark.into_iter().any(|(_, result)| !result.disturbed.is_empty());
+    let mark = mark.then(|| "* other work disturbed it".to_string());
+    Vec::from_iter(parts.into_iter().chain([mark]).flatten()).join("; ")
+}
+
+/// What to change, what that should gain, and the command that tests it.
+pub fn step_in_words(step: &Recommendation) -> (String, Option<String>) {
+    let protocol = &step.protocol;
+    let (change, command) = match &step.change {
+        Change::Setting { name, to, .. } => {
+            (format!("set {name}={to}"), Some(format!("recommend --protocol {protocol} --verify=1")))
+        }
+        Change::Code { place, .. } => {
+            (format!("optimise {place}"), Some(format!("prove --protocol {protocol}")))
+        }
+        Change::Surroundings { action } => (action.clone(), None),
+    };
+    let gain = step.expected.as_ref().map_or_else(String::new, |effect| {
+        let [least, most] =
+            if effect.ratio < 1.0 { [effect.upper, effect.lower] } else { [effect.lower, effect.upper] }
+                .map(|ratio| 100.0 * (ratio - 1.0).abs());
+        let direction = if effect.ratio < 1.0 { "less" } else { "more" };
+        format!(": {least:.0} to {most:.0} % {direction} {}", metric_in_words(&effect.metric))
+    });
+    (change + &gain, command.map(|command| with_own_command(format!("cargo consensus-bench {command}"))))
+}
+
+fn metric_in_words(metric: &str) -> String {
+    match metric {
+        "cpu_ns_per_commit" => "CPU time".into(),
+        "throughput_per_s" => "throughput".into(),
+        "response_ns_p50" => "response time".into(),
+        "recovery_ns" => "outage".into(),
+        other => format!("in {}", other.replace('_', " ")),
+    }
+}
