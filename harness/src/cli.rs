@@ -7,12 +7,14 @@ mod calibrate;
 mod calibrate_gate;
 mod check;
 mod compare;
+mod completions;
 mod exit_code;
 mod explain;
 mod explore;
 mod export;
 mod failure;
 mod gate;
+mod help;
 mod history;
 mod import;
 mod list;
@@ -35,6 +37,9 @@ mod settings;
 mod tune;
 mod validate;
 
+#[cfg(test)]
+mod tests;
+
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -44,6 +49,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use indicatif::ProgressBar;
 
 use baseline::BaselineCommand;
+use calibrate::CalibrateCommand;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::plan::Plans;
@@ -56,15 +62,16 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_table::fit_terminal;
 use failure::Failure;
 
+use crate::place::is_server;
+
 /// Benchmarks for distributed consensus protocols.
 #[derive(Parser)]
 #[command(
     name = "consensus-bench",
     version,
     max_term_width = 100,
-    after_help = "Files: runs, local baselines and the history are in `target/consensus-bench`, or in the folder that \
-                  CONSENSUS_BENCH_HOME names. `baselines` has the committed baselines and `ci/policy.toml` is the gate's policy, \
-                  both beside the workspace's Cargo.toml, or in this folder if there is none."
+    after_help = "`COMMAND --help` shows flags and examples. Results are stored in\n\
+                  `target/consensus-bench`, or in the folder set by CONSENSUS_BENCH_HOME."
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -73,106 +80,123 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Subcommands {
-    /// Lists protocols and scenarios; of named protocols all settings
+    /// Lists protocols and scenarios, or the settings of a protocol
     #[command(
         after_help = "Examples: cargo consensus-bench list raft-rs, cargo consensus-bench list --format json"
     )]
     List {
-        /// Protocols whose settings, sizes and quorums are shown
+        /// Shows the settings, cluster sizes and quorums of these protocols
         #[arg(value_name = "PROTOCOL")]
         protocols: Vec<String>,
-        /// Profile or scenario file whose scenarios are listed
         #[command(flatten)]
         source: Source,
         /// Output format
         #[arg(long, value_enum, default_value_t = Format::Text)]
         format: Format,
     },
-    /// Runs scenarios, in real or virtual time as each one defines
+    /// Runs scenarios in real or virtual time
     #[command(after_help = "Example: cargo consensus-bench run --protocol raft-rs --scenario high_load \
-                            --network tcp --storage wal --save mine")]
+                            --network tcp --storage wal --save-baseline mine")]
     Run(Box<run::Run>),
-    /// Looks at hosts before anything is installed there, and says what to expect of a cluster
+    /// Measures hosts and predicts cluster performance
+    ///
+    /// No server needs to be installed on the hosts.
     #[command(
         after_help = "Example: cargo consensus-bench-servers check --place ssh --hosts a,b,c --folder /var/lib"
     )]
     Check(check::Check),
-    /// Listens to the clients of a server, and writes their load as a scenario
+    /// Records the client traffic of a server as a scenario
     #[command(
         after_help = "Example: cargo consensus-bench-servers record etcd --server db1:2379 --for 10m --output load.toml"
     )]
     Record(record::Record),
-    /// Compares two runs or baselines; runs both programs side by side if they are available
-    #[command(
-        after_help = "Examples: cargo consensus-bench compare main latest, cargo consensus-bench compare exact latest"
-    )]
+    /// Compares two runs, baselines, programs or protocols
+    ///
+    /// Runs and baselines are measured again, interleaved, if their programs are still available. Two builds of
+    /// this program, or two of its protocols, are measured interleaved and judged by the gate's policy: a
+    /// regression that blocks exits with 3. If a run or baseline has the name of a protocol, the run or baseline
+    /// is used.
+    #[command(after_help = "Examples:\n  cargo consensus-bench compare main latest\n  \
+                      cargo consensus-bench compare exact latest\n  \
+                      cargo consensus-bench compare ./before ./after --protocol raft-rs\n  \
+                      cargo consensus-bench compare raft-rs openraft")]
     Compare(compare::Compare),
-    /// Manages named baselines
+    /// Saves, lists and removes named baselines
+    ///
+    /// Local baselines are stored with the runs. Committed baselines are in `baselines`, beside the workspace's
+    /// Cargo.toml, or in the current folder outside a workspace.
     #[command(subcommand, after_help = "Example: cargo consensus-bench baseline list")]
     Baseline(BaselineCommand),
-    /// Shows results of earlier runs: a list, a metric over time, an export
+    /// Queries earlier runs and shows trends
     #[command(subcommand, after_help = "Example: cargo consensus-bench history list")]
     History(history::HistoryCommand),
-    /// Writes the numbers of a run for other tools: Bencher, github-action-benchmark, critcmp, Prometheus
+    /// Exports a run for Bencher, critcmp, Prometheus and other tools
     #[command(
         after_help = "Example: cargo consensus-bench export latest --format bencher --output numbers.json"
     )]
     Export(export::Export),
-    /// Writes one file with which others can check the numbers of a run
+    /// Writes a file that lets others reproduce a run
     #[command(after_help = "Example: cargo consensus-bench receipt latest --output receipt.json")]
     Receipt(receipt::WriteReceipt),
-    /// Runs a receipt again, and says which of its numbers hold here
+    /// Reruns a receipt and reports which results match
     #[command(after_help = "Example: cargo consensus-bench reproduce docs/studies/receipts/cost.json")]
     Reproduce(reproduce::Reproduce),
-    /// Shows what other tools measured, and checks histories of operations for safety
+    /// Imports other tools' results and checks operation histories
     #[command(after_help = "Example: cargo consensus-bench import history.edn")]
     Import(import::Import),
-    /// Recommends changes, from the results of a run
+    /// Recommends changes based on the results of a run
     #[command(after_help = "Example: cargo consensus-bench recommend --format markdown")]
     Recommend(recommend::Recommend),
-    /// Explains a rule of advice
+    /// Explains the rule behind a recommendation
     #[command(after_help = "Example: cargo consensus-bench explain batch-too-small")]
     Explain(explain::Explain),
-    /// Writes a report page: one run, several runs as one, or a comparison of two
+    /// Writes an HTML report of one or more runs
     #[command(
         after_help = "Examples: cargo consensus-bench report, cargo consensus-bench report main latest, \
                             cargo consensus-bench report latest --format text\n\n\
-                            `latest` is the newest run; after a `cargo bench` that is its last target alone."
+                            `latest` is the newest run; after `cargo bench`, that is only its last target."
     )]
     Report(report::Report),
-    /// Searches seeded schedules of faults for violated guarantees, in virtual time
+    /// Searches random fault schedules for violated guarantees
+    ///
+    /// Schedules run in virtual time, and a seed always produces the same schedule.
     #[command(after_help = "Example: cargo consensus-bench explore --protocol raft-rs --seeds 10000")]
     Explore(explore::Explore),
-    /// Measures the costs of work on this machine, for virtual time
+    /// Measures this machine's costs and noise
+    ///
+    /// Without a subcommand, measures the CPU, network and disk costs that simulations use.
     #[command(after_help = "Example: cargo consensus-bench calibrate --protocol raft-rs")]
     Calibrate(calibrate::Calibrate),
-    /// Compares virtual time, with the costs of this machine, to real time
-    #[command(after_help = "Example: cargo consensus-bench validate --protocol raft-rs --format markdown")]
+    /// The same as `calibrate validate`
+    #[command(hide = true)]
     Validate(validate::Validate),
-    /// Profiles a scenario's load: what uses the CPU time, and where requests wait
+    /// Shows where CPU time goes and where requests wait
     #[command(after_help = "Examples: cargo consensus-bench profile high_load raft-rs, \
                             cargo consensus-bench profile diff BEFORE AFTER")]
     Profile(Box<profile::Profile>),
-    /// Finds better settings for a goal, and tests them against the current settings
+    /// Searches for better settings and verifies them
     #[command(
         after_help = "Examples: cargo consensus-bench tune raft-rs --scenario high_load --goal max-throughput, \
                             cargo consensus-bench tune pbft --scenario low_load --goal min-p99 --delay-ms 20 \
-                            --apply tuned.toml"
+                            --output tuned.toml"
     )]
     Tune(Box<tune::Tune>),
-    /// Fits a performance model to runs, and predicts settings that were not run
+    /// Fits a performance model and predicts untested settings
     #[command(
         after_help = "Example: cargo consensus-bench model raft-rs latest --predict clients=128,replicas=5 --predict rate=50000"
     )]
     Model(model::ModelCommand),
-    /// Ranks read and write quorums for a topology and a share of reads
+    /// Ranks read and write quorums for a topology and read ratio
     #[command(
         after_help = "Example: cargo consensus-bench quorums abd --topology wan5 --read-share 0.9 --verify"
     )]
     Quorums(quorums::QuorumsCommand),
-    /// Makes a package for protocols of your own, with its benchmarks and its gate
+    /// Creates a package for benchmarking your own protocols
     New(new::New),
-    /// Decides whether a change may be merged, and exits with 3 if it regresses
+    /// Checks a change for regressions before it is merged
+    ///
+    /// Exits with 3 if the change regresses. The policy is `ci/policy.toml`, beside the workspace's Cargo.toml, or
+    /// in the current folder outside a workspace.
     #[command(
         after_help = "Examples: cargo consensus-bench gate, cargo consensus-bench gate --base origin/main"
     )]
@@ -181,14 +205,19 @@ enum Subcommands {
     #[command(after_help = "Examples: cargo consensus-bench prove --protocol raft-rs, \
                             cargo consensus-bench prove --protocol raft-rs --patch raft=../raft-rs --write markdown=proof.md")]
     Prove(prove::Prove),
-    /// Serves assistants by the Model Context Protocol, over standard input and output
+    /// Runs a Model Context Protocol server for AI assistants
+    ///
+    /// The server uses standard input and output.
     #[command(after_help = "Example: claude mcp add consensus-bench -- cargo consensus-bench mcp")]
     Mcp,
-    /// Compares two builds side by side, process by process
-    #[command(after_help = "Example: cargo consensus-bench pair ./before ./after --protocol raft-rs")]
+    /// Prints a completion script for a shell
+    #[command(after_help = "Example: source <(consensus-bench completions bash)")]
+    Completions(completions::Completions),
+    /// The same as `compare` with two programs or two protocols
+    #[command(hide = true)]
     Pair(gate::PairPrograms),
-    /// Measures this machine's noise, which decides which benchmarks may block in the gate
-    #[command(after_help = "Example: cargo consensus-bench calibrate-gate --protocol raft-rs")]
+    /// The same as `calibrate noise`
+    #[command(hide = true)]
     CalibrateGate(calibrate_gate::CalibrateGate),
     /// Measures one block of a paired run
     #[command(hide = true)]
@@ -199,17 +228,18 @@ enum Subcommands {
 enum Format {
     /// Tables
     Text,
-    /// For programs
+    /// Machine-readable JSON
     Json,
 }
 
 #[derive(clap::Args)]
 struct Source {
-    /// Built-in scenarios: quick (seconds), full (minutes), calibrated (virtual, with this machine's costs), or servers
-    #[arg(long, default_value = scenario::usual_profile())]
-    profile: String,
-    /// A file with your own scenarios, instead of a profile
-    #[arg(long, value_name = "TOML", conflicts_with = "profile")]
+    /// Built-in set of scenarios: quick (seconds), full (minutes), calibrated (virtual time with this machine's
+    /// costs), or servers
+    #[arg(long, alias = "profile", default_value = scenario::usual_profile(), help_heading = help::SELECTION)]
+    preset: String,
+    /// A file with your own scenarios, instead of a preset
+    #[arg(long, value_name = "TOML", conflicts_with = "preset", help_heading = help::SELECTION)]
     file: Option<PathBuf>,
 }
 
@@ -218,13 +248,13 @@ impl Source {
     fn flags(&self) -> String {
         match &self.file {
             Some(path) => format!(" --file {}", path.display()),
-            None if self.profile == scenario::usual_profile() => String::new(),
-            None => format!(" --profile {}", self.profile),
+            None if self.preset == scenario::usual_profile() => String::new(),
+            None => format!(" --preset {}", self.preset),
         }
     }
 
     fn plans(&self) -> Result<Plans, ScenarioError> {
-        self.file.as_deref().map_or_else(|| Plans::of_profile(&self.profile), Plans::read)
+        self.file.as_deref().map_or_else(|| Plans::of_profile(&self.preset), Plans::read)
     }
 }
 
@@ -233,7 +263,10 @@ pub fn main(suite: &Suite) -> ExitCode {
     if let Some(answered) = answer::take_over(suite) {
         return answered;
     }
-    run_command(suite, with_own_examples(Arguments::command()).get_matches())
+    let definition =
+        definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
+    let matches = definition.clone().get_matches();
+    run_command(suite, matches, definition)
 }
 
 /// Runs the command line of a suite that depends on flags of its own. They are accepted before and after every subcommand, and
@@ -245,12 +278,12 @@ pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {
     let is_child = std::env::var_os(consensus_bench_data::child::VARIABLE).is_some();
-    let matches =
-        (!is_child).then(|| with_flags::<Flags>(with_own_examples(Arguments::command())).get_matches());
+    let definition = with_flags::<Flags>(definition(has_server_preset()));
+    let matches = (!is_child).then(|| definition.clone().get_matches());
     let levels = std::iter::successors(matches.as_ref(), |level| Some(level.subcommand()?.1));
     let flags = levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(|error| error.exit()));
     match (suite(flags.collect()), matches) {
-        (Ok(suite), Some(matches)) => run_command(&suite, matches),
+        (Ok(suite), Some(matches)) => run_command(&suite, matches, definition),
         (Ok(suite), None) => main(&suite),
         (Err(error), _) => {
             eprintln!("error: {}", printable(&error));
@@ -259,13 +292,24 @@ pub fn main_with_flags<Flags: clap::Args>(
     }
 }
 
+/// The commands and flags that every suite has.
+fn definition(has_servers: bool) -> clap::Command {
+    help::grouped(with_own_examples(Arguments::command()), has_servers)
+}
+
+/// Whether the program is meant for servers. Help is printed before flags have chosen a suite, and also where no server is
+/// installed.
+fn has_server_preset() -> bool {
+    scenario::usual_profile() == "servers"
+}
+
 /// Not as global arguments, of which clap keeps only the values of one subcommand.
 fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
     let own = Flags::augment_args(clap::Command::new("flags"));
     command.args(own.get_arguments().cloned()).mut_subcommands(with_flags::<Flags>)
 }
 
-fn run_command(suite: &Suite, mut matches: clap::ArgMatches) -> ExitCode {
+fn run_command(suite: &Suite, mut matches: clap::ArgMatches, definition: clap::Command) -> ExitCode {
     fit_terminal();
     let arguments = Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit());
     let mut command = arguments.command;
@@ -276,6 +320,7 @@ fn run_command(suite: &Suite, mut matches: clap::ArgMatches) -> ExitCode {
         Subcommands::Check(check) => check.run(suite),
         Subcommands::Record(record) => record.run(suite),
         Subcommands::Mcp => mcp::serve(),
+        Subcommands::Completions(completions) => completions.run(definition),
         Subcommands::Compare(compare) => compare.run(suite),
         Subcommands::Baseline(command) => baseline::baseline(suite, command),
         Subcommands::History(command) => history::run(command),

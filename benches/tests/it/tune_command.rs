@@ -41,7 +41,7 @@ const TUNE: &str = "tune raft-rs --file s.toml --scenario narrow --goal max-thro
 #[test]
 fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
     let place = place();
-    let text = place.says(&format!("{TUNE} --apply tuned.toml"));
+    let text = place.says(&format!("{TUNE} --output tuned.toml"));
     assert!(text.contains("nothing known from earlier"), "{text}");
     assert!(text.contains("Better, on fresh blocks: max_inflight_messages 1 → "), "{text}");
     assert!(text.contains("written to tuned.toml"), "{text}");
@@ -98,7 +98,7 @@ fn of_a_scenario_with_several_clusters_one_is_chosen_and_told() {
 fn a_value_followed_live_is_a_table_over_time() {
     let place = place();
     let text = place.says(
-        "tune raft-rs --file s.toml --scenario narrow --live --target p99<400ms --tunable linger_us \
+        "tune raft-rs --file s.toml --scenario narrow --adapt --target p99<400ms --tunable linger_us \
          --rate-per-s 500 --intervals 12 --interval-ms 200",
     );
     assert!(text.starts_with("narrow/raft-rs: linger_us follows p99<400ms"), "{text}");
@@ -121,10 +121,10 @@ fn what_can_not_be_tuned_is_told_in_one_line() {
             "--live --target p99<1s --rate-per-s 9 --tunable batch_append_flag",
             "does not change while a cluster runs",
         ),
-        ("--live --target p99<1s", "live mode needs an offered rate"),
+        ("--live --target p99<1s", "`--adapt` needs an offered rate"),
         (
             "--live --target p99<1s --rate-per-s 9 --tunable linger_us --tunable max_inflight_messages",
-            "`--live` adapts one tunable",
+            "`--adapt` adapts one tunable",
         ),
         ("--goal min-p99 --rate-per-s 0", "0 requests/s are not a load"),
         ("--goal min-p99 --rate-per-s nan", "NaN requests/s are not a load"),

@@ -82,7 +82,8 @@ pub(crate) const COMMANDS: [Command; 9] = [
     Command {
         name: "compare",
         about: "Compares two runs or baselines, and runs both programs side by side where they are kept.",
-        words: &["compare"],
+        // The default budget. Only runs and baselines accept the flag, so an operand is never executed as a program.
+        words: &["compare", "--budget", "2m"],
         arguments: &[
             required("a", Kind::Word, RUN),
             required("b", Kind::Word, "What to compare it with, likewise"),
@@ -281,7 +282,10 @@ mod tests {
             line("run", json!({ "scenarios": "low_load" })).unwrap(),
             "run --quiet --scenario low_load"
         );
-        assert_eq!(line("compare", json!({ "a": "main", "b": "latest" })).unwrap(), "compare main latest");
+        assert_eq!(
+            line("compare", json!({ "a": "main", "b": "latest" })).unwrap(),
+            "compare --budget 2m main latest"
+        );
         let given = json!({ "protocol": "raft-rs", "patch": "raft=../raft-rs" });
         let expected = "prove --format markdown --protocol raft-rs --patch raft=../raft-rs";
         assert_eq!(line("prove", given).unwrap(), expected);

@@ -43,11 +43,13 @@ use samples::Samples;
 
 use crate::session::{Baselines, Session, SessionError, SessionOptions};
 
-/// Chooses the profile of the scenario targets; the default is `quick`.
+/// Chooses the preset of the scenario targets; the default is `quick`.
+pub const PRESET_VARIABLE: &str = "CONSENSUS_BENCH_PRESET";
+/// The same as [`PRESET_VARIABLE`], which wins if both are set.
 pub const PROFILE_VARIABLE: &str = "CONSENSUS_BENCH_PROFILE";
 /// Protocols of the targets that take long, separated by commas, or `all`.
 pub const PROTOCOLS_VARIABLE: &str = "CONSENSUS_BENCH_PROTOCOLS";
-/// A scenario file to use instead of a profile.
+/// A scenario file to use instead of a preset.
 pub const FILE_VARIABLE: &str = "CONSENSUS_BENCH_SCENARIOS";
 
 /// Clients of the `commit` target.
@@ -162,7 +164,7 @@ pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     }
 }
 
-/// Every scenario of the profile over every protocol, without Criterion.
+/// Every scenario of the preset over every protocol, without Criterion.
 pub fn comprehensive(suite: &Suite) -> ExitCode {
     if let Some(code) = take_over(suite) {
         return code;
@@ -202,16 +204,22 @@ fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criter
 fn configured_plans() -> Result<Plans, ScenarioError> {
     match std::env::var_os(FILE_VARIABLE) {
         Some(path) => Plans::read(&from_caller(path.into())),
-        None => Plans::of_profile(
-            &std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| scenario::usual_profile().into()),
-        ),
+        None => Plans::of_profile(&preset()),
     }
 }
 
-/// Whether the scenarios are those of the profile `quick`, whose loads are scaled to each protocol. Others run as written.
+/// The preset that the environment names, if any.
+fn chosen_preset() -> Option<String> {
+    [PRESET_VARIABLE, PROFILE_VARIABLE].into_iter().find_map(|variable| std::env::var(variable).ok())
+}
+
+fn preset() -> String {
+    chosen_preset().unwrap_or_else(|| scenario::usual_profile().into())
+}
+
+/// Whether the scenarios are those of the preset `quick`, whose loads are scaled to each protocol. Others run as written.
 fn has_quick_loads() -> bool {
-    let profile = std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| scenario::usual_profile().into());
-    std::env::var_os(FILE_VARIABLE).is_none() && profile == "quick"
+    std::env::var_os(FILE_VARIABLE).is_none() && preset() == "quick"
 }
 
 /// A path as its writer meant it; one that is relative to the package is found as well.

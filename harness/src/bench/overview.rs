@@ -4,7 +4,7 @@
 use consensus_bench_data::plan::{Plan, Work};
 
 use super::args::Manner;
-use super::{BenchArgs, FILE_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE};
+use super::{BenchArgs, FILE_VARIABLE, PROTOCOLS_VARIABLE, chosen_preset};
 use crate::call::Call;
 
 /// Faults of a list that run in real time.
@@ -15,8 +15,8 @@ pub(super) fn is_plain(args: &BenchArgs) -> bool {
     let BenchArgs { filter, exact, save_baseline, baseline, test, list, profile, .. } = args;
     let chooses = filter.is_some() || exact.is_some() || save_baseline.is_some() || baseline.is_some();
     let only_tries = *test || *list || *profile || Manner::from_env().has_format;
-    let mut variables = [FILE_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE].into_iter();
-    let is_set = variables.any(|variable| std::env::var_os(variable).is_some());
+    let mut variables = [FILE_VARIABLE, PROTOCOLS_VARIABLE].into_iter();
+    let is_set = chosen_preset().is_some() || variables.any(|variable| std::env::var_os(variable).is_some());
     !(chooses || only_tries || is_set) && Call::of_this_process().is_some_and(Call::runs_all_targets)
 }
 

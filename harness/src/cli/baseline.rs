@@ -23,14 +23,14 @@ pub(super) enum BaselineCommand {
     #[command(after_help = "Example: cargo consensus-bench baseline list\n\n\
                             A local baseline keeps the program that measured it, so that `compare` can run it again. \
                             Baselines of one build share a program. It is deleted 90 days after its last \
-                            use, or after CONSENSUS_BENCH_KEEP_PROGRAMS_FOR, as in 30d; the numbers stay.")]
+                            use, or after CONSENSUS_BENCH_KEEP_PROGRAMS_FOR, as in 30d; the results are kept.")]
     List,
     /// Saves a finished run as a baseline
     #[command(after_help = "Example: cargo consensus-bench baseline save before latest")]
     Save {
         /// Name to save under
         name: String,
-        /// A run's id, `latest` (the newest run: one target of a `cargo bench`), or a path
+        /// A run id, `latest` (after `cargo bench`, its last target), or a path
         #[arg(default_value = "latest")]
         run: String,
     },
@@ -46,11 +46,10 @@ pub(super) enum BaselineCommand {
         /// Name of the baseline
         name: String,
     },
-    /// Counts everything in virtual time and writes `baselines/exact.json`, which you then commit: `gate --tier exact`
-    /// compares with it
+    /// Writes the exact virtual-time counts to `baselines/exact.json`; commit that file for `gate --tier exact`
     #[command(after_help = "Example: cargo consensus-bench baseline exact --protocol raft-rs")]
     Exact {
-        /// Protocols to count, by name; the rows of others stay. By default all, and then rows of removed
+        /// Protocols to count, by name; other rows are kept. By default all, in which case rows of removed
         /// protocols are deleted
         #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
         protocol: Vec<String>,
@@ -59,7 +58,7 @@ pub(super) enum BaselineCommand {
     /// then commit them
     #[command(after_help = "Example: cargo consensus-bench baseline instructions")]
     Instructions,
-    /// Removes a local baseline, and its program when no other needs it
+    /// Removes a local baseline, and its program unless another baseline uses it
     #[command(after_help = "Example: cargo consensus-bench baseline rm before")]
     Rm {
         /// Name of the baseline

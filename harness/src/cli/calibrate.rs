@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use clap::Args;
 use clap::builder::StringValueParser;
+use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine::{self, run_delay_ns};
 use consensus_bench_data::output::say;
@@ -20,8 +20,10 @@ use consensus_bench_table::quantity;
 use protocol_core::Order;
 use serde::Serialize;
 
+use super::calibrate_gate::CalibrateGate;
 use super::failure::{Failure, NOT_SIMULATED};
 use super::names::Trimmed;
+use super::validate::Validate;
 use super::{Format, step_line};
 
 /// Probes of each kind of machine time.
@@ -33,19 +35,34 @@ const BRIEF: &str = "measured only briefly, with --brief: unreliable";
 const FIT_ERROR_AT_MOST: f64 = 0.15;
 
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(super) struct Calibrate {
-    /// Protocols to measure, by name; by default all that can be simulated. Costs of others stay
+    #[command(subcommand)]
+    pub(super) command: Option<CalibrateCommand>,
+    /// Protocols to measure, by name; by default all that can be simulated. Other protocols' costs are kept
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
-    /// Where to write, instead of `baselines/<machine>/costs.json`; `--brief` needs it
+    /// Output file; by default `baselines/<machine>/costs.json`. Required with `--brief`
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Measures only briefly, to show that everything works; the numbers are unreliable and marked as such
+    /// Runs a short smoke test; the numbers are unreliable and marked as such
     #[arg(long, requires = "output")]
     brief: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
+}
+
+#[derive(Subcommand)]
+pub(super) enum CalibrateCommand {
+    /// Measures this machine's noise, which determines the benchmarks that may block the gate
+    #[command(after_help = "Example: cargo consensus-bench calibrate noise --protocol raft-rs")]
+    Noise(CalibrateGate),
+    /// Checks simulations that use this machine's costs against real runs
+    #[command(
+        after_help = "Example: cargo consensus-bench calibrate validate --protocol raft-rs --format markdown"
+    )]
+    Validate(Validate),
 }
 
 /// What was measured, and where it went.
@@ -59,6 +76,14 @@ struct Report<'a> {
 
 impl Calibrate {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        match &self.command {
+            Some(CalibrateCommand::Noise(noise)) => noise.run(suite),
+            Some(CalibrateCommand::Validate(validate)) => validate.run(suite),
+            None => self.measure_costs(suite),
+        }
+    }
+
+    fn measure_costs(&self, suite: &Suite) -> Result<u8, Failure> {
         let started = Instant::now();
         let suite = suite.select(&self.protocol)?;
         let machine = machine::describe();

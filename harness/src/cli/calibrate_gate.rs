@@ -1,4 +1,4 @@
-//! `consensus-bench calibrate-gate`: how often paired verdicts err on this machine.
+//! `consensus-bench calibrate noise`: how often paired verdicts err on this machine.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -37,13 +37,13 @@ pub(super) struct CalibrateGate {
     /// Protocols to measure, by name; by default all that run in a closed loop
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
-    /// Rounds of processes to record for each
+    /// Rounds to record for each protocol
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rounds: u64,
-    /// Windows to draw from them
+    /// Number of comparisons to resample from these rounds
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     windows: u64,
-    /// Slow-downs to inject, as shares of the CPU time per commit; 0 is one more copy
+    /// Slowdowns to inject, as fractions of the CPU time per commit; 0 is an unchanged copy
     #[arg(long, value_delimiter = ',', value_parser = |text: &str| text.trim().parse::<f64>(), default_values_t = [0.0, 0.02, 0.05, 0.1])]
     effects: Vec<f64>,
     /// Writes every measured block to this file, as JSON
@@ -154,7 +154,7 @@ impl CalibrateGate {
         Ok(found)
     }
 
-    /// How often `pair` would find a difference between a server and itself. Nothing is stored: servers never block.
+    /// How often `compare` would find a difference between a server and itself. Nothing is stored: servers never block.
     fn judge_itself(&self, server: &Registration, policy: &Policy) -> Result<(), Failure> {
         let line = step_line();
         let (rounds, matches) = (self.rounds as usize, self.windows as usize);
@@ -243,7 +243,7 @@ fn noise_before(path: &Path, here: &str, policy: &PairedPolicy) -> Result<Option
         },
     };
     eprintln!(
-        "{}: {reason}: it is replaced; `cargo consensus-bench calibrate-gate` measures all protocols",
+        "{}: {reason}: it is replaced; `cargo consensus-bench calibrate noise` measures all protocols",
         path.display()
     );
     Ok(None)

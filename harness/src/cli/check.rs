@@ -33,19 +33,19 @@ const OPEN_FILES: u64 = 10_000;
 
 #[derive(Args)]
 pub(super) struct Check {
-    /// Protocols to say something about; all by default
+    /// Protocols to make predictions for; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     protocol: Vec<String>,
-    /// Where the cluster is to run, instead of this machine
+    /// Where the cluster will run; by default on this machine
     #[arg(long, value_enum)]
     place: Option<Place>,
-    /// Hosts for `--place ssh` and `kubernetes`, as NAME or NAME=ADDRESS, separated by commas
+    /// Comma-separated hosts for `--place ssh` and `--place kubernetes`, each NAME or NAME=ADDRESS
     #[arg(long, value_name = "HOSTS", requires = "place")]
     hosts: Option<String>,
-    /// The folder that data is to be in, on every host; by default the one for temporary files
+    /// Data folder on every host; by default the temporary folder
     #[arg(long, value_name = "FOLDER")]
     folder: Option<PathBuf>,
-    /// How long to look
+    /// How long to measure
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Output format

@@ -1,51 +1,170 @@
-//! `consensus-bench compare`: two runs or baselines, or a run and the committed counts.
+//! `consensus-bench compare`: two runs or baselines, a run and the committed counts, two programs, or two protocols.
 
+use std::path::Path;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Arg, Args};
 use consensus_bench_compare::{ExactChange, compare_run_exact, row_of};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::{Better, ScenarioResult};
 use consensus_bench_data::scenario::{self, Scenario};
-use consensus_bench_data::store::{EXACT_BASELINE, Store};
+use consensus_bench_data::store::{EXACT_BASELINE, Store, StoreError};
+use consensus_bench_gate::gate::Programs;
+use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
+use super::gate::Judging;
 use super::{Format, budget, step_line, store};
 use crate::session::other_work::refuse_other_work;
 
+const FOR_RUNS: &str = "For runs and baselines";
+const FOR_OTHERS: &str = "For programs and protocols";
+
 #[derive(Args)]
+#[command(mut_args = under_heading)]
 pub(super) struct Compare {
-    /// A baseline, a run's id, `latest` (the newest run: one target of a `cargo bench`), a path, or `exact`
-    /// for the committed counts of virtual time
+    /// A baseline, a run id, `latest` (the newest run; after `cargo bench`, its last target), the path of a run,
+    /// `exact` for the committed virtual-time counts, the path of a build of this program, or a protocol
     a: String,
-    /// What to compare it with
+    /// What to compare with A; it must be of the same kind
     b: String,
-    /// Shows every metric, not only those that changed and the five main ones of a row
-    #[arg(long)]
+    /// Shows every metric, not only the changed ones and the five main ones of each row
+    #[arg(long, help_heading = FOR_RUNS)]
     all: bool,
     /// Exits with 3 if anything is worse, and otherwise with 5 if a row of B could not be compared
-    #[arg(long)]
+    #[arg(long, help_heading = FOR_RUNS)]
     fail_on_regression: bool,
-    /// Time for the first side-by-side comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks
-    /// get shorter to fit, down to a limit. 0s runs nothing
-    #[arg(long, value_name = "TIME")]
+    /// Time for the first interleaved comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks are
+    /// shortened to fit, down to a minimum. With 0s, nothing is rerun
+    #[arg(long, value_name = "TIME", help_heading = FOR_RUNS)]
     budget: Option<String>,
     /// Slows down commits of the second side by this share, for studies
-    #[arg(long, hide = true, value_name = "SHARE")]
+    #[arg(long, hide = true, value_name = "SHARE", help_heading = FOR_RUNS)]
     plant: Option<f64>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t = Format::Text)]
-    format: Format,
+    #[command(flatten)]
+    pub(super) judging: Judging,
+}
+
+/// The flags shared with the gate are listed by the operands that they apply to.
+fn under_heading(flag: Arg) -> Arg {
+    if flag.get_id() == "format" {
+        flag.help("Output format; markdown and junit are only for programs and protocols")
+    } else if flag.is_positional() || flag.get_help_heading() == Some(FOR_RUNS) {
+        flag
+    } else {
+        flag.help_heading(FOR_OTHERS)
+    }
+}
+
+/// What an operand names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Stored results, and any unknown name: the error of the store lists what exists.
+    Run,
+    Program,
+    Protocol,
+}
+
+impl Kind {
+    /// Stored results win over a protocol of the same name, and over the executable bit of their file.
+    fn of(operand: &str, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Kind {
+        let is_unknown = || matches!(store.load(operand), Err(StoreError::UnknownReference { .. }));
+        if operand == EXACT_BASELINE {
+            Kind::Run
+        } else if is_executable(Path::new(operand)) && store.load(operand).is_err() {
+            Kind::Program
+        } else if is_protocol(operand) && is_unknown() {
+            Kind::Protocol
+        } else {
+            Kind::Run
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Kind::Run => "runs and baselines",
+            Kind::Program => "programs",
+            Kind::Protocol => "protocols",
+        }
+    }
+}
+
+/// Some file systems mark every file as executable, so JSON never counts.
+fn is_executable(path: &Path) -> bool {
+    #[cfg(unix)]
+    let may_run = path.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::mode(&file) & 0o111 != 0);
+    #[cfg(not(unix))]
+    let may_run = path.extension().is_some_and(|extension| extension == std::env::consts::EXE_EXTENSION);
+    may_run && path.is_file() && path.extension().is_none_or(|extension| extension != "json")
 }
 
 impl Compare {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let store = store();
+        let (store, judging) = (store(), &self.judging);
+        match self.kind(&store, |name| suite.get(name).is_ok())? {
+            Kind::Run => self.of_runs(suite, store),
+            Kind::Program => {
+                let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
+                judging.of_programs(&suite.select(&judging.protocol)?, &programs)
+            }
+            Kind::Protocol => judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?]),
+        }
+    }
+
+    /// The kind of both operands; an error if they differ, or if a flag does not apply to them.
+    pub(super) fn kind(&self, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Result<Kind, Failure> {
+        let (a, b) = (&self.a, &self.b);
+        let mixed = |one: &str, is: &str, other: &str| {
+            format!(
+                "`{one}` is {is}, but `{other}` is not: compare two runs or baselines, two programs, or two protocols"
+            )
+        };
+        let kind = match (Kind::of(a, store, &is_protocol), Kind::of(b, store, &is_protocol)) {
+            (first, second) if first == second => first,
+            (Kind::Program, _) => return Err(Failure::usage(mixed(a, "an executable program", b))),
+            (_, Kind::Program) => return Err(Failure::usage(mixed(b, "an executable program", a))),
+            // It may be meant as a baseline that was never saved, which scripts tell by the exit code.
+            (Kind::Protocol, _) => return Err(Failure::baseline(mixed(a, "a protocol", b))),
+            _ => return Err(Failure::baseline(mixed(b, "a protocol", a))),
+        };
+        match self.misfit(kind) {
+            Some(flag) => {
+                Err(Failure::usage(format!("`--{flag}` does not apply to {}: leave it out", kind.name())))
+            }
+            None => Ok(kind),
+        }
+    }
+
+    /// The first flag that was given and means nothing for this kind of operands.
+    fn misfit(&self, kind: Kind) -> Option<&'static str> {
+        let format = self.judging.format;
+        let mut flags = Vec::new();
+        if kind == Kind::Run {
+            flags.extend(self.judging.given());
+            flags.push(("format markdown", format == OutputFormat::Markdown));
+            flags.push(("format junit", format == OutputFormat::Junit));
+        } else {
+            flags.extend([
+                ("all", self.all),
+                ("fail-on-regression", self.fail_on_regression),
+                ("budget", self.budget.is_some()),
+                ("plant", self.plant.is_some()),
+                ("protocol", kind == Kind::Protocol && !self.judging.protocol.is_empty()),
+            ]);
+        }
+        flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
+    }
+
+    fn format(&self) -> Format {
+        if self.judging.format == OutputFormat::Json { Format::Json } else { Format::Text }
+    }
+
+    fn of_runs(&self, suite: &Suite, store: Store) -> Result<u8, Failure> {
         if self.a == EXACT_BASELINE {
             return self.with_exact(suite, &store);
         }
@@ -70,7 +189,7 @@ impl Compare {
         )?;
         line.finish_and_clear();
         refuse_other_work(&mut judged, (&a, &plans.0), (&b, &plans.1));
-        match self.format {
+        match self.format() {
             Format::Text => say!("{}", judged.shown(self.all)),
             Format::Json => say!("{}", serde_json::to_string_pretty(&judged)?),
         }
@@ -87,7 +206,7 @@ impl Compare {
         self.budget.as_ref().map_or(Ok(USUAL_BUDGET), |text| budget(text, Duration::ZERO))
     }
 
-    /// The committed counts are those of the quick profile.
+    /// The committed counts are those of the quick preset.
     fn with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
         let recorded = store.load(&self.b)?;
         let results: Vec<&ScenarioResult> = recorded.runs.iter().flat_map(|run| &run.results).collect();
@@ -104,7 +223,7 @@ impl Compare {
             )
         };
         let comparison = compare_run_exact(&committed, results.iter().copied(), expected);
-        match self.format {
+        match self.format() {
             Format::Text => say!("{comparison}"),
             Format::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
         }

@@ -21,7 +21,7 @@ use serde::Serialize;
 
 use super::failure::{Failure, NOT_SIMULATED};
 use super::names::Trimmed;
-use super::{Format, settings};
+use super::{Format, help, settings};
 
 /// Runs that shrinking one schedule may take: seconds.
 const SHRINK_BUDGET: usize = 1_500;
@@ -31,37 +31,37 @@ const NAMED_SEEDS: usize = 10;
 #[derive(Args)]
 pub(super) struct Explore {
     /// Protocols to explore, by name; by default all that can be simulated
-    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) protocol: Vec<String>,
     /// Schedules to run per protocol
-    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..), help_heading = help::SCHEDULES)]
     seeds: u64,
-    /// Seed of the first schedule; the others follow
-    #[arg(long, default_value_t = 0)]
+    /// Seed of the first schedule; later schedules count up from it
+    #[arg(long, default_value_t = 0, help_heading = help::SCHEDULES)]
     first_seed: u64,
-    /// Each seed also draws the size of the cluster, its settings and its load, and faults strike at elections, flushes and commits
-    #[arg(long, conflicts_with_all = ["liars", "commands", "horizon_ms"])]
+    /// Also randomises cluster size, settings and load, and times faults to hit elections, fsyncs and commits
+    #[arg(long, conflicts_with_all = ["liars", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
     varied: bool,
     /// Size of the cluster; by default 3, or the smallest that the protocol supports
-    #[arg(long)]
+    #[arg(long, help_heading = help::SELECTION)]
     replicas: Option<usize>,
     /// Number of Byzantine replicas, for protocols that tolerate some
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, help_heading = help::SCHEDULES)]
     liars: usize,
     /// Commands that clients send per schedule
-    #[arg(long, default_value_t = Plan::default().commands)]
+    #[arg(long, default_value_t = Plan::default().commands, help_heading = help::SCHEDULES)]
     commands: usize,
-    /// How long faults occur, in milliseconds of virtual time
-    #[arg(long, default_value_t = Plan::default().horizon_ms, value_parser = clap::value_parser!(u64).range(1..=86_400_000))]
+    /// Length of the period with faults, in milliseconds of virtual time
+    #[arg(long, default_value_t = Plan::default().horizon_ms, value_parser = clap::value_parser!(u64).range(1..=86_400_000), help_heading = help::SCHEDULES)]
     horizon_ms: u64,
-    /// Links deliver messages in order, as TCP does
-    #[arg(long)]
+    /// Makes links deliver messages in order, as TCP does
+    #[arg(long, help_heading = help::SCHEDULES)]
     fifo: bool,
     /// Sets a protocol's tunable; `list` shows them
-    #[arg(long = "set", value_name = "NAME=VALUE")]
+    #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
     /// Output format
-    #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
     format: Format,
 }
 

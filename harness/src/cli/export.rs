@@ -17,16 +17,16 @@ use super::{mcp, store};
 
 #[derive(Args)]
 pub(super) struct Export {
-    /// A run's id, `latest` (the newest run: one target of a `cargo bench`), a baseline, or a path
+    /// A run id, `latest` (after `cargo bench`, its last target), a baseline, or a path
     run: String,
-    /// Tool to write for
+    /// Tool to export for
     #[arg(long, value_enum, required_unless_present = "mcp")]
     format: Option<ToolFormat>,
     /// Output file, `-` for standard output; with action-benchmark, NAME.json makes NAME.smaller.json and
     /// NAME.bigger.json
     #[arg(long, value_name = "FILE", required_unless_present = "mcp")]
     output: Option<PathBuf>,
-    /// Stores an entry for each protocol in the memory of assistants: the command that starts its MCP server
+    /// Stores an entry per protocol in an assistant's memory, using the MCP server that this command starts
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["format", "output"])]
     mcp: Option<String>,
     #[command(flatten)]
@@ -36,10 +36,10 @@ pub(super) struct Export {
 /// How that memory is spoken to.
 #[derive(Args)]
 struct Memory {
-    /// The tool that stores
+    /// MCP tool that stores the entries
     #[arg(long, value_name = "NAME", default_value = "memory_usage", requires = "mcp")]
     mcp_tool: String,
-    /// Another name for one of its arguments (action, key, value, namespace, ttl), as in `value=content`; `ttl=` leaves it
+    /// Renames one of the tool's arguments (action, key, value, namespace, ttl), as in `value=content`; `ttl=` leaves it
     /// out. May be repeated
     #[arg(long, value_name = "NAME=OTHER", requires = "mcp")]
     mcp_argument: Vec<String>,

@@ -1,4 +1,4 @@
-//! `consensus-bench gate` and `consensus-bench pair`: the verdict on a change, and its exit code.
+//! `consensus-bench gate`, and `compare` for programs and protocols: the verdict on a change, and its exit code.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -20,7 +20,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 
 use super::failure::Failure;
 use super::names::Trimmed;
-use super::step_line;
+use super::{help, step_line};
 use crate::place::typed_arguments;
 
 /// Where a workspace keeps its own policy.
@@ -31,18 +31,17 @@ const CLUSTER: &str = "high_load";
 
 #[derive(Args)]
 pub(super) struct Gate {
-    /// Tiers to run; by default those of the policy, until one blocks the change
-    #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()))]
+    /// Tiers to run; by default the policy's tiers, stopping at the first that blocks the change
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()), help_heading = help::SELECTION)]
     pub(super) tier: Vec<Tier>,
-    /// The commit to compare with, as git names it; by default the committed baselines. With `--head`, a protocol
-    #[arg(long, value_name = "COMMIT")]
+    /// Git revision to compare with; by default the committed baselines. With `--head`, a protocol
+    #[arg(long, value_name = "COMMIT", help_heading = help::BASE)]
     base: Option<String>,
-    /// Judges one protocol of this program against another, such as two versions of a server:
-    /// `--base etcd --head etcd-next`
-    #[arg(long, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"])]
+    /// Judges this protocol against the one named by `--base`, like `compare BASE HEAD`
+    #[arg(long, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
     head: Option<String>,
-    /// Counts on the base commit too, instead of using the committed counts
-    #[arg(long, requires = "base")]
+    /// Recomputes the exact counts on the base commit instead of using the committed counts
+    #[arg(long, requires = "base", help_heading = help::BASE)]
     counts_of_base: bool,
     #[command(flatten)]
     pub(super) judging: Judging,
@@ -50,34 +49,34 @@ pub(super) struct Gate {
 
 #[derive(Args)]
 pub(super) struct PairPrograms {
-    /// What to compare with: a build of this suite's program, or a protocol of this one
+    /// The base: a build of this program, or one of its protocols
     base: PathBuf,
-    /// What changed, likewise
+    /// The changed build or protocol
     head: PathBuf,
     #[command(flatten)]
     pub(super) judging: Judging,
 }
 
-/// What both commands take.
+/// The flags of every command that gives a verdict by the policy.
 #[derive(Args)]
 pub(super) struct Judging {
     /// Protocols to judge; all by default
-    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) protocol: Vec<String>,
     /// Policy file; by default `ci/policy.toml` of the workspace, or the built-in policy
-    #[arg(long, value_name = "TOML")]
+    #[arg(long, value_name = "TOML", help_heading = help::VERDICT)]
     policy: Option<PathBuf>,
-    /// Inconclusive results fail too, with exit code 4, and so do named tiers that judged nothing, with 5
-    #[arg(long)]
+    /// Also fails on inconclusive results (exit code 4) and on requested tiers that judged nothing (exit code 5)
+    #[arg(long, help_heading = help::VERDICT)]
     strict: bool,
     /// Prints every value that changed, instead of one line for each cause
-    #[arg(long)]
+    #[arg(long, help_heading = help::OUTPUT)]
     details: bool,
     /// Output format
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
-    format: OutputFormat,
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text, help_heading = help::OUTPUT)]
+    pub(super) format: OutputFormat,
     /// Additional report files, as FORMAT=PATH; may be repeated
-    #[arg(long, value_name = "FORMAT=PATH")]
+    #[arg(long, value_name = "FORMAT=PATH", help_heading = help::OUTPUT)]
     write: Vec<Output>,
 }
 
@@ -142,13 +141,12 @@ impl PairPrograms {
 
     pub(super) fn run(&self, all: &Suite) -> Result<u8, Failure> {
         let suite = all.select(&self.judging.protocol)?;
-        if let Some(named) = self.named(all) {
-            return self.judging.of_named(named);
+        match self.named(all) {
+            Some(named) => self.judging.of_named(named),
+            None => self
+                .judging
+                .of_programs(&suite, &Programs { base: self.base.clone(), head: self.head.clone() }),
         }
-        let store = Store::from_environment(&machine::describe().fingerprint);
-        let options = self.judging.paired(&store)?;
-        let programs = Programs { base: self.base.clone(), head: self.head.clone() };
-        self.judging.report(|progress| run_pair(&suite, &store, &options, &programs, progress))
     }
 }
 
@@ -174,8 +172,26 @@ impl Judging {
         })
     }
 
+    /// Which of the flags were given, apart from `--format`.
+    pub(super) fn given(&self) -> [(&'static str, bool); 5] {
+        [
+            ("protocol", !self.protocol.is_empty()),
+            ("policy", self.policy.is_some()),
+            ("strict", self.strict),
+            ("details", self.details),
+            ("write", !self.write.is_empty()),
+        ]
+    }
+
+    /// Judges one build against another, on the protocols of `suite`.
+    pub(super) fn of_programs(&self, suite: &Suite, programs: &Programs) -> Result<u8, Failure> {
+        let store = Store::from_environment(&machine::describe().fingerprint);
+        let options = self.paired(&store)?;
+        self.report(|progress| run_pair(suite, &store, &options, programs, progress))
+    }
+
     /// Judges the second of two protocols against the first.
-    fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
+    pub(super) fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
         let options = self.paired(&Store::from_environment(&machine::describe().fingerprint))?;
         let scenario = cluster()?;
         self.report(|progress| run_named_pair(base, head, &scenario, &options, progress))

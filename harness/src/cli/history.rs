@@ -26,7 +26,7 @@ pub(super) enum HistoryCommand {
     List {
         #[command(flatten)]
         filters: Filters,
-        /// Largest number of entries to list
+        /// Maximum number of entries to list
         #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
         /// Output format
@@ -51,7 +51,7 @@ pub(super) enum HistoryCommand {
         metric: String,
         #[command(flatten)]
         filters: Filters,
-        /// Largest number of entries to show, the newest ones; by default all
+        /// Maximum number of entries to show (the newest are taken); by default all
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
         limit: Option<u32>,
         /// Output format
@@ -64,7 +64,7 @@ pub(super) enum HistoryCommand {
                             --metric response_ns_p99 --protocol raft-rs --scenario high_load"
     )]
     Trend(trend::TrendArguments),
-    /// Removes entries and trials of `tune` that have expired, or that are older than an age; never pinned entries
+    /// Removes expired or old entries and `tune` trials; pinned entries are kept
     #[command(after_help = "Example: cargo consensus-bench history prune --older-than 30d --dry-run")]
     Prune {
         /// Removes everything older than this, expired or not: 30d, 12h
@@ -98,7 +98,7 @@ pub(super) enum HistoryCommand {
         /// Only trials of this scenario
         #[arg(long, value_name = "NAME")]
         scenario: Option<String>,
-        /// Largest number of trials to list
+        /// Maximum number of trials to list
         #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
         /// Output format
@@ -116,7 +116,7 @@ pub(super) enum HistoryCommand {
         output: Option<PathBuf>,
         #[command(flatten)]
         filters: Filters,
-        /// Largest number of entries to write, the newest ones; by default all
+        /// Maximum number of entries to write (the newest are taken); by default all
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
         limit: Option<u32>,
     },
@@ -133,7 +133,7 @@ pub(super) struct Filters {
     /// Only entries of this scenario
     #[arg(long, value_name = "NAME")]
     scenario: Option<String>,
-    /// Only entries of this last period: 7d, 12h
+    /// Only entries newer than this, as in 7d or 12h
     #[arg(long, value_name = "AGE")]
     since: Option<String>,
 }

@@ -20,23 +20,23 @@ pub(super) struct Import {
     /// the OpenMessaging Benchmark or YCSB; also compressed with gzip
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// What the numbers are about; by default the file's name
+    /// Name for the imported results; by default the file name
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Unit of the values in a histogram log, which does not tell it
+    /// Unit of the values in a histogram log, which does not record its unit
     #[arg(long, value_enum, default_value_t = Unit::Ns)]
     unit: Unit,
     /// Unit of the times in a history, if they are numbers and the name of their field has no unit
     #[arg(long, value_enum, default_value_t = Unit::Ns)]
     time_unit: Unit,
-    /// What the registers of a history held at first, as its entries have values: 0, nil, … By default it is what explains the
-    /// answers, and the verdict says so. Sets and queues have a list, [1 2], and by default nothing
+    /// Initial value of the registers in a history, such as 0 or nil; by default it is inferred from the responses and
+    /// shown with the verdict. For sets and queues, a list such as [1 2]; empty by default
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
-    /// What the system promises of its transactions, in a history that has some
+    /// Isolation level to check, for a history with transactions
     #[arg(long, value_enum, default_value_t = Promised::StrictSerializable)]
     promise: Promised,
-    /// Keeps them with this run, whose report then shows them in a section of their own: a run's id, or `latest`
+    /// Attaches the results to a run (its id, or `latest`), whose report shows them in a separate section
     #[arg(long, value_name = "RUN")]
     beside: Option<String>,
 }

@@ -31,7 +31,7 @@ const SEED: u64 = 1;
 
 #[derive(Args)]
 pub(super) struct ModelCommand {
-    /// Protocol
+    /// Protocol to model
     protocol: String,
     /// Runs to fit the model to: ids, `latest`, baselines or paths
     #[arg(default_value = "latest")]
@@ -46,7 +46,7 @@ pub(super) struct ModelCommand {
     /// Predicts with the simulator instead of formulas
     #[arg(long)]
     simulate: bool,
-    /// File of the model; by default models/PROTOCOL.json beside the runs
+    /// Output file for the model; by default models/PROTOCOL.json beside the runs
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Output format
@@ -128,7 +128,7 @@ impl ModelCommand {
         if model.places.is_empty() {
             let (protocol, runs) = (&self.protocol, self.runs.join(", "));
             return Err(Failure::baseline(format!(
-                "{runs}: nothing of {protocol} to fit a model to: `cargo consensus-bench run --profile full \
+                "{runs}: nothing of {protocol} to fit a model to: `cargo consensus-bench run --preset full \
                  --protocol {protocol} --scenario scalability,throughput` measures enough"
             )));
         }

@@ -7,7 +7,7 @@ use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Command, Error};
 use consensus_bench_run::suite::Suite;
 
-use super::{BaselineCommand, Subcommands};
+use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
 const ALL: &str = "all";
 
@@ -45,7 +45,12 @@ pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
         Subcommands::Recommend(recommend) => &mut recommend.protocol,
         Subcommands::Reproduce(reproduce) => &mut reproduce.protocol,
         Subcommands::Explore(explore) => &mut explore.protocol,
-        Subcommands::Calibrate(calibrate) => &mut calibrate.protocol,
+        Subcommands::Calibrate(calibrate) => match &mut calibrate.command {
+            Some(CalibrateCommand::Noise(noise)) => &mut noise.protocol,
+            Some(CalibrateCommand::Validate(validate)) => &mut validate.protocol,
+            None => &mut calibrate.protocol,
+        },
+        Subcommands::Compare(compare) => &mut compare.judging.protocol,
         Subcommands::Validate(validate) => &mut validate.protocol,
         Subcommands::Gate(gate) => &mut gate.judging.protocol,
         Subcommands::Pair(pair) => &mut pair.judging.protocol,

@@ -62,14 +62,14 @@ const KEYWORDS: &str = "abstract as async await become box break const continue 
 #[command(after_help = "Examples: consensus-bench new my-suite, and in its folder: \
                         cargo consensus-bench new --protocol my-protocol")]
 pub(super) struct New {
-    /// Folder to make; its name is the package's
+    /// Folder to create; the package gets its name
     #[arg(required_unless_present = "protocol")]
     folder: Option<PathBuf>,
     /// Adds a protocol of this name to the package in this folder
     #[arg(long, value_name = "NAME", conflicts_with_all = ["folder", "source"])]
     protocol: Option<String>,
     /// Where the package finds consensus-bench: the folder of a clone, or the address of a git repository, with `#` and a
-    /// commit or tag behind it; by default where this program was built from
+    /// commit or tag appended; by default the source that this program was built from
     #[arg(long, value_name = "FOLDER|ADDRESS#COMMIT")]
     source: Option<String>,
 }

@@ -8,36 +8,37 @@ use consensus_bench_data::scenario::{Measure, StorageConfig, TransportKind};
 use consensus_bench_run::run::Pair;
 
 use super::failure::Failure;
+use super::help;
 use crate::place::is_server;
 
 #[derive(Args, Default)]
 pub(super) struct Overrides {
-    /// Network, instead of the scenario's
-    #[arg(long, value_enum)]
+    /// Transport between replicas
+    #[arg(long, value_enum, help_heading = help::OVERRIDES)]
     pub(super) network: Option<TransportKind>,
-    /// One-way delay of every link in milliseconds, instead of the scenario's
-    #[arg(long, allow_negative_numbers = true)]
+    /// One-way delay of every link in milliseconds
+    #[arg(long, allow_negative_numbers = true, help_heading = help::OVERRIDES)]
     pub(super) delay_ms: Option<f64>,
-    /// With tcp, replica i listens on this port plus i
-    #[arg(long)]
+    /// First TCP port: replica i listens on this port plus i
+    #[arg(long, help_heading = help::OVERRIDES)]
     pub(super) base_port: Option<u16>,
-    /// Log storage, instead of the scenario's
-    #[arg(long, value_enum)]
+    /// Log storage
+    #[arg(long, value_enum, help_heading = help::OVERRIDES)]
     pub(super) storage: Option<StorageConfig>,
-    /// Size of the cluster, instead of the scenario's
-    #[arg(long)]
+    /// Number of replicas
+    #[arg(long, help_heading = help::OVERRIDES)]
     pub(super) replicas: Option<usize>,
-    /// Seed, instead of the scenario's
-    #[arg(long)]
+    /// Random seed
+    #[arg(long, help_heading = help::OVERRIDES)]
     pub(super) seed: Option<u64>,
-    /// Factor by which the load of phases is sped up: 0.01 to 100
-    #[arg(long, value_name = "TIMES", value_parser = speed)]
+    /// Speeds up the load phases by this factor, from 0.01 to 100
+    #[arg(long, value_name = "TIMES", value_parser = speed, help_heading = help::OVERRIDES)]
     pub(super) speed: Option<f64>,
-    /// How often each fault is given, instead of the scenario's cycles; in virtual time under how many seeds
-    #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    /// Injections per fault; in virtual time, the number of seeds
+    #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = help::OVERRIDES)]
     pub(super) cycles: Option<u32>,
-    /// Megabytes of state in `joining`, or groups in `groups`, instead of the scenario's
-    #[arg(long, value_name = "NUMBER")]
+    /// Megabytes of state in `joining`, or the number of groups in `groups`
+    #[arg(long, value_name = "NUMBER", help_heading = help::OVERRIDES)]
     pub(super) size: Option<u64>,
 }
 

@@ -26,7 +26,7 @@ use serde::Serialize;
 use super::admit::single_job;
 use super::failure::Failure;
 use super::overrides::Overrides;
-use super::{Format, Source, settings, step_line, store};
+use super::{Format, Source, help, settings, step_line, store};
 
 /// How long it is counted what functions cause.
 const CAUSES_TIME: Duration = Duration::from_millis(300);
@@ -59,48 +59,48 @@ enum ProfileCommand {
 
 #[derive(Args)]
 struct MakeProfile {
-    /// Scenario whose cluster and commands are profiled
+    /// Scenario that defines the cluster and its commands
     scenario: Option<String>,
-    /// Protocol
+    /// Protocol to profile
     protocol: Option<String>,
     #[command(flatten)]
     source: Source,
     /// How long to profile: 500ms, 3s, 1m; extended up to five times while there are too few samples
-    #[arg(long, default_value = "3s", value_name = "TIME")]
+    #[arg(long, default_value = "3s", value_name = "TIME", help_heading = help::MEASUREMENT)]
     time: String,
-    /// Size of the cluster, instead of the scenario's
-    #[arg(long)]
+    /// Number of replicas
+    #[arg(long, help_heading = help::OVERRIDES)]
     replicas: Option<usize>,
-    /// Clients of a closed loop, instead of the scenario's
-    #[arg(long)]
+    /// Number of clients in the closed loop
+    #[arg(long, help_heading = help::OVERRIDES)]
     clients: Option<usize>,
-    /// Requests per second of an open loop, instead of a closed loop
-    #[arg(long, value_name = "PER_SECOND", conflicts_with = "clients", allow_negative_numbers = true)]
+    /// Uses an open loop at this rate instead of a closed loop
+    #[arg(long, value_name = "PER_SECOND", conflicts_with = "clients", allow_negative_numbers = true, help_heading = help::OVERRIDES)]
     rate: Option<f64>,
-    /// A tunable of the protocol, as NAME=VALUE; may be repeated
-    #[arg(long = "set", value_name = "NAME=VALUE")]
+    /// Sets a tunable of the protocol, as NAME=VALUE; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
-    /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
-    #[arg(long = "settings", value_name = "TOML")]
+    /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
+    #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
     settings_file: Option<PathBuf>,
-    /// Also profiles four times the clients, and then up to four more replicas, to find work that grows with them
-    #[arg(long, conflicts_with_all = ["rate", "allocations"])]
+    /// Also profiles with four times as many clients and with up to four more replicas, to find costs that grow
+    #[arg(long, conflicts_with_all = ["rate", "allocations"], help_heading = help::MEASUREMENT)]
     growth: bool,
     /// Profiles memory allocations instead of CPU time; needs a build with the feature `dhat`
-    #[arg(long)]
+    #[arg(long, help_heading = help::MEASUREMENT)]
     allocations: bool,
     /// Output format
-    #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
     format: Format,
 }
 
 #[derive(Args)]
 struct ProfileDifference {
-    /// A profile by its folder, its run's id, or `latest`
+    /// A profile's folder, its run id, or `latest`
     a: String,
     /// The profile to compare it with
     b: String,
-    /// Folder for the difference's flame graph, instead of B's folder
+    /// Where to write the differential flame graph; by default in B's folder
     #[arg(long, value_name = "SVG")]
     output: Option<PathBuf>,
     /// Output format

@@ -17,19 +17,19 @@ use super::{step_line, store};
 
 #[derive(Args)]
 pub(super) struct Prove {
-    /// The protocol that the change is to make faster
+    /// Protocol that the change should make faster
     #[arg(long, value_parser = Trimmed(StringValueParser::new()))]
     protocol: String,
-    /// The commit to compare with, as git names it; by default where HEAD left its base branch
+    /// Git revision to compare with; by default the merge base of HEAD and its base branch
     #[arg(long, value_name = "COMMIT")]
     base: Option<String>,
-    /// A changed library in place of the one that HEAD uses, as CRATE=PATH; may be repeated. Both sides are HEAD then
+    /// Compares HEAD with and without a patched library, as CRATE=PATH; may be repeated
     #[arg(long, value_name = "CRATE=PATH", conflicts_with = "base")]
     patch: Vec<Patch>,
-    /// Plain schedules of faults; as many varied ones are run, and as many with a Byzantine replica where one is tolerated
+    /// Number of fault schedules of each kind: plain, varied, and Byzantine if the protocol tolerates that
     #[arg(long, default_value_t = SCHEDULES, value_parser = clap::value_parser!(u64).range(1..))]
     schedules: u64,
-    /// Policy file, for what is built and counted; by default `ci/policy.toml` of the workspace
+    /// Policy file that defines what is built and counted; by default `ci/policy.toml` of the workspace
     #[arg(long, value_name = "TOML")]
     policy: Option<PathBuf>,
     /// Output format

@@ -26,7 +26,7 @@ pub(super) struct QuorumsCommand {
     /// Built-in topology, or a topology file
     #[arg(long)]
     topology: String,
-    /// Share of the commands that read, from 0 to 1
+    /// Fraction of requests that are reads, from 0 to 1
     #[arg(long, default_value_t = 0.5)]
     read_share: f64,
     /// Size of the cluster; by default a replica per region

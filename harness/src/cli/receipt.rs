@@ -16,10 +16,10 @@ use super::store;
 
 #[derive(Args)]
 pub(super) struct WriteReceipt {
-    /// A run's id, `latest` (the newest run: one target of a `cargo bench`), or a path
+    /// A run id, `latest` (after `cargo bench`, its last target), or a path
     #[arg(default_value = "latest")]
     run: String,
-    /// The receipt, `-` for standard output; by default named after the run
+    /// Output file, `-` for standard output; by default named after the run
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 }

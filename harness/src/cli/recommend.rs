@@ -33,7 +33,7 @@ pub(super) struct Recommend {
     /// A run's id, `latest`, a baseline, or a path; by default the newest run, with all targets of its
     /// `cargo bench`
     run: Option<String>,
-    /// Protocols to advise on, by name; by default all of the run
+    /// Protocols to advise on, by name; by default all in the run
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
     /// Tests the first N recommendations that are settings (by default 3) against the current settings
@@ -51,7 +51,7 @@ pub(super) struct Recommend {
 enum AdviceFormat {
     /// A ranked list
     Text,
-    /// For programs
+    /// Machine-readable JSON
     Json,
     /// For a web page or a comment
     Markdown,

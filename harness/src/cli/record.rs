@@ -24,18 +24,18 @@ const EVEN: f64 = 0.1;
 
 #[derive(Args)]
 pub(super) struct Record {
-    /// The server whose clients are listened to, by its protocol's name
+    /// Protocol name of the server whose traffic is recorded
     protocol: String,
-    /// Where it is; its clients are to use the address that is printed instead
+    /// Address of the server; point its clients to the proxy address that this command prints
     #[arg(long, value_name = "HOST:PORT")]
     server: String,
-    /// Port for the clients, on this machine; by default a free one
+    /// Local port of the proxy; by default a free one
     #[arg(long, default_value_t = 0)]
     port: u16,
-    /// How long to listen, as in 10m; by default until Ctrl-C
+    /// How long to record, as in 10m; by default until Ctrl-C
     #[arg(long = "for", value_name = "AGE")]
     lasts: Option<String>,
-    /// Where the scenario is written
+    /// Output file for the scenario
     #[arg(long, value_name = "TOML")]
     output: PathBuf,
 }

@@ -32,12 +32,12 @@ pub(super) struct Report {
     /// Output format
     #[arg(long, value_enum, default_value_t = ReportFormat::Html)]
     format: ReportFormat,
-    /// Output file; by default `report.html` in the run's folder, or beside the runs for all targets of a
-    /// `cargo bench` (`compare.html` in B's folder of two, `together.html` beside the runs of several and of
-    /// a baseline), and standard output, which is also `-`, for text
+    /// Output file, `-` for standard output. Text goes to standard output by default. A page goes to `report.html` in
+    /// the run's folder (beside the runs for a whole `cargo bench`), to `compare.html` in B's folder for two runs,
+    /// and to `together.html` beside the runs for combined runs or a baseline
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Writes the data of every chart into this folder too, as CSV and JSON; of two runs into A and B in it
+    /// Also writes the data of every chart to this folder, as CSV and JSON; two runs get the subfolders A and B
     #[arg(long, value_name = "FOLDER")]
     data: Option<PathBuf>,
 }

@@ -31,15 +31,15 @@ const PROGRAMS: [&str; 3] = ["consensus-bench", "consensus-bench-extra", "consen
 
 #[derive(Args)]
 pub(super) struct Reproduce {
-    /// What `receipt` wrote
+    /// A file written by `receipt`
     file: PathBuf,
-    /// Protocols to run, by name; by default all of the receipt
+    /// Protocols to run, by name; by default all in the receipt
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
     /// Refuses a receipt that takes longer than this, as in 30m or 3d
     #[arg(long, value_name = "TIME", default_value = "2h")]
     budget: String,
-    /// Prints every number, not only ratios, verdicts and what does not agree
+    /// Prints every number, not only ratios, verdicts and mismatches
     #[arg(long, short)]
     verbose: bool,
 }

@@ -19,75 +19,77 @@ use super::admit::{admit, estimate};
 use super::failure::Failure;
 use super::names::{Trimmed, unless_all};
 use super::overrides::Overrides;
-use super::{Format, Source, history, live, settings};
+use super::{Format, Source, help, history, live, settings};
 use crate::place::Place;
 use crate::session::{Baselines, Report, Session, SessionOptions};
 
 #[derive(Args)]
 pub(super) struct Run {
     /// Protocols to run, by name; all by default
-    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) protocol: Vec<String>,
-    /// Scenarios to run, by name; by default all of the profile
-    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    /// Scenarios to run, by name; by default all in the preset
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) scenario: Vec<String>,
-    /// Where replicas run, instead of all in this process
-    #[arg(long, value_enum)]
+    /// Where the replicas run; by default all in this process
+    #[arg(long, value_enum, help_heading = help::PLACEMENT)]
     place: Option<Place>,
-    /// Hosts for `--place ssh` and `kubernetes`, as NAME or NAME=ADDRESS, separated by commas
-    #[arg(long, value_name = "HOSTS")]
+    /// Comma-separated hosts for `--place ssh` and `--place kubernetes`, each NAME or NAME=ADDRESS
+    #[arg(long, value_name = "HOSTS", help_heading = help::PLACEMENT)]
     hosts: Option<String>,
-    /// Processes that send the load of phases together, on this machine or in turn on the hosts of the replicas
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=MOST_GENERATORS))]
+    /// Number of load generator processes, on this machine or spread over the replicas' hosts; only for scenarios
+    /// with phases
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=MOST_GENERATORS), help_heading = help::PLACEMENT)]
     generators: Option<u64>,
     #[command(flatten)]
-    source: Source,
+    pub(super) source: Source,
     #[command(flatten)]
     overrides: Overrides,
-    /// A tunable of the protocols, as NAME=VALUE; may be repeated
-    #[arg(long = "set", value_name = "NAME=VALUE")]
+    /// Sets a tunable of the protocols, as NAME=VALUE; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
-    /// Percentage of requests that are reads; runs each protocol that can read in each of its ways
-    #[arg(long, value_name = "PERCENT")]
+    /// Percentage of requests that are reads; each protocol runs once for each of its read modes
+    #[arg(long, value_name = "PERCENT", help_heading = help::OVERRIDES)]
     reads: Option<f64>,
-    /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
-    #[arg(long = "settings", value_name = "TOML")]
+    /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
+    #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
     settings_file: Option<PathBuf>,
-    /// Runs every row again with each of the benchmark's knobs doubled, or with these, and marks the numbers that follow
-    #[arg(long, value_enum, value_name = "KNOBS", value_delimiter = ',', num_args = 0..)]
+    /// Reruns every row with each benchmark parameter doubled (all by default), and marks the results that depend
+    /// on one
+    #[arg(long, value_enum, value_name = "KNOBS", value_delimiter = ',', num_args = 0.., help_heading = help::SELECTION)]
     double: Option<Vec<Knob>>,
     /// Saves the results as a baseline with this name
-    #[arg(long, value_name = "NAME")]
-    save: Option<String>,
+    #[arg(long, alias = "save", value_name = "NAME", help_heading = help::BASELINES)]
+    pub(super) save_baseline: Option<String>,
     /// Compares the results with this baseline
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = help::BASELINES)]
     baseline: Option<String>,
     /// Exits with 3 if anything is worse than in the baseline, and with 5 if nothing could be judged
-    #[arg(long, requires = "baseline")]
+    #[arg(long, requires = "baseline", help_heading = help::BASELINES)]
     fail_on_regression: bool,
-    /// Serves what is measured right now at http://127.0.0.1:PORT/metrics, for Prometheus
-    #[arg(long, value_name = "PORT")]
+    /// Serves live metrics at http://127.0.0.1:PORT/metrics, for Prometheus
+    #[arg(long, value_name = "PORT", help_heading = help::OUTPUT)]
     live: Option<u16>,
     /// Hides progress on standard error
-    #[arg(long, short)]
+    #[arg(long, short, help_heading = help::OUTPUT)]
     quiet: bool,
-    /// Prints every table at the end, not only a small one for each scenario
-    #[arg(long, short)]
+    /// Prints every table at the end, not only a summary of each scenario
+    #[arg(long, short, help_heading = help::OUTPUT)]
     verbose: bool,
     /// Output format of the results
-    #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
     format: Format,
     /// Namespace of the results in the history; by default CONSENSUS_BENCH_NAMESPACE, or `default`
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = help::HISTORY)]
     namespace: Option<String>,
     /// How long the history keeps the results, as in 365d; by default CONSENSUS_BENCH_KEEP_FOR, or 90d
-    #[arg(long, value_name = "AGE", conflicts_with = "pin")]
+    #[arg(long, value_name = "AGE", conflicts_with = "pin", help_heading = help::HISTORY)]
     keep_for: Option<String>,
     /// Keeps the results in the history permanently
-    #[arg(long)]
+    #[arg(long, help_heading = help::HISTORY)]
     pin: bool,
     /// Keeps the results out of the history
-    #[arg(long, conflicts_with_all = ["namespace", "keep_for", "pin"])]
+    #[arg(long, conflicts_with_all = ["namespace", "keep_for", "pin"], help_heading = help::HISTORY)]
     no_history: bool,
 }
 
@@ -157,7 +159,8 @@ impl Run {
     }
 
     fn session_options(&self) -> Result<SessionOptions, Failure> {
-        let baselines = Baselines { save: self.save.clone(), compare: self.baseline.clone(), lenient: false };
+        let baselines =
+            Baselines { save: self.save_baseline.clone(), compare: self.baseline.clone(), lenient: false };
         let history = if self.no_history { None } else { Some(self.retention()?) };
         Ok(SessionOptions {
             baselines,

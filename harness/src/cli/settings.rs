@@ -74,7 +74,7 @@ pub(super) fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Re
     all.insert(protocol.into(), settings.clone());
     let file = SettingsFile { settings: all };
     let text = toml::to_string(&file).map_err(|error| refused(path, error))?;
-    let head = "# Written by `cargo consensus-bench tune --apply`; `cargo consensus-bench run --settings` reads it.\n\n";
+    let head = "# Written by `cargo consensus-bench tune --output`; `cargo consensus-bench run --settings` reads it.\n\n";
     write_atomically(path, format!("{head}{text}").as_bytes()).map_err(|error| refused(path, error))
 }
 

@@ -20,72 +20,72 @@ use consensus_bench_study::tune::{
 use super::admit::single_job;
 use super::failure::Failure;
 use super::overrides::Overrides;
-use super::{Format, Source, budget, settings, step_line, store};
+use super::{Format, Source, budget, help, settings, step_line, store};
 
 #[derive(Args)]
 pub(super) struct Tune {
     /// Protocol to tune, by name
     protocol: String,
     /// Scenario to tune it for, by name
-    #[arg(long)]
+    #[arg(long, help_heading = help::SELECTION)]
     scenario: String,
     #[command(flatten)]
     source: Source,
     #[command(flatten)]
     overrides: Overrides,
     /// Metric to optimise
-    #[arg(long, value_enum, required_unless_present = "live")]
+    #[arg(long, value_enum, required_unless_present = "adapt", help_heading = help::SEARCH)]
     goal: Option<Goal>,
-    /// Target that must be met too, as in p99<100ms
-    #[arg(long, value_name = "p99<TIME")]
+    /// Latency target that must also be met, as in p99<100ms
+    #[arg(long, value_name = "p99<TIME", help_heading = help::SEARCH)]
     target: Option<String>,
-    /// Approximate time for everything: 90s, 5m
-    #[arg(long, default_value = "5m")]
+    /// Approximate total time, as in 90s or 5m
+    #[arg(long, default_value = "5m", help_heading = help::SEARCH)]
     budget: String,
-    /// Largest number of blocks that the search runs
-    #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u32).range(4..=10_000))]
+    /// Maximum number of measurement blocks in the search
+    #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u32).range(4..=10_000), help_heading = help::SEARCH)]
     trials: u32,
-    /// One topology of a scenario in virtual time that lists several; `--replicas` chooses the size
-    #[arg(long, value_name = "NAME")]
+    /// Topology to use, if a virtual-time scenario lists several; `--replicas` chooses the size
+    #[arg(long, value_name = "NAME", help_heading = help::OVERRIDES)]
     topology: Option<String>,
-    /// Clients of a closed loop, instead of the load of the scenario and the goal
-    #[arg(long, conflicts_with = "rate_per_s")]
+    /// Uses a closed loop with this many clients, instead of the load that scenario and goal imply
+    #[arg(long, conflicts_with = "rate_per_s", help_heading = help::OVERRIDES)]
     clients: Option<usize>,
-    /// Requests per second of an open loop, instead of that load
-    #[arg(long)]
+    /// Uses an open loop at this rate, instead of the load that scenario and goal imply
+    #[arg(long, help_heading = help::OVERRIDES)]
     rate_per_s: Option<f64>,
-    /// A tunable to search, instead of all without hidden costs; may be repeated, but not with --live
-    #[arg(long, value_name = "NAME")]
+    /// Tunable to search; by default all that have no hidden trade-off. May be repeated, except with --adapt
+    #[arg(long, value_name = "NAME", help_heading = help::SEARCH)]
     tunable: Vec<String>,
-    /// A fixed tunable, as NAME=VALUE; may be repeated
-    #[arg(long = "set", value_name = "NAME=VALUE")]
+    /// Holds a tunable at a value, as NAME=VALUE; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
-    /// A file of tunables by protocol, as `tune --apply` writes it; `--set` comes on top
-    #[arg(long = "settings", value_name = "TOML")]
+    /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
+    #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
     settings_file: Option<PathBuf>,
     /// Clock of the search: virtual time first, or the scenario's own clock
-    #[arg(long, value_enum, default_value_t = SearchClock::Simulated)]
+    #[arg(long, value_enum, default_value_t = SearchClock::Simulated, help_heading = help::SEARCH)]
     search: SearchClock,
     /// Length of a block in real time, in milliseconds
-    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(20..=600_000))]
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(20..=600_000), help_heading = help::SEARCH)]
     block_ms: u64,
-    /// Writes the settings that were found, for `run --settings`; those of other protocols in the file stay
-    #[arg(long, value_name = "TOML")]
-    apply: Option<PathBuf>,
-    /// Adapts one tunable while a cluster runs, by additive increase and multiplicative decrease, to `--target`
-    #[arg(long, requires = "target", conflicts_with_all = ["goal", "budget", "trials", "search", "apply"])]
-    live: bool,
-    /// With --live: number of intervals; the value may change after each
-    #[arg(long, default_value_t = 60, requires = "live", value_parser = clap::value_parser!(u32).range(6..=10_000))]
+    /// Writes the best settings to a file for `run --settings`; other protocols' settings in it are kept
+    #[arg(long, alias = "apply", value_name = "TOML", help_heading = help::OUTPUT)]
+    pub(super) output: Option<PathBuf>,
+    /// Adapts one tunable to `--target` while the cluster runs (additive increase, multiplicative decrease)
+    #[arg(long, alias = "live", requires = "target", conflicts_with_all = ["goal", "budget", "trials", "search", "output"], help_heading = help::ADAPTATION)]
+    pub(super) adapt: bool,
+    /// With --adapt: number of intervals; the value may change after each
+    #[arg(long, default_value_t = 60, requires = "adapt", value_parser = clap::value_parser!(u32).range(6..=10_000), help_heading = help::ADAPTATION)]
     intervals: u32,
-    /// With --live: length of an interval in milliseconds
-    #[arg(long, default_value_t = 250, requires = "live", value_parser = clap::value_parser!(u64).range(10..=600_000))]
+    /// With --adapt: length of an interval in milliseconds
+    #[arg(long, default_value_t = 250, requires = "adapt", value_parser = clap::value_parser!(u64).range(10..=600_000), help_heading = help::ADAPTATION)]
     interval_ms: u64,
-    /// Neither uses trials of earlier tunings nor stores any
-    #[arg(long)]
+    /// Does not reuse earlier trials or store new ones
+    #[arg(long, help_heading = help::SEARCH)]
     no_history: bool,
     /// Output format
-    #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
     format: Format,
 }
 
@@ -93,12 +93,12 @@ impl Tune {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let mut trial = self.trial(suite)?;
         trial.target = self.target.as_deref().map(str::parse).transpose()?;
-        if self.live {
+        if self.adapt {
             return self.follow(&trial);
         }
         let options = self.options()?;
         // A file that can't be extended is reported before the search, not after it.
-        self.apply.as_deref().map(settings::kept).transpose()?;
+        self.output.as_deref().map(settings::kept).transpose()?;
         let calibration = measured_costs()?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose the search: {error}");
@@ -173,7 +173,7 @@ impl Tune {
             return Err(TuneError::NothingToCompareWith("no target".into()).into());
         };
         if self.tunable.len() > 1 {
-            return Err(Failure::usage("`--live` adapts one tunable; name one with `--tunable`"));
+            return Err(Failure::usage("`--adapt` adapts one tunable; name one with `--tunable`"));
         }
         let options = LiveOptions {
             tunable: self.tunable.first().cloned(),
@@ -213,7 +213,7 @@ impl Tune {
                 }
             }
         }
-        let Some(path) = &self.apply else { return Ok(()) };
+        let Some(path) = &self.output else { return Ok(()) };
         // A default that stands takes nothing away from what was proven before.
         let written = match &tuning.best {
             Some(best) => {

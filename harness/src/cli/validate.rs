@@ -1,4 +1,4 @@
-//! `consensus-bench validate`: virtual time against real time.
+//! `consensus-bench calibrate validate`: virtual time against real time.
 
 use std::path::PathBuf;
 
@@ -31,13 +31,13 @@ pub(super) struct Validate {
     /// Loads, by name; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     load: Vec<String>,
-    /// Real runs of each load
+    /// Number of real runs per load
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     blocks: u64,
     /// Length of each real run in seconds
     #[arg(long, default_value_t = 1.0)]
     block_s: f64,
-    /// Only two real runs of 0.2 s each, to show that everything works
+    /// Runs a short smoke test: two real runs of 0.2 s each
     #[arg(long, conflicts_with_all = ["blocks", "block_s"])]
     brief: bool,
     /// Costs to simulate with, instead of `baselines/<machine>/costs.json`
@@ -52,7 +52,7 @@ pub(super) struct Validate {
 enum ReportFormat {
     /// A table
     Text,
-    /// For programs
+    /// Machine-readable JSON
     Json,
     /// A Markdown table
     Markdown,

@@ -65,7 +65,7 @@ impl Plans {
             .iter()
             .find(|(known, _)| *known == name)
             .ok_or_else(|| ScenarioError::UnknownProfile { name: name.into() })?;
-        Plans::parse(&format!("profile {name}"), text)
+        Plans::parse(&format!("preset {name}"), text)
     }
 
     /// The plans of a file. Paths in it are relative to it.

@@ -195,7 +195,7 @@ fn default_seed() -> u64 {
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ScenarioError {
-    #[error("no profile `{name}`; available: {}", file::known_profiles())]
+    #[error("no preset `{name}`; available: {}", file::known_profiles())]
     UnknownProfile { name: String },
     #[error("no scenario `{name}`; available: {known}")]
     UnknownScenario { name: String, known: String },

@@ -1,4 +1,4 @@
-//! What a machine's noise does to paired verdicts: a file of the machine, measured by `calibrate-gate`. Only
+//! What a machine's noise does to paired verdicts: a file of the machine, measured by `calibrate noise`. Only
 //! benchmarks that raised no alarm there may block.
 
 use std::collections::BTreeMap;
@@ -96,7 +96,7 @@ pub enum NoiseError {
     File(#[from] FileError),
     /// It is of another machine.
     #[error(
-        "{path}: measured on another machine ({measured_on}, this one is {here}): `cargo consensus-bench calibrate-gate` measures this one"
+        "{path}: measured on another machine ({measured_on}, this one is {here}): `cargo consensus-bench calibrate noise` measures this one"
     )]
     OtherMachine { path: String, measured_on: String, here: String },
 }

@@ -56,7 +56,7 @@ pub struct LiveRun {
 /// holds, less when it breaks.
 pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> {
     let LoadKind::Open { rate_per_s } = trial.load else {
-        let why = "live mode needs an offered rate: name one with `--rate-per-s`".to_string();
+        let why = "`--adapt` needs an offered rate: name one with `--rate-per-s`".to_string();
         return Err(TrialError::Unsuitable(why).into());
     };
     trial.check()?;

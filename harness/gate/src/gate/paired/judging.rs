@@ -137,7 +137,7 @@ fn notes(contest: &Contest<'_>, quiet: bool) -> Vec<String> {
     if contest.noise.is_some_and(|noise| !noise.is_of(policy)) {
         notes.push(
             "this machine's noise was measured with other blocks, pairs or significance, and is not used; \
-             `cargo consensus-bench calibrate-gate` measures it again"
+             `cargo consensus-bench calibrate noise` measures it again"
                 .into(),
         );
     }
@@ -249,7 +249,7 @@ fn admit(finding: &mut Finding, noise: Option<&Noise>, is_beyond_noise: impl FnO
         Some((_, None)) => return,
         Some((1.., Some(reason))) => reason,
         _ if finding.verdict == FindingVerdict::Regressed && is_beyond_noise() => return,
-        _ => "it may be this machine's noise, which `cargo consensus-bench calibrate-gate` measures"
+        _ => "it may be this machine's noise, which `cargo consensus-bench calibrate noise` measures"
             .to_string(),
     };
     finding.effect = Effect::Warn;

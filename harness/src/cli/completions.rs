@@ -1,0 +1,34 @@
+//! `consensus-bench completions`: a script with which a shell completes commands and flags.
+
+use std::path::PathBuf;
+
+use clap::{Args, Command};
+use clap_complete::Shell;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::say;
+
+use super::failure::Failure;
+
+#[derive(Args)]
+pub(super) struct Completions {
+    /// Shell to write the script for
+    #[arg(value_enum)]
+    shell: Shell,
+}
+
+impl Completions {
+    pub(super) fn run(&self, definition: Command) -> Result<u8, Failure> {
+        // Shells complete by the name of the program, and every suite has its own.
+        let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
+        let name = called.file_stem().and_then(|name| name.to_str()).unwrap_or("consensus-bench");
+        say!("{}", script(self.shell, definition, name).trim_end());
+        Ok(EXIT_OK)
+    }
+}
+
+/// Written to memory, because the generators panic if standard output is closed.
+pub(super) fn script(shell: Shell, mut definition: Command, program: &str) -> String {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut definition, program, &mut script);
+    String::from_utf8_lossy(&script).into_owned()
+}

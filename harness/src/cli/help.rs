@@ -1,0 +1,48 @@
+//! The layout of `--help`: commands in groups, and the headings that flags are listed under.
+
+use clap::Command;
+
+pub(super) const SELECTION: &str = "What to run";
+pub(super) const OVERRIDES: &str = "Scenario overrides";
+pub(super) const PLACEMENT: &str = "Where to run";
+pub(super) const SETTINGS: &str = "Protocol settings";
+pub(super) const MEASUREMENT: &str = "Measurement";
+pub(super) const SCHEDULES: &str = "Fault schedules";
+pub(super) const SEARCH: &str = "Search";
+pub(super) const ADAPTATION: &str = "Adapting a running cluster";
+pub(super) const BASE: &str = "What to compare with";
+pub(super) const VERDICT: &str = "Verdict";
+pub(super) const BASELINES: &str = "Baselines";
+pub(super) const HISTORY: &str = "History";
+pub(super) const OUTPUT: &str = "Output";
+
+/// The group that only programs with servers list. Its commands work in every program.
+const SERVERS: &str = "Servers";
+
+/// Every visible command, in the order of the help.
+pub(super) const GROUPS: [(&str, &[&str]); 6] = [
+    ("Measure", &["list", "run", "report", "explore"]),
+    ("Compare", &["compare", "gate", "prove", "baseline", "history"]),
+    ("Improve", &["recommend", "explain", "profile", "tune", "model", "quorums"]),
+    ("Set up", &["new", "calibrate", "completions", "mcp"]),
+    ("Exchange", &["export", "import", "receipt", "reproduce"]),
+    (SERVERS, &["check", "record"]),
+];
+
+/// Lists the program's commands under the headings of [`GROUPS`]; clap has only one heading for all of them.
+pub(super) fn grouped(program: Command, has_servers: bool) -> Command {
+    let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
+    let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
+    let mut template = String::from("{about}\n\n{usage-heading} {usage}\n\n");
+    for (heading, names) in GROUPS.iter().filter(|(heading, _)| has_servers || *heading != SERVERS) {
+        template += &format!("{header}{heading}:{header:#}\n");
+        for name in *names {
+            let about = program.find_subcommand(name).and_then(Command::get_about);
+            let about = about.map(ToString::to_string).unwrap_or_default();
+            template += &format!("  {literal}{name:width$}{literal:#}  {about}\n");
+        }
+    }
+    // `{options}` includes the flags that a program adds later, whatever their heading.
+    template += &format!("{header}Options:{header:#}\n{{options}}{{after-help}}");
+    program.help_template(template)
+}

@@ -1,0 +1,196 @@
+//! The definition of the command line: its help, its reference page, and its current and former spellings.
+
+use std::path::Path;
+
+use clap::Command;
+use clap_complete::Shell;
+
+use super::compare::Kind;
+use super::*;
+
+/// Rewrites `docs/cli.md` instead of comparing with it.
+const UPDATE: &str = "UPDATE_DOCS";
+
+/// Independent of the terminal, and of how the test was called.
+fn program(has_servers: bool) -> Command {
+    help::grouped(Arguments::command(), has_servers).term_width(100)
+}
+
+fn parsed(words: &str) -> Subcommands {
+    let arguments = Arguments::try_parse_from(std::iter::once("consensus-bench").chain(words.split(' ')));
+    let mut command = arguments.unwrap_or_else(|error| panic!("{words}: {error}")).command;
+    names::settle(&mut command, &Suite::default());
+    command
+}
+
+fn visible(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help")
+}
+
+#[test]
+fn every_visible_command_is_in_exactly_one_group() {
+    let program = program(true);
+    program.clone().debug_assert();
+    let mut commands: Vec<&str> = visible(&program).map(Command::get_name).collect();
+    let mut grouped: Vec<&str> = help::GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
+    commands.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(grouped, commands);
+}
+
+#[test]
+fn the_help_fits_a_screen_and_lists_servers_only_where_there_are_some() {
+    let [plain, servers] =
+        [false, true].map(|has_servers| program(has_servers).render_long_help().to_string());
+    assert!(plain.lines().count() <= 38, "{plain}");
+    assert!(servers.lines().all(|line| line.chars().count() <= 80), "{servers}");
+    assert!(!plain.contains("Servers:") && servers.contains("Servers:\n  check "), "{servers}");
+    assert!(program(false).try_get_matches_from(["consensus-bench", "check"]).is_ok());
+}
+
+#[test]
+fn the_help_lists_the_flags_of_a_program() {
+    #[derive(clap::Args)]
+    struct Own {
+        /// A flag of the suite
+        #[arg(long, help_heading = "Of the suite")]
+        _own_flag: bool,
+    }
+    let help = with_flags::<Own>(program(false)).render_long_help().to_string();
+    assert!(help.contains("own-flag") && help.contains("Measure:"), "{help}");
+}
+
+#[test]
+fn long_lists_of_flags_have_headings() {
+    let program = program(false);
+    for name in ["run", "tune", "explore", "gate", "profile", "compare"] {
+        for flag in program.find_subcommand(name).unwrap().get_arguments() {
+            assert!(flag.is_positional() || flag.get_help_heading().is_some(), "{name}: {}", flag.get_id());
+        }
+    }
+}
+
+#[test]
+fn former_flags_mean_the_same_as_current_ones() {
+    for words in ["run --preset full --save-baseline x", "run --profile full --save x"] {
+        let Subcommands::Run(run) = parsed(words) else { panic!("{words}") };
+        assert_eq!(run.source.flags(), " --preset full");
+        assert_eq!(run.save_baseline.as_deref(), Some("x"));
+    }
+    for flag in ["--output", "--apply"] {
+        let command = parsed(&format!("tune p --scenario s --goal min-p99 {flag} x"));
+        assert!(matches!(command, Subcommands::Tune(tune) if tune.output == Some("x".into())), "{flag}");
+    }
+    for flag in ["--adapt", "--live"] {
+        let command = parsed(&format!("tune p --scenario s --target p99<1s --intervals 9 {flag}"));
+        assert!(matches!(command, Subcommands::Tune(tune) if tune.adapt), "{flag}");
+    }
+}
+
+#[test]
+fn calibrate_has_the_former_commands_below_it() {
+    let below = |words: &str| match parsed(words) {
+        Subcommands::Calibrate(calibrate) => calibrate.command,
+        _ => panic!("{words}"),
+    };
+    assert!(below("calibrate --protocol a").is_none());
+    let noise = below("calibrate noise --rounds 9 --protocol a,a");
+    assert!(matches!(noise, Some(CalibrateCommand::Noise(noise)) if noise.protocol == ["a"]));
+    let validate = below("calibrate validate --brief --protocol all");
+    assert!(matches!(validate, Some(CalibrateCommand::Validate(validate)) if validate.protocol.is_empty()));
+    assert!(matches!(parsed("calibrate-gate --rounds 9"), Subcommands::CalibrateGate(_)));
+    assert!(matches!(parsed("validate --brief"), Subcommands::Validate(_)));
+    assert!(matches!(parsed("pair a b --strict"), Subcommands::Pair(_)));
+}
+
+/// What `compare` makes of these words, where `raft`, `pbft` and `latest` are protocols and `PROGRAM` is a program.
+fn compared(words: &str) -> Result<Kind, Failure> {
+    let home = tempfile::tempdir().unwrap();
+    let store = Store { home: home.path().into(), committed: None, fingerprint: "test".into() };
+    let Subcommands::Compare(compare) = parsed(&format!("compare {}", words.replace("PROGRAM", "/bin/sh")))
+    else {
+        panic!("{words}")
+    };
+    compare.kind(&store, |name| ["raft", "pbft", "latest"].contains(&name))
+}
+
+#[cfg(unix)]
+#[test]
+fn compare_tells_the_kind_of_its_operands() {
+    for (words, kind) in [
+        ("old new --all --budget 0s --format json", Kind::Run),
+        ("exact latest --fail-on-regression", Kind::Run),
+        ("latest latest", Kind::Run),
+        ("PROGRAM PROGRAM --protocol raft --strict --format junit", Kind::Program),
+        ("raft pbft --details --write markdown=x.md", Kind::Protocol),
+    ] {
+        assert_eq!(compared(words).unwrap(), kind, "{words}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn compare_refuses_what_does_not_fit_in_one_line() {
+    for (words, code, expected) in [
+        ("old new --strict", 2, "`--strict` does not apply to runs and baselines"),
+        ("old new --format junit", 2, "`--format junit` does not apply to runs and baselines"),
+        ("PROGRAM PROGRAM --budget 1m", 2, "`--budget` does not apply to programs"),
+        ("raft pbft --protocol raft", 2, "`--protocol` does not apply to protocols"),
+        ("raft PROGRAM", 2, "`/bin/sh` is an executable program, but `raft` is not"),
+        ("raft latest", 5, "`raft` is a protocol, but `latest` is not"),
+    ] {
+        let Failure { message, code: found } = compared(words).unwrap_err();
+        assert!(
+            found == code && message.starts_with(expected) && !message.contains('\n'),
+            "{words}: {message}"
+        );
+    }
+}
+
+#[test]
+fn every_shell_gets_completions_under_the_name_of_the_program() {
+    for shell in Shell::value_variants() {
+        let script = completions::script(*shell, program(false), "my-suite");
+        assert!(script.contains("my-suite") && script.contains("save-baseline"), "{shell}");
+    }
+}
+
+fn long_help(command: &Command) -> String {
+    let help = command.clone().render_long_help().to_string();
+    let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
+    format!("```text\n{}\n```\n", lines.join("\n"))
+}
+
+/// A command and all below it; `path` is how it is typed.
+fn section(command: &Command, path: &str) -> String {
+    let level = "#".repeat(2 + path.split(' ').count());
+    let below = visible(command).map(|one| section(one, &format!("{path} {}", one.get_name())));
+    format!("\n{level} `{path}`\n\n{}{}", long_help(command), below.collect::<String>())
+}
+
+fn reference() -> String {
+    let mut program = program(true);
+    program.build();
+    let mut page = format!(
+        "# Command line reference\n\n\
+         This page is the `--help` of every command. `{UPDATE}=1 cargo test -p consensus-bench --lib cli::tests` regenerates it.\n\
+         Only programs with servers list the group Servers, but its commands work in every program.\n\n{}",
+        long_help(&program)
+    );
+    for (heading, names) in help::GROUPS {
+        page += &format!("\n## {heading}\n");
+        page.extend(names.iter().map(|name| section(program.find_subcommand(name).unwrap(), name)));
+    }
+    page
+}
+
+#[test]
+fn the_reference_page_is_the_help_of_all_commands() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cli.md");
+    let reference = reference();
+    if std::env::var_os(UPDATE).is_some_and(|value| value == "1") {
+        std::fs::write(&path, &reference).unwrap();
+    }
+    let committed = std::fs::read_to_string(&path).unwrap_or_default();
+    assert!(committed == reference, "docs/cli.md is out of date: run this test with {UPDATE}=1");
+}
