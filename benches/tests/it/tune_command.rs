@@ -42,7 +42,7 @@ const TUNE: &str = "tune raft-rs --file s.toml --scenario narrow --goal max-thro
 fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
     let place = place();
     let text = place.says(&format!("{TUNE} --output tuned.toml"));
-    assert!(text.contains("nothing known from earlier"), "{text}");
+    assert!(text.contains("no earlier trials"), "{text}");
     assert!(text.contains("Better, on fresh blocks: max_inflight_messages 1 → "), "{text}");
     assert!(text.contains("written to tuned.toml"), "{text}");
 
@@ -135,7 +135,9 @@ fn what_can_not_be_tuned_is_told_in_one_line() {
         assert!(error.contains(expected), "{arguments}: {error}");
     }
     let gossip = "tune plumtree --file s.toml --scenario narrow --goal max-throughput";
-    assert!(place.refuses(gossip, 2).contains("so no closed loop ends; choose the goal min-p99"));
+    assert!(
+        place.refuses(gossip, 2).contains("so a closed loop might never finish; choose the goal min-p99")
+    );
     std::fs::write(place.path().join("bad.toml"), "[settings.raft]\nlinger_us = 1\n").unwrap();
     let error = place.refuses("run --file s.toml --protocol raft-rs --settings bad.toml", 2);
     assert!(error.contains("bad.toml: no protocol `raft`"), "{error}");

@@ -173,7 +173,8 @@ pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
             },
             (of_a, of_b) => {
                 let counts = format!("A has {} results of this row and B {}", of_a.len(), of_b.len());
-                let reason = format!("{counts}: which to pair is not clear; compare runs that have one each");
+                let reason =
+                    format!("{counts}: it is unclear which results to pair; compare runs that have one each");
                 comparison.refused.push(RefusedRow { name, reason });
             }
         }

@@ -279,7 +279,7 @@ fn what_is_inconclusive_is_told_first_too() {
             "No change in the 1 metric that could be judged.\nInconclusive, so there may be a change: {row}: response_ns_p50"
         )
     );
-    assert!(one.contains("A, stored") && one.contains("both run in turn"), "{one}");
+    assert!(one.contains("A, stored") && one.contains("interleaved runs"), "{one}");
     let none = judged([Verdict::Unknown; 2], None);
     assert_eq!(
         beginning(&none),

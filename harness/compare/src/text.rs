@@ -24,8 +24,8 @@ const CHANGES_LISTED: usize = 20;
 const OPEN_LISTED: usize = 5;
 /// Said once where numbers have no verdict.
 const CAVEAT: &str = "\
-Numbers that are not judged were measured at different times, and also differ by what else ran on the machine.
-They are for orientation.";
+Numbers without a verdict were measured at different times, so they also differ in background load.
+They are only indicative.";
 
 /// A comparison as text.
 pub(crate) struct Shown<'a> {
@@ -162,7 +162,7 @@ impl Shown<'_> {
                     "metric",
                     "A, stored",
                     "B, stored",
-                    "change (95 % interval:\nboth run in turn)",
+                    "change (95 % interval:\ninterleaved runs)",
                     "verdict",
                 ],
                 false => ["metric", "A", "B", "change (95 % interval)", "verdict"],

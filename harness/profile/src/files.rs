@@ -162,7 +162,7 @@ impl ProfileFiles {
         let title = if from == to { to } else { format!("from {from} to {to}") };
         let labels = Labels {
             title: &title,
-            subtitle: "as wide as in the second; red grew, blue shrank",
+            subtitle: "widths from the second profile; red grew, blue shrank",
             unit: match measured {
                 Measured::NsPerCommit => "ns per 1,000 commits",
                 Measured::Share => "ppm of the CPU time",

@@ -210,8 +210,8 @@ fn without_lines(stacks: &[Stack]) -> Option<String> {
     let is_known = |frame: &Frame| Origin::of(frame).is_local;
     let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
     is_seen.then(|| {
-        "this program was built without source lines, so that inlined functions are missing: set \
-         `debug = \"line-tables-only\"` in [profile.release] of its workspace"
+        "this program was built without line tables, so inlined functions are missing: set `debug = \
+         \"line-tables-only\"` in [profile.release] of its workspace"
             .into()
     })
 }

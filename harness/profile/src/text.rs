@@ -39,7 +39,7 @@ fn with_places(attribution: &Attribution, places: Option<&Places>) -> String {
     parts.extend([
         shares("kind of work", &kinds, kinds.len()),
         shares("crate", &attribution.crates, ROWS),
-        shares("function (with what it asks of the standard library)", &attribution.functions, ROWS),
+        shares("function (including its standard library calls)", &attribution.functions, ROWS),
     ]);
     parts.extend(attribution.waits.as_ref().map(waits_text));
     if let Some(runtime) = attribution.runtime {
@@ -65,7 +65,7 @@ fn places_text(places: &Places) -> String {
         return "No sample was in the adapter or in the library that it is for.".into();
     }
     let per_commit = shown.iter().any(|place| place.inclusive.ns_per_commit.is_some());
-    let mut heads = vec!["your code", "with all it calls", "by itself"];
+    let mut heads = vec!["your code", "with callees", "by itself"];
     heads.extend(per_commit.then_some("CPU/commit"));
     let mut table = Table::new(&heads);
     for place in shown.iter().take(ROWS) {
@@ -83,7 +83,7 @@ fn places_text(places: &Places) -> String {
     let mut lines = vec![table.terminal()];
     if let Some(all) = &places.all {
         lines.push(format!(
-            " all of it together {}; the rest is the benchmark and its runtime",
+            " in total {}; the rest is the benchmark and its runtime",
             percent(all.share.value)
         ));
     }
@@ -108,8 +108,7 @@ fn places_text(places: &Places) -> String {
         .collect();
     lines.extend(without_lines.into_iter().map(|krate| {
         format!(
-            " {krate} was built without lines; for those, and for what was inlined, add to the workspace's \
-             Cargo.toml:\n   [profile.release.package.{krate}]\n   debug = \"line-tables-only\""
+            " {krate} was built without line tables; to see source lines and inlined functions, add to the workspace's Cargo.toml:\n   [profile.release.package.{krate}]\n   debug = \"line-tables-only\""
         )
     }));
     lines.join("\n")
@@ -172,10 +171,9 @@ fn waits_text(waits: &Waits) -> String {
         ]);
     }
     let mut text = table.terminal();
-    text += &format!("\n {} from sent to answered", quantity::in_unit(waits.service_ns, "ns"));
+    text += &format!("\n {} from request to response", quantity::in_unit(waits.service_ns, "ns"));
     if let Some(off_cpu_ns) = waits.off_cpu_ns_at_least {
-        text +=
-            &format!(", of which no core worked on it for at least {}", quantity::in_unit(off_cpu_ns, "ns"));
+        text += &format!(", including off-CPU time of at least {}", quantity::in_unit(off_cpu_ns, "ns"));
     }
     text
 }
@@ -195,9 +193,8 @@ pub fn difference_text(difference: &Difference) -> String {
         }
     }
     parts.push(format!(
-        "{} \"?\" marks changes that may be chance. The intervals cover the error of sampling, not \
-         differences\nbetween processes; of these {judged} changes one in twenty is outside its interval \
-         by chance.",
+        "{} \"?\" marks changes that may be chance. The intervals cover sampling error, not differences\n\
+         between processes. By chance, about one in twenty of these {judged} changes lies outside its interval.",
         match difference.measured {
             Measured::NsPerCommit => "CPU time per commit.",
             Measured::Share => "Shares of the CPU time, because a profile does not count commits.",

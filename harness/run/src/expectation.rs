@@ -165,7 +165,7 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
     }
     let kept: Kept = match EXPECTED.read(&path) {
         Ok(kept) => kept,
-        Err(error) => return vec![format!("{error}; `consensus-bench check` writes it anew")],
+        Err(error) => return vec![format!("{error}; `consensus-bench check` rewrites it")],
     };
     let mut lines = Vec::new();
     for result in results {
@@ -182,7 +182,7 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
             (expected.outage_s, measured("crash_leader_unavailability_ns"))
         {
             lines.push(format!(
-                "`check` expected {} to have an outage of {expected:.2} s after its leader's death; measured: {:.2} s, × {:.2}",
+                "`check` expected {} to have an outage of {expected:.2} s after a leader crash; measured: {:.2} s, × {:.2}",
                 result.protocol,
                 outage / 1e9,
                 outage / 1e9 / expected

@@ -108,7 +108,7 @@ fn in_one_line(error: &regex::Error) -> String {
     let text = error.to_string();
     let cause = text.lines().last().unwrap_or_default();
     let cause = cause.strip_prefix("error: ").unwrap_or(cause);
-    format!("the filter is not a regular expression: {cause}; a `\\` before a sign takes it as it is")
+    format!("the filter is not a regular expression: {cause}; escape a special character with `\\`")
 }
 
 /// What else the harness has to know of Criterion's flags.
@@ -265,7 +265,7 @@ mod tests {
         let error = BenchArgs::parse(["--bench", "raft("].map(String::from)).unwrap_err();
         assert_eq!(
             in_one_line(&error),
-            "the filter is not a regular expression: unclosed group; a `\\` before a sign takes it as it is"
+            "the filter is not a regular expression: unclosed group; escape a special character with `\\`"
         );
     }
 

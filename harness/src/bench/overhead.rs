@@ -188,9 +188,9 @@ fn table(rows: &[Row], clients: usize) -> String {
     );
     match rows.iter().map(|row| row.pairs.len()).max() {
         None | Some(0) => shown,
-        Some(pairs) => format!(
-            "{shown}\nRatios with their 95 % interval, of up to {pairs} pairs of blocks that ran next to each other."
-        ),
+        Some(pairs) => {
+            format!("{shown}\nRatios with their 95 % interval, of up to {pairs} pairs of interleaved blocks.")
+        }
     }
 }
 

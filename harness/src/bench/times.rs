@@ -36,7 +36,7 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
         timed.map_or_else(|| NOTHING.into(), shown)
     };
     // Stored times were measured in another hour: they are shown, and nothing is concluded from them.
-    let note = beside.map(|name| format!("; in brackets the times of `{name}`, not judged"));
+    let note = beside.map(|name| format!("; the times of `{name}` are in brackets, without a verdict"));
     let note = note.filter(|_| times.iter().any(|one| one.stored.is_some())).unwrap_or_default();
     if clients.len() == 1 {
         let about = format!("{scenario}: time per commit in a closed loop, {}{note}:", in_words(*first));

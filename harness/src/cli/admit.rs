@@ -40,7 +40,7 @@ pub(super) fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
     plan.check("command line")?;
     if plan.placement.generators.is_some() {
         return Err(Failure::usage(
-            "this command has one generator of load: remove `generators` from the file",
+            "this command uses a single load generator: remove `generators` from the file",
         ));
     }
     let mut admitted = admit(jobs_of(suite, &[plan], Limits::default())?)?.admitted;

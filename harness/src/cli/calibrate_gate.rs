@@ -147,7 +147,7 @@ impl CalibrateGate {
                 found.push(registration);
             } else if !self.protocol.is_empty() {
                 return Err(Failure::usage(format!(
-                    "{name}: updates may miss a replica, so it has no closed loop to measure"
+                    "{name}: gossip does not guarantee delivery, so it has no closed loop to measure"
                 )));
             }
         }

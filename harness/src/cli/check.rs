@@ -61,11 +61,11 @@ impl Check {
         let chosen = suite.select(&self.protocol)?;
         let place = self.place.unwrap_or(Place::Processes);
         if self.format == Format::Text {
-            eprintln!("looking for {} s …", self.seconds);
+            eprintln!("measuring for {} s …", self.seconds);
         }
         let lasts = Duration::from_secs(self.seconds);
         let survey = survey_hosts(suite, place, self.folder.as_deref(), lasts)
-            .map_err(|error| Failure::tool(format!("the hosts can't be looked at: {error}")))?;
+            .map_err(|error| Failure::tool(format!("the hosts can't be measured: {error}")))?;
         let expected: BTreeMap<String, Expected> = chosen
             .all()
             .iter()
@@ -92,7 +92,7 @@ impl Check {
 
     fn tell(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
         let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
-        let mut hosts = Table::new(&["host", "cores", "flush", "p99", "longest", "stood still", "stolen"]);
+        let mut hosts = Table::new(&["host", "cores", "fsync", "p99", "longest", "host stall", "CPU steal"]);
         for (name, host) in &survey.hosts {
             hosts.add_row([
                 name.clone(),
@@ -111,9 +111,9 @@ impl Check {
         }
         let found: Vec<String> = survey.hosts.iter().flat_map(|(name, host)| findings(name, host)).collect();
         if found.is_empty() {
-            say!("\nNothing stands in the way of a cluster.");
+            say!("\nNo problems were found for a cluster on these hosts.");
         } else {
-            say!("\nIn the way of a cluster:");
+            say!("\nProblems for a cluster on these hosts:");
             found.iter().for_each(|finding| say!("  {finding}"));
         }
         if expected.is_empty() {
@@ -136,7 +136,8 @@ impl Check {
         }
         say!("\n{}", table.terminal());
         say!(
-            "Rates to within a factor of {RATE_WITHIN}, outages to within {:.0} %; the next run says how far off they were.",
+            "Rates are accurate within a factor of {RATE_WITHIN}, and outages within {:.0} %. The next run reports \
+             the actual error.",
             100.0 * OUTAGE_WITHIN
         );
     }
@@ -153,7 +154,7 @@ fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
         let outage = if outage == 0 { "no time".into() } else { quantity::in_unit(outage as f64, "ns") };
         table.add_row([name.to_string(), outage]);
     }
-    say!("\nWhen the leader's disk stands still for {length}, the longest flush here:\n{}", table.terminal());
+    say!("\nDuring a leader disk stall of {length}, the longest fsync measured here:\n{}", table.terminal());
 }
 
 /// What is wrong with a host, with its remedy.
@@ -162,20 +163,16 @@ fn findings(name: &str, host: &HostSurvey) -> Vec<String> {
     let mut found = Vec::new();
     if host.flush.p99_ns > FLUSH.as_nanos() as u64 {
         found.push(format!(
-            "{name}: one flush in 100 takes more than {}; below 10 ms is advised: use an SSD, and nothing beside it",
+            "{name}: the p99 of fsync is {}, and should be below 10 ms: use a dedicated SSD",
             time(host.flush.p99_ns)
         ));
     }
     if let Some(stolen) = host.stolen.filter(|&stolen| stolen > STOLEN) {
-        found.push(format!(
-            "{name}: its hypervisor gave {} of the time to others: take cores of its own",
-            quantity::share(stolen)
-        ));
+        found.push(format!("{name}: CPU steal time is {}: use dedicated cores", quantity::share(stolen)));
     }
     if host.late.most_ns > LATE.as_nanos() as u64 {
         found.push(format!(
-            "{name}: it stood still for {}: leaders may lose their place; look for other load and for memory that is \
-             swapped",
+            "{name}: the host stalled for {}, which can trigger elections: check for other load and for swapping",
             time(host.late.most_ns)
         ));
     }
@@ -208,7 +205,7 @@ mod tests {
         (bad.flush.p99_ns, bad.late.most_ns) = (25_000_000, 300_000_000);
         (bad.stolen, bad.open_files) = (Some(0.1), Some(1_024));
         let found = findings("a", &bad);
-        let signs = ["SSD", "10 % of the time", "stood still for 300 ms", "ulimit -n"];
+        let signs = ["SSD", "steal time is 10 %", "stalled for 300 ms", "ulimit -n"];
         assert_eq!(found.len(), signs.len());
         assert!(found.iter().zip(signs).all(|(line, sign)| line.contains(sign)), "{found:#?}");
     }

@@ -117,7 +117,7 @@ impl ModelCommand {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         if let (Some((name, _)), true) = (self.set.first(), self.predict.is_empty()) {
-            return Err(Failure::usage(format!("--set {name}: give --predict too, to say for which load")));
+            return Err(Failure::usage(format!("--set {name}: give --predict too, to name the load")));
         }
         let store = store();
         let mut runs: Vec<RunResults> = Vec::new();

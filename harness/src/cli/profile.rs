@@ -194,7 +194,7 @@ impl MakeProfile {
         }
         if pair.protocol.descriptor().order == Order::Set {
             return Err(Failure::usage(format!(
-                "{} has no closed loop, because its updates may miss a replica: give a `--rate`",
+                "{} has no closed loop, because gossip does not guarantee delivery: give a `--rate`",
                 pair.name
             )));
         }

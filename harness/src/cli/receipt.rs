@@ -30,7 +30,7 @@ impl WriteReceipt {
         let (recorded, folder) = store.locate(&self.run).map_err(Failure::no_run)?;
         let [run] = &recorded.runs[..] else {
             return Err(Failure::usage(format!(
-                "`{}` is a baseline, and a receipt is of one run: name that",
+                "`{}` is a baseline, and a receipt covers one run: name a run instead",
                 self.run
             )));
         };
@@ -52,7 +52,7 @@ impl WriteReceipt {
         }
         if receipt.lock_file.is_none() {
             eprintln!(
-                "the run is not of a commit of this repository as it was committed, so others can't build the same program"
+                "the run was not built from a clean commit of this repository, so others can't build the same program"
             );
         }
         let path = self

@@ -52,7 +52,7 @@ impl Record {
         }
         let started = Instant::now();
         let ready = |address| {
-            let until = if lasts.is_some() { "" } else { "; Ctrl-C ends it" };
+            let until = if lasts.is_some() { "" } else { "; press Ctrl-C to stop" };
             eprintln!("listening: point clients of {} to {address}{until}", self.server);
         };
         let is_over = || interrupt::requested() || lasts.is_some_and(|lasts| started.elapsed() >= lasts);
@@ -61,7 +61,7 @@ impl Record {
             .map_err(|error| refused(format!("{}: {error}", self.server)))?;
         if all.requests() == 0 {
             return Err(refused(format!(
-                "no request was understood on {} connections{}; those with TLS can't be",
+                "no request was understood on {} connections{}; TLS connections can't be recorded",
                 all.connections,
                 left_out(&unknown)
             )));
@@ -69,7 +69,7 @@ impl Record {
         let again = self.command(&all);
         let summary = summary(&all) + &left_out(&unknown);
         write_atomically(&self.output, scenario_of(&all, &summary, &again).as_bytes())?;
-        say!("{}: {summary}\nthe same again: {again}", self.output.display());
+        say!("{}: {summary}\nto replay it: {again}", self.output.display());
         Ok(EXIT_OK)
     }
 
@@ -145,9 +145,8 @@ fn scenario_of(all: &Overheard, summary: &str, again: &str) -> String {
     let seconds = active(all);
     let length = seconds.len().div_ceil(MOST_PHASES).max(1);
     let mut text = format!(
-        "# {}.\n# The same again: {again}\n# Faster or slower, as in: --speed 2\n\n\
-         [[scenario]]\nname = \"recorded\"\nabout = \"the load of real clients\"\npayload_bytes = {}\n\
-         storage = \"wal\"\nnetwork = {{ kind = \"tcp\" }}\n",
+        "# {}.\n# To replay it: {again}\n# Faster or slower, as in: --speed 2\n\n[[scenario]]\nname = \"recorded\"\n\
+         about = \"the load of real clients\"\npayload_bytes = {}\nstorage = \"wal\"\nnetwork = {{ kind = \"tcp\" }}\n",
         summary,
         median_size(all)
     );

@@ -107,7 +107,7 @@ impl Run {
         }
         if let Some(port) = self.live {
             let address = live::serve(port).map_err(|error| {
-                Failure::usage(format!("`--live {port}`: {error}; port 0 takes a free one"))
+                Failure::usage(format!("`--live {port}`: {error}; port 0 picks a free port"))
             })?;
             if !self.quiet {
                 eprintln!("live: http://{address}/metrics");

@@ -48,7 +48,7 @@ impl Session {
                 self.worst = self.worst.max(EXIT_USAGE);
                 return false;
             }
-            eprintln!("{name}: its numbers will stand beside the baseline's without a verdict: {why}");
+            eprintln!("{name}: its numbers will be shown beside the baseline's without a verdict: {why}");
         }
         true
     }

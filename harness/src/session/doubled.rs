@@ -42,7 +42,7 @@ impl Session {
         if self.knobs.is_empty() {
             return;
         }
-        say!("\nWith each knob of the benchmark doubled ({FOLLOWS_MARK} marks a number that followed):");
+        say!("\nWith each benchmark parameter doubled ({FOLLOWS_MARK} marks a result that changed with it):");
         for result in &self.results.results {
             let mut lines =
                 Vec::from_iter(self.knobs.iter().filter_map(|&knob| self.followers(result, knob)));

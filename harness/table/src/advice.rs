@@ -37,7 +37,7 @@ pub fn text(advice: &Advice) -> String {
     }
     let rules = rules_of(advice);
     if !rules.is_empty() {
-        let hint = with_own_command("`cargo consensus-bench explain RULE` says more");
+        let hint = with_own_command("`cargo consensus-bench explain RULE` explains a rule");
         let _ = writeln!(text, "{hint}, of: {}", rules.join(", "));
     }
     text.trim_end().into()
@@ -85,7 +85,7 @@ fn defects(advice: &Advice) -> impl Iterator<Item = String> {
 fn nothing(advice: &Advice) -> String {
     let why = match (advice.withheld.is_empty(), advice.symptoms.is_empty()) {
         (false, _) => "some results are unreliable, and in the others no rule found a worthwhile change",
-        (true, false) => "no rule has a fix for what was observed",
+        (true, false) => "there is no known fix for what was observed",
         (true, true) => "no rule found anything that a change would fix",
     };
     format!("nothing to recommend: {why}")
@@ -139,7 +139,7 @@ fn status(status: &Status) -> String {
         Status::Rescued { rounds, .. } => {
             format!("verified: commits in all of {rounds} rounds, and in none before")
         }
-        Status::Refused { reason } => format!("tested, and refused: {reason}"),
+        Status::Refused { reason } => format!("tested and rejected: {reason}"),
         Status::Inconclusive { effect: found, .. } => {
             format!("tested, inconclusive: {}", effect(found))
         }

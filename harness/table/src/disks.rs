@@ -12,17 +12,18 @@ const HEADS: [&str; 7] = [
     "protocol",
     "unavailable",
     "another\nleads",
-    "it answers\nreads",
+    "serves\nreads",
     "the replica",
-    "flushes held\nor failed",
+    "fsyncs held\nor failed",
 ];
 
-const LEGEND: &str = "Medians over the cycles, from the fault on. Another leads: until replicas named another leader; never: none did\n\
-                      before the fault ended; rotates: proposers take turns anyway, so none is replaced. It answers reads: of what it\n\
-                      holds itself, at the end of the fault. The replica: goes on when its disk works again; stops by itself; stays\n\
-                      dead: runs, but its copy stands still until it is restarted; ignores errors: keeps writing while every flush\n\
-                      fails; runs on after error: neither stops nor needs a restart, though a failed flush may have dropped data;\n\
-                      commands missing: acknowledged, and not on every replica in the end. Control: the same without a fault.";
+const LEGEND: &str = "Medians over the cycles, timed from the start of the fault. Another leads: time until a new leader was elected;\n\
+                      never: none was before the fault ended; rotates: the proposer rotates anyway, so none is replaced. Serves reads:\n\
+                      whether the replica still served local reads at the end of the fault. The replica: goes on: it resumes when its\n\
+                      disk recovers; stops: it shuts itself down; stays dead: it runs, but applies nothing until it is restarted;\n\
+                      ignores errors: it keeps writing while every fsync fails; runs on after error: it neither stops nor needs a\n\
+                      restart, although an fsync error may have dropped data; commands missing: acknowledged commands did not reach\n\
+                      every replica. Control: the same run without a fault.";
 
 pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",

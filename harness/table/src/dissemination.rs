@@ -33,11 +33,10 @@ pub fn dissemination_table(rows: &[&ScenarioResult]) -> String {
     if table.is_empty() {
         return String::new();
     }
-    let legend = "How updates spread: time until a share of the replicas has an update (medians, over \
-                  updates that reached\nall in time). Complete: share of the updates that did, rounded \
-                  down. A delivery is one on another replica than\nthe client's. Then a fifth of the \
-                  replicas crash and restart. Detected: when all others considered them\nfailed, and the \
-                  rate of false suspicions; back: from the restart until an update had reached all.";
+    let legend = "How updates spread: the median time until an update reaches a share of the replicas, over the updates that\n\
+                  reached all replicas in time. Complete: the share of such updates, rounded down. Deliveries exclude the client's\n\
+                  own replica. A fifth of the replicas then crash and restart. Detected: the time until all others considered them\n\
+                  failed, and the rate of false suspicions. Back: the time from the restart until an update reached all replicas.";
     format!("{}\n{legend}", table.terminal())
 }
 

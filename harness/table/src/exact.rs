@@ -31,10 +31,10 @@ const CRYPTOGRAPHY: [Column; 3] = [
 ];
 
 const LEGEND: &str = "\
-Virtual time, all costs zero: the same numbers on every machine. Messages and bytes are those between
-replicas, with 4 bytes of frame header each, without heartbeats, state transfer and the hops of clients.
+Virtual time, all costs zero: the same numbers on every machine. Messages and bytes count traffic between
+replicas, with a 4-byte header per message. They exclude heartbeats, state transfer and client traffic.
 Rounds: median number of one-way delays from when the leader receives a command until it has applied it, where
-all links are equal, without the client's hops. Leader's and client's latency are times.";
+all links are equal, without the client's hops. Floor: the theoretical minimum for this kind of protocol.";
 
 /// All combinations of rows that have some; nothing when none has.
 pub fn exact_table(rows: &[&ScenarioResult]) -> String {
@@ -47,11 +47,11 @@ pub fn exact_table(rows: &[&ScenarioResult]) -> String {
     }
     let mut legend = LEGEND.to_string();
     if cells().any(|(_, cell)| cell.metric("allocations_per_commit").is_some()) {
-        legend += "\nAllocations: by the replicas and the simulator, without the clients.";
+        legend += "\nAllocations include the replicas and the simulator, but not the clients.";
     }
     if cells().any(|(_, cell)| cell.metric("recovery_ns").is_some()) {
-        legend += "\nRecovery: from the leader's crash to the next commit. Without a\nleader, the replica \
-                   that received the command counts as one.";
+        legend += "\nRecovery: time from a leader crash to the next commit. In a leaderless protocol, the replica that\n\
+                   received the command counts as the leader.";
     }
     let mut parts = vec![shown(cells(), &COSTS) + "\n" + &legend];
     let signs = |(_, cell): &(_, &ExactCell)| {
@@ -100,9 +100,8 @@ fn growth_table(rows: Vec<Vec<String>>) -> String {
     let heads = ["protocol", "topology", "clients", "cost", "grows as", "r²", "floor grows as"];
     let mut table = Table::new(&heads);
     table.add_rows(rows);
-    let legend = "A power law of n through all sizes, by least squares on logarithms. 2(n - 1) messages are \
-                  not a power of n,\nso over few replicas their exponent is above 1: compare with the \
-                  floor's.";
+    let legend = "Each exponent is a least-squares fit of a power law in n, on a log-log scale. 2(n - 1) is not a power of n,\n\
+                  so its exponent is above 1 for small clusters: compare each exponent with the exponent of the floor.";
     format!("{}\n{legend}", table.terminal())
 }
 

@@ -41,8 +41,9 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
     let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
     let lost: Vec<String> = rows.iter().filter(measured).map(|result| verdict(result)).collect();
     let legend = format!(
-        "Medians of up to {cycles} cycles, from the fault on (of a majority: from its end on). (1/3): cycles in \
-         which it was reached.\nNew leader: until replicas named another one. Without a leader, replica 0 counts as one."
+        "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
+         (1/3): reached in 1 of 3 cycles. New leader: time until another leader was elected. In a leaderless protocol,\n\
+         replica 0 counts as the leader."
     );
     let mut parts = vec![table.terminal(), legend];
     parts.extend(notes);
@@ -91,7 +92,9 @@ pub(super) fn note(result: &ScenarioResult, fault: &FaultResult) -> Option<Strin
     let acknowledged: u64 = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).sum();
     let became = match acknowledged {
         0 => "it stopped, and acknowledged nothing until the fault ended",
-        _ if result.safety.violations.is_empty() => "it went on: what it promises needs no majority",
+        _ if result.safety.violations.is_empty() => {
+            "it kept committing, because its guarantee needs no majority"
+        }
         _ => "SAFETY: acknowledged commands with too many replicas faulty",
     };
     Some(format!("! {about}: more than is tolerated: {became}"))

@@ -26,7 +26,7 @@ const PART_HEADS: [&str; 8] = [
     "application",
     "answer",
     "sum =\nservice",
-    "of the wait:\nfsync",
+    "fsync part\nof the wait",
 ];
 
 /// Percentiles and parts of the rows that have them; nothing when none has.
@@ -47,7 +47,7 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
     }
     let samples = rows[0].metric("response_ns_mean").map_or(0, |metric| metric.n);
     let with_stalls = match rows.iter().any(|result| result.left_out_share().is_some()) {
-        true => ", with those during stalls of the machine",
+        true => ", including requests during machine stalls",
         false => "",
     };
     format!(

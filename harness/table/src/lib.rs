@@ -179,8 +179,7 @@ fn heading(scenario: &Scenario) -> String {
             quantity::count(plan.rate_per_s)
         ),
         Measure::VirtualFaultTolerance(plan) => format!(
-            "{replicas} replicas on {}, {payload}-byte payloads, {} clients that send {}/s together at equal \
-             distances",
+            "{replicas} replicas on {}, {payload}-byte payloads, {} clients that send {}/s in total at even intervals",
             printable(&plan.topology),
             plan.clients,
             quantity::count(plan.rate_per_s)

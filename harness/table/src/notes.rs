@@ -38,7 +38,7 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
         if let Some(fsync) = &result.fsync {
             let time = |nanos: u64| quantity::in_unit(nanos as f64, "ns");
             note(format!(
-                "{name}: one append with fdatasync takes {} here, 1 % more than {}",
+                "{name}: one append with fdatasync takes {} here, with a p99 of {}",
                 time(fsync.p50_ns),
                 time(fsync.p99_ns)
             ));
@@ -97,8 +97,7 @@ pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
 /// What a CPU quota did to a run that used it up in this share of its periods.
 pub fn held_back(share: f64) -> String {
     format!(
-        "the CPU quota was used up in {} of its periods; response times include the waits, and stalls of the \
-         machine",
+        "the CPU quota was used up in {} of its periods; response times include throttling and machine stalls",
         quantity::share(share)
     )
 }

@@ -23,7 +23,7 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
         };
         lines.extend(number.reason.map(|reason| format!("{sign} {reason}")));
         if !number.follows.is_empty() {
-            lines.push(format!("{FOLLOWS_MARK} it changed when a knob of the benchmark was doubled"));
+            lines.push(format!("{FOLLOWS_MARK} it changed when a benchmark parameter was doubled"));
         }
     }
     bounds.sort_unstable_by(|a, b| b.cmp(a));
@@ -42,8 +42,9 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
     }
     if rows.iter().any(|row| row.protocol == NO_OP) {
-        notes
-            .push(format!("{NO_OP} does nothing: its times are the instrument's, and are part of every row"));
+        notes.push(format!(
+            "{NO_OP} does nothing: its times are the benchmark's overhead, which every row includes"
+        ));
     }
     let spun = rows.iter().filter_map(|row| row.metric("spin_cpu_ns_per_request")).map(|spun| spun.value);
     if let Some(most) = spun.max_by(f64::total_cmp) {

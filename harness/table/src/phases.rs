@@ -78,7 +78,7 @@ fn findings(result: &ScenarioResult) -> String {
             quantity::in_unit(time.value, "ns"),
             quantity::in_unit(time.upper.unwrap_or(time.value), "ns")
         ),
-        None if recovers => "; p99 not back within 10 % of steady while it was watched".into(),
+        None if recovers => "; p99 not back within 10 % of steady by the end of the run".into(),
         None => String::new(),
     };
     format!(

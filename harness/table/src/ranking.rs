@@ -12,7 +12,7 @@ use super::quantity::{self, NOTHING};
 const PLACES_ON_ONE_LINE: usize = 3;
 
 const LEGEND: &str = "\
-×: ratio to the first row [what the intervals or ranges of both allow]. = same place: the order is not certain.
+×: ratio to the first row [bounds from both intervals or ranges]. = tied: the order is not certain.
 Judged by blocks (ratio of the same requests, with its 95 % interval), by the rows' intervals or ranges, or by values.";
 
 /// The rankings as tables, one for each scenario, network and storage, in the order in which these

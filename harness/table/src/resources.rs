@@ -33,7 +33,7 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     if rows.iter().any(|result| no_numbers(result).is_none()) {
         note("Means of the measured phase; - is not measured.");
         note(
-            "Cores are CPU time over time: of this process, of the one thread that runs all replicas, of the",
+            "Cores are CPU time per wall time, for this process, the thread that runs all replicas, and the",
         );
         note(
             "load generator. Network is what replicas sent each other; CPU and allocations exclude the load",
@@ -109,7 +109,7 @@ fn notes(result: &ScenarioResult) -> Vec<String> {
     };
     notes.extend(resources.bottlenecks.iter().map(line));
     if resources.memory_growth_of == Some(MemoryLevel::Rss) {
-        notes.push(format!("{name}: memory growth is that of resident memory; the heap is not counted"));
+        notes.push(format!("{name}: memory growth refers to resident memory; the heap is not counted"));
     }
     notes
 }

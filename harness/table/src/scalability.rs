@@ -10,7 +10,7 @@ use super::{Table, no_numbers};
 const FIT_HEADS: [&str; 7] = ["replicas", "λ", "σ", "κ", "peak clients", "peak commits/s", "r²"];
 
 const LEGEND: &str = "\
-Below a throughput its 95 % interval, and its efficiency: throughput per client over that of the fewest clients.
+Below each throughput are its 95 % interval and its efficiency: throughput per client, relative to the fewest clients.
 λ: commits/s of one client; σ: contention; κ: coherency (Universal Scalability Law, intervals of 95 % over the rounds).";
 
 /// The grids and fits of rows that have some, protocol by protocol; nothing when none has.

@@ -13,9 +13,9 @@ use super::sheet::{Line, Sheet, by_fault, violation};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",
-    legend: "Medians over the cycles. Done after: until one of the new members leads and has applied the change. Outage: the\n\
-             longest time without a commit. Messages: of the change alone, without load. Floor: of Raft without catching up.\n\
-             Failed: requests that were refused or timed out from the change on, in all cycles.",
+    legend: "Medians over the cycles. Done after: time until a leader in the new configuration has applied the change.\n\
+             Outage: the longest time without a commit. Messages: sent for the change alone, without load. Floor: Raft's\n\
+             minimum, without catch-up. Failed: requests refused or timed out after the change began, summed over all cycles.",
     heads: &[
         "change",
         "protocol",
@@ -36,16 +36,16 @@ const MEMBERS: Sheet = Sheet {
 
 const JOINING: Sheet = Sheet {
     title: "When a replica needs the whole state",
-    legend: "Medians over the cycles. Done after: from the replica's start until it votes and has caught up. Floor: the time\n\
-             of the state on the fastest link. Outage: the longest time without a commit. Failed: requests that were refused\n\
-             or timed out meanwhile, in all cycles.",
+    legend: "Medians over the cycles. Done after: time from the replica's start until it votes and has caught up. Floor: the\n\
+             time to transfer the state over the fastest link. Outage: the longest time without a commit. Failed: requests\n\
+             refused or timed out meanwhile, summed over all cycles.",
     ..MEMBERS
 };
 
 const GROUPS: Sheet = Sheet {
     title: "Many groups in one process",
-    legend: "Of each idle group: the heap that it reserves, the memory that is resident for it, and its CPU time per second.\n\
-             Busy: commands of the one group that works. Idle: single commands to others meanwhile.",
+    legend: "Reserved heap, resident memory and CPU time per second are given per idle group.\n\
+             Busy: commands sent to the one group under load. Idle: single commands sent to the other groups meanwhile.",
     heads: &[
         "groups", "protocol", "heap", "resident", "CPU time", "busy p50", "busy p99", "idle p50", "idle p99",
         "not run",

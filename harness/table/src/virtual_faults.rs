@@ -51,12 +51,12 @@ pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
 
 fn legend(seeds: usize, timeout_ms: f64) -> String {
     format!(
-        "Virtual time, all costs zero: the same numbers on every machine. Every fault once under each of {seeds} seeds; times\n\
-         are the median over seeds, from the fault on (!: first commit from its end on). Outage: the longest time without a\n\
-         commit. First commit: of a request that was due after the fault. In time: seeds in which commits were back at 95 %\n\
-         of the rate before the fault ended. Caught up: from the fault's end until every replica had applied what any of them\n\
-         had then, to 0.1 ms. Commits: of requests due and answered during the fault, all seeds together; failed: not\n\
-         answered within {timeout_ms} ms."
+        "Virtual time, all costs zero: the same numbers on every machine. Each fault is injected once under each of\n\
+         {seeds} seeds. Times are medians over the seeds, from the start of the fault (!: first commit from its end).\n\
+         Outage: the longest time without a commit. First commit: the first answer to a request due after the fault began.\n\
+         In time: seeds in which throughput was back at 95 % before the fault ended. Caught up: time from the end of the\n\
+         fault until every replica had applied all commands applied by then, to 0.1 ms. Commits: requests that were due\n\
+         and answered during the fault, summed over all seeds. Failed: requests not answered within {timeout_ms} ms."
     )
 }
 

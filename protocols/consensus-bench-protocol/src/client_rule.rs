@@ -47,7 +47,7 @@ pub struct Seal(Arc<dyn Fn(&Command) -> Bytes + Send + Sync>);
 impl Seal {
     /// How clients authenticate their commands, where replicas use authentication codes among themselves.
     pub const CLIENT_SIGNATURES: Tunable = Tunable::flag("client_signatures_flag", false)
-        .about("1: clients sign their commands; 0: they put a code for each replica on them")
+        .about("1: clients sign their commands; 0: they attach a MAC for each replica")
         .trades("whether clients can deny what they sent");
     /// The same setting where replicas sign: then clients do so too by default.
     pub const CLIENTS_SIGN_TOO: Tunable = Tunable { default: 1.0, ..Seal::CLIENT_SIGNATURES };

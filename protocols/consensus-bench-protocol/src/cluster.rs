@@ -244,7 +244,7 @@ impl FaultError {
 
     /// A restart without a log.
     pub fn forgotten(fault: Fault) -> Self {
-        let why = "memory storage forgets what a replica promised; use wal storage".to_string();
+        let why = "memory storage loses a replica's durable state; use wal storage".to_string();
         FaultError::Unsupported { fault, why }
     }
 }
@@ -366,7 +366,7 @@ pub trait Cluster: Send + Sync {
     /// Gives the disk of a replica a fault, and returns once it took hold. What came of it is
     /// [`disk_seen`](Cluster::disk_seen).
     async fn break_disk(&self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
-        Err(DiskFaultError::new(fault, id, "its adapter gives disks no faults"))
+        Err(DiskFaultError::new(fault, id, "its adapter does not support disk faults"))
     }
 
     /// What the latest fault of a replica's disk did since it was given.

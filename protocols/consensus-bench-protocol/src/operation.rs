@@ -36,18 +36,18 @@ impl Operation {
         .trades("the load itself");
     /// Share of reads; half is YCSB's workload A. Without any write there would be nothing to read.
     pub const READ_PERCENT: Tunable = Tunable::linear("read_percent", (0.0, 99.0), 50.0)
-        .about("share of the commands that read; the others write")
+        .about("share of requests that are reads; the others are writes")
         .trades("the load itself");
     /// The same for a protocol whose commands are entries of a log. Its replicas then also keep registers, which commands
     /// read and write; without reads, commands are just entries.
     pub const READ_PERCENT_OF_LOG: Tunable = Tunable::linear("read_percent", (0.0, 100.0), 0.0)
-        .about("share of the commands that read a register; the others write one. 0: commands are entries of the log")
+        .about("share of requests that read a register; the others write one. 0: commands are entries of the log")
         .trades("the load itself");
     /// For protocols that can answer reads without a place in the log, but need not ([`Replica::read`]).
     ///
     /// [`Replica::read`]: crate::Replica::read
     pub const LOG_READS: Tunable = Tunable::flag("log_reads_flag", false)
-        .about("1: reads take a place in the log, as writes do; 0: the leader asks a majority whether it still leads")
+        .about("1: reads go through the log, as writes do; 0: the leader confirms its leadership with a majority (read index)")
         .trades("the load itself");
     /// For protocols whose leader may answer reads alone.
     pub const LEASE_READS: Tunable = Tunable::flag("lease_reads_flag", false)
@@ -56,10 +56,7 @@ impl Operation {
 
     /// How uneven the registers are used; YCSB's usual value is 0.99.
     pub const SKEW: Tunable = Tunable::linear("keys_skew", (0.0, 3.0), 0.0)
-        .about(
-            "0: all registers are used alike; 0.99: some far more often than others, by Zipf's law with \
-             this exponent",
-        )
+        .about("0: keys are uniform; 0.99: keys follow a Zipf distribution with this exponent")
         .trades("the load itself");
 
     /// What every command of an ordered log does.

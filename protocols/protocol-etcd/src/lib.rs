@@ -82,8 +82,8 @@ impl Service for Etcd {
 
     fn stays(&self) -> Option<&'static str> {
         Some(
-            "the history of its keys, which takes room until the owner compacts it (`etcdctl compact`) and defragments \
-             the members (`etcdctl defrag`)",
+            "the history of its keys, which uses space until the owner compacts it (`etcdctl compact`) and \
+             defragments the members (`etcdctl defrag`)",
         )
     }
 

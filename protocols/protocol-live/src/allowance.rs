@@ -53,8 +53,8 @@ impl Allowance {
             Some((left, used, all)) if left / PART < limit => (
                 left / PART,
                 format!(
-                    "a quarter of what was free ({} of {} were used), so that others can go on writing; give it more room, \
-                     or send less",
+                    "a quarter of what was free ({} of {} were used), so that others can go on writing; give it more \
+                     space, or send less",
                     in_mb(used),
                     in_mb(all)
                 ),

@@ -93,7 +93,7 @@ impl LiveCluster {
     fn hands_off(&self) -> Option<&'static str> {
         match self.owner {
             Owner::This => None,
-            Owner::Others => Some("others run this cluster, so nothing is broken in it"),
+            Owner::Others => Some("this cluster is managed externally, so no faults are injected"),
             Owner::Inviter => Some("another process launched the cluster, and gives its faults"),
         }
     }

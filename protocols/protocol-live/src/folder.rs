@@ -70,7 +70,7 @@ pub(crate) fn check_room(folder: &Path, bytes: u64) -> io::Result<()> {
     let remedy = if folder.starts_with(IN_MEMORY) {
         "a container gets more with `--shm-size`, and `--storage wal` keeps data on disk"
     } else {
-        "make room there, or set CONSENSUS_BENCH_HOME to a folder on a larger disk"
+        "free some space there, or set CONSENSUS_BENCH_HOME to a folder on a larger disk"
     };
     let (folder, free, bytes) = (folder.display(), in_mb(free), in_mb(bytes));
     Err(io::Error::other(format!(

@@ -94,8 +94,8 @@ impl LiveCluster {
             let silent = self.ids().find(|&id| self.members.known(id).status.is_none());
             let waits_for = match silent {
                 Some(id) => match self.last_words(id) {
-                    Some(words) => format!("node {id} does not answer; its log says: {words}"),
-                    None => format!("node {id} does not say how it is"),
+                    Some(words) => format!("node {id} does not answer; its log ends with: {words}"),
+                    None => format!("node {id} does not report its status"),
                 },
                 None if self.owner == Owner::Inviter => return Ok(()),
                 None => match tokio::time::timeout_at(deadline.into(), self.prepare()).await {

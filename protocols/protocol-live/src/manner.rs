@@ -6,14 +6,10 @@ use protocol_core::{CommandId, Constraint, Role, Scale, Settings, Situation, Tun
 const LOCKS: u64 = 16;
 
 const WATCHED: Tunable = share("watched_percent", "percentage of writes that wait for a watch notification");
-const LEASED: Tunable = share(
-    "leased_percent",
-    "of 100 commands, so many are written by a client that registers for it, with a lease that would end with it",
-);
-const LOCKED: Tunable = share(
-    "locked_percent",
-    "of 100 commands, so many are written under one of 16 locks, each held on a lease",
-);
+const LEASED: Tunable =
+    share("leased_percent", "percentage of writes that are attached to a lease of their client");
+const LOCKED: Tunable =
+    share("locked_percent", "percentage of writes made under one of 16 locks, each held with a lease");
 
 /// What decides how commands are written.
 pub(crate) const MANNERS: [Tunable; 3] = [WATCHED, LEASED, LOCKED];

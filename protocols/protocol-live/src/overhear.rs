@@ -74,7 +74,7 @@ pub(crate) fn overhear(
     is_over: impl Fn() -> bool,
 ) -> io::Result<(Overheard, Unknown)> {
     if service.listener().is_none() {
-        let why = format!("what clients of {} say is not understood here", service.product().name);
+        let why = format!("the client protocol of {} can't be recorded", service.product().name);
         return Err(io::Error::new(io::ErrorKind::Unsupported, why));
     }
     // Later it would be each client's error.

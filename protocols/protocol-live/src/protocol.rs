@@ -54,7 +54,7 @@ impl Server {
         let program = find_program(&product, chosen).map_err(|missing| missing.to_string())?;
         let Some(version) = version(service.version(&program)) else {
             let shown = program.display();
-            return Err(format!("{} is left out: {shown} does not say which version it is", product.name));
+            return Err(format!("{} is left out: {shown} does not report its version", product.name));
         };
         let implementation = kept(format!("{} {version}", product.name));
         let installed = Installed { service: service.clone(), program, implementation };
@@ -171,7 +171,7 @@ impl Server {
     pub fn serve(&self) -> io::Result<()> {
         match &self.origin {
             Origin::Program(installed) => serve_servers(installed.clone()),
-            _ => Err(io::Error::other("others run this cluster")),
+            _ => Err(io::Error::other("this cluster is managed externally")),
         }
     }
 

@@ -170,7 +170,9 @@ fn launch(plan: &Plan, installed: &Installed) -> io::Result<(Started, Vec<Node>)
     if let Links::Nothing(why) = &links
         && !spec.network.link.is_perfect()
     {
-        return Err(io::Error::other(format!("its links can't be as the scenario says: {why}")));
+        return Err(io::Error::other(format!(
+            "its links can't be configured as the scenario requires: {why}"
+        )));
     }
     for (index, host) in fleet.all() {
         let is_here = |id: ReplicaId| place(id).0 == index;

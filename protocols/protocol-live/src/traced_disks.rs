@@ -152,9 +152,11 @@ fn has(line: &[u8], what: &[u8]) -> bool {
 /// Why the disks of servers can't have a fault; none where they can.
 pub fn out_of_reach(fault: DiskFault) -> Option<&'static str> {
     match fault {
-        DiskFault::Full => Some("a full disk fails writes, and of a server only flushes can be reached"),
+        DiskFault::Full => {
+            Some("a full disk fails writes, but only a server's fsync calls can be intercepted")
+        }
         DiskFault::PowerFailure => {
-            Some("what a server wrote without a flush is in the system's memory, out of reach")
+            Some("a server's unsynced writes are in the page cache, where they can't be dropped")
         }
         _ => None,
     }
@@ -185,7 +187,8 @@ fn wait_for_attachment(
         if count(" attached") > 0 && count(" attached") + count("attach: ") >= processes {
             return Ok(());
         }
-        let failed = |why: &str| Err(io::Error::other(format!("its flushes can't be reached: {why}")));
+        let failed =
+            |why: &str| Err(io::Error::other(format!("its fsync calls can't be intercepted: {why}")));
         if tracers.ended(name(id)).is_some() {
             let why = last_words(errors);
             let remedy = if why.contains("not permitted") {
@@ -330,12 +333,12 @@ mod tests {
     fn what_can_not_be_done_is_said_and_leaves_nothing_attached() {
         let Some(mut writer) = Writer::start() else { return };
         assert!(
-            writer.give(DiskFault::Full).unwrap_err().to_string().contains("only flushes can be reached")
+            writer.give(DiskFault::Full).unwrap_err().to_string().contains("fsync calls can be intercepted")
         );
         assert!(writer.give(DiskFault::PowerFailure).is_err());
         // One that has ended before the tracer comes.
         let gone = writer.disks.give((ReplicaId(0), DiskFault::Stall), 0x3FFF_FFFF, writer.folder.path());
-        assert!(gone.unwrap_err().to_string().contains("its flushes can't be reached"));
+        assert!(gone.unwrap_err().to_string().contains("its fsync calls can't be intercepted"));
         writer.wait_for("done", 5);
     }
 }

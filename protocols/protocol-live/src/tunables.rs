@@ -8,7 +8,7 @@ pub const CONNECTIONS: Tunable = Tunable::logarithmic("connections", (1.0, 1_000
     .trades("the load itself");
 /// Whether faults can reach the links.
 pub const PROXY: Tunable = Tunable::flag("proxy_flag", true)
-    .about("1: nodes talk through a proxy, which cuts and slows links; 0: directly")
+    .about("1: nodes talk through a proxy, which can partition and delay links; 0: directly")
     .trades("faults of links, which need the proxy");
 /// Whether flushes to storage are counted.
 pub const COUNT_FLUSHES: Tunable = Tunable::flag("count_flushes_flag", false)
@@ -33,10 +33,9 @@ pub(crate) const LIMIT: Tunable = Tunable::logarithmic("limit_per_s", (1.0, 10_0
 /// How much it may have to keep.
 pub(crate) const LIMIT_MB: Tunable = Tunable::logarithmic("limit_mb", (1.0, 1e6), 256.0)
     .about(
-        "megabytes that a run may write to a running cluster, at most; never more than a quarter of the room \
-         that it has",
+        "megabytes that a run may write to a running cluster, at most; never more than a quarter of its free space",
     )
-    .trades("the room that the cluster has left for others");
+    .trades("free space that the cluster has left for other clients");
 
 /// What was set, under the names that the server has for it. What was not keeps the server's own default, which may differ
 /// between its versions.

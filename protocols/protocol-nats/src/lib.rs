@@ -29,7 +29,7 @@ const MOST_COPIES: usize = 5;
 
 const SYNC_INTERVAL: Tunable = Tunable::logarithmic("sync_interval_ms", (0.0, 3_600_000.0), 120_000.0)
     .about("time between two flushes to disk; 0: every message is flushed. From version 2.10 on")
-    .trades("messages that a power failure takes");
+    .trades("messages lost in a power failure");
 
 /// What is set of JetStream, as it stands in the server's file.
 fn sync_interval(settings: &Settings) -> String {

@@ -30,7 +30,7 @@ const BATCH: Tunable = Tunable::logarithmic("batch_commands", (1.0, 65_536.0), 1
     .about("commands that the library collects, on leader and followers, before it writes and sends them")
     .role(Role::MinimumBatch);
 const FLUSH_BATCH: Tunable = Tunable::logarithmic("flush_batch_ticks", (1.0, 1_000.0), 1.0)
-    .about("ticks, of a fifth of a heartbeat, until a batch that is not full goes on")
+    .about("ticks (a fifth of a heartbeat each) before a partial batch is sent")
     .role(Role::Linger);
 const ELECTION_ROUNDS: Tunable = Tunable::linear("election_rounds", (1.0, 6.0), 2.0)
     .about(

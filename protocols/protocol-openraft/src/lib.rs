@@ -54,7 +54,7 @@ const MAX_APPEND_ENTRIES: Tunable = Tunable::logarithmic("max_append_entries", (
     .about("log entries in one write to the log, at most, when several writes are merged")
     .role(Role::BatchSize);
 const API_BATCH_ENTRIES: Tunable = Tunable::logarithmic("api_batch_entries", (1.0, 65536.0), 4096.0)
-    .about("commands that the leader takes up at once, at most")
+    .about("maximum number of commands that the leader accepts at once")
     .role(Role::BatchSize);
 const WINDOW_REQUESTS: Tunable = Tunable::logarithmic("window_requests", (1.0, 4096.0), 64.0)
     .about("messages to one follower that may wait for their answers")

@@ -13,7 +13,7 @@ pub(crate) const LARGEST_BATCH: Tunable =
         .role(Role::BatchSize)
         .live();
 pub(crate) const WINDOW: Tunable = Tunable::logarithmic("window_batches", (1.0, 65_536.0), 8.0)
-    .about("batches that the primary has under way at once")
+    .about("batches that the primary has in flight at once")
     .role(Role::Window)
     .live();
 pub(crate) const CHECKPOINT_INTERVAL: Tunable =

@@ -27,7 +27,7 @@ const MAX_SIZE_PER_MSG: Tunable = Tunable::logarithmic("max_size_per_msg_bytes",
     .role(Role::BatchSize)
     .live();
 const MAX_INFLIGHT: Tunable = Tunable::logarithmic("max_inflight_messages", (1.0, 65_536.0), 256.0)
-    .about("append messages to one follower without an answer")
+    .about("unacknowledged append messages in flight to one follower")
     .role(Role::Window)
     .live();
 const SKIP_BCAST_COMMIT: Tunable = Tunable::flag("skip_bcast_commit_flag", false)

@@ -206,8 +206,8 @@ impl Connection {
     fn failure(&self, error: &RedisError) -> Failure {
         if error.code() == Some("NOAUTH") {
             return Failure::Refused(format!(
-                "{error} Say who you are by CONSENSUS_BENCH_USER and CONSENSUS_BENCH_PASSWORD_FILE; where only a password is \
-                 set, the user is `default`"
+                "{error} Set the credentials with CONSENSUS_BENCH_USER and CONSENSUS_BENCH_PASSWORD_FILE; where only \
+                 a password is set, the user is `default`"
             ));
         }
         if error.code().is_some() {

@@ -6,13 +6,13 @@ use protocol_core::{Constraint, Role, Settings, Situation, Timing, Tunable};
 
 pub(crate) const ALWAYS_FLUSHED: Tunable = Tunable::flag("appendfsync_always_flag", false)
     .about("1: a write is flushed to the master's disk before it is acknowledged; 0: once a second")
-    .trades("writes that a power failure takes");
+    .trades("writes lost in a power failure");
 const MIN_REPLICAS: Tunable = Tunable::linear("min_connected_replicas", (0.0, 6.0), 0.0)
     .about("replicas without which the master takes no writes (min-replicas-to-write)")
     .role(Role::WriteQuorum)
-    .trades("writes that are lost with a master that is cut off");
+    .trades("writes lost when the master is partitioned");
 const DOWN_AFTER: Tunable = Tunable::logarithmic("down_after_ms", (10.0, 600_000.0), 1_000.0)
-    .about("silence after which a sentinel takes the master for dead; Redis's own default is 30,000")
+    .about("silence after which a sentinel declares the master dead; Redis's own default is 30,000")
     .role(Role::ElectionMin)
     .trades("time to detect a failed master, and rate of false suspicions");
 

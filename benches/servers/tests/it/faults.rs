@@ -116,7 +116,7 @@ fn a_leader_whose_disk_fails_is_replaced_and_one_whose_disk_stands_still_is_not(
     }
     let why = |name: &str| fault(name).not_measured.clone().unwrap();
     assert!(why("flush_error_follower").contains("nothing was flushed"), "its followers have no disk");
-    assert!(why("power_failure_leader").contains("out of reach"));
+    assert!(why("power_failure_leader").contains("page cache"));
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn they_are_measured_and_left_as_they_were() {
             suite.pairs(&scenario::parse("test", LEADER_KILLED).unwrap(), Limits::default()).unwrap();
         let refused = faults[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
         let Outcome::Failed { reason } = &refused.outcome else { panic!("{name}: {:?}", refused.outcome) };
-        assert!(reason.starts_with("not run: others run this cluster"), "{name}: {reason}");
+        assert!(reason.starts_with("not run: this cluster is managed externally"), "{name}: {reason}");
         // Redis counts what it holds.
         if name == "redis" {
             let deadline = Instant::now() + Duration::from_secs(10);
@@ -116,7 +116,7 @@ fn they_are_measured_and_left_as_they_were() {
         runtime.block_on(async {
             let again = ours.launch(LaunchSpec::in_memory(3)).await.unwrap();
             let refused = again.inject(Fault::Crash(ReplicaId(0))).await.unwrap_err();
-            assert!(refused.to_string().contains("others run this cluster"), "{refused}");
+            assert!(refused.to_string().contains("this cluster is managed externally"), "{refused}");
             again.stop().await;
             cluster.stop().await;
             let gone = ours.launch(LaunchSpec::in_memory(3)).await.err().unwrap().to_string();

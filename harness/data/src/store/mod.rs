@@ -112,8 +112,8 @@ pub enum StoreError {
     OtherMachine { path: PathBuf, measured_on: String, here: String },
     /// There is no workspace to commit to.
     #[error(
-        "no place here to commit a baseline to: go to a workspace with a `baselines` folder beside its Cargo.toml, or \
-         make a folder `baselines` here"
+        "there is no folder for committed baselines here: go to a workspace with a `baselines` folder beside its \
+         Cargo.toml, or make a folder `baselines` here"
     )]
     NoWorkspace,
     /// There is no workspace with committed counts.

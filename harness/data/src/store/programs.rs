@@ -88,13 +88,13 @@ pub enum ProgramError {
     #[error("its program was changed since it was kept ({}); save it again", path.display())]
     Changed { path: PathBuf },
     /// A run, not a baseline, of which only the place of its program is known.
-    #[error("its program was built again or removed since ({}); `run --save-baseline NAME` keeps one", path.display())]
+    #[error("its program has since been rebuilt or removed ({}); `run --save-baseline NAME` keeps one", path.display())]
     BuiltAgain { path: PathBuf },
     /// There is no place to run programs in.
     #[error("no folder for copies of both programs: {reason}")]
     NoStage { reason: String },
     /// Nothing says which program made a run.
-    #[error("nothing here says which program measured it; `run --save-baseline NAME` keeps one")]
+    #[error("there is no record of the program that measured it; `run --save-baseline NAME` keeps one")]
     NoNote,
 }
 

@@ -45,7 +45,7 @@ pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let remedy = tables.right_brackets(text).or_else(|| tables.place_of(unknown_key(error)?));
     let remedy = remedy.or_else(|| {
         is_about_a_number(error, text)
-            .then(|| "write a number as in 3000 or 0.5, and one that counts without a point".into())
+            .then(|| "write a number as in 3000 or 0.5, and a count without a decimal point".into())
     });
     remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default()
 }

@@ -152,8 +152,8 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         let scenarios = counted_scenarios(policy)?;
         if let Some(scenario) = scenarios.iter().find(|scenario| !is_counted(scenario)) {
             let reason = format!(
-                "[exact]: `{}` runs in real time or with measured costs, so that no two runs count alike: name it in \
-                 [targets]",
+                "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: name it \
+                 in [targets]",
                 scenario.name
             );
             return Err(PolicyError::NotUnderstood { path: path.clone(), reason }.into());

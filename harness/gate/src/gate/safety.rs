@@ -44,7 +44,7 @@ impl Gate<'_> {
     pub(super) fn safety(&self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy.safety;
         if policy.schedules == 0 {
-            let reason = "the policy asks for none: `[safety]` has `schedules = 0`";
+            let reason = "the policy requests no fault schedules: `[safety]` has `schedules = 0`";
             return Ok(not_run(Tier::Safety, reason.into(), false));
         }
         let limit = self.time.end_of(Tier::Safety);

@@ -29,14 +29,10 @@ pub enum SourceError {
     /// Git is missing, or this is none of its folders.
     #[error("git: {0}")]
     Git(String),
-    #[error(
-        "no commit `{name}` here; `git fetch` gets those of others, and a shallow clone lacks older ones"
-    )]
+    #[error("no commit `{name}` here; run `git fetch`; a shallow clone also lacks older commits")]
     NoCommit { name: String },
     /// The working tree is not what is committed.
-    #[error(
-        "the working tree has changes ({file}, …): with a base, commits are judged: commit or stash them"
-    )]
+    #[error("the working tree has changes ({file}, …): `--base` compares commits, so commit or stash them")]
     Dirty { file: String },
     /// A commit does not build.
     #[error("{name} does not build:\n{output}")]

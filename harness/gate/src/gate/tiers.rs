@@ -150,10 +150,8 @@ pub(super) fn or_not_run(report: TierReport) -> TierReport {
 /// Why a tier that came to its end has no finding and judged no metric.
 fn nothing_to_judge(tier: Tier) -> &'static str {
     match tier {
-        Tier::Safety => "none of these protocols runs in virtual time, which its schedules need",
-        Tier::Exact => {
-            "the policy ignores all that these protocols count in virtual time, if they count at all"
-        }
+        Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
+        Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
         Tier::Instructions => "no workload of these protocols is counted, or the policy ignores all of them",
         Tier::Paired => "base and head have no benchmark in common that the policy judges",
         Tier::Targets => "nothing that was measured has a target",

@@ -149,7 +149,7 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
              as in `virtual_fault_tolerance`"
         }
         Subject::Groups => {
-            "many groups are too slow to start for short blocks; compare `cost`, which counts the idle messages of one"
+            "many groups are too slow to start for short blocks; compare `cost`, which counts the idle messages of one group"
         }
     })
 }

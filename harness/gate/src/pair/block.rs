@@ -89,7 +89,9 @@ pub(super) fn closed_block(
     folder: &Path,
 ) -> Result<Block, RunError> {
     if pair.protocol.descriptor().order == Order::Set {
-        return Err(RunError::Failed("updates may miss a replica, so no closed loop ends".into()));
+        return Err(RunError::Failed(
+            "gossip does not guarantee delivery, so a closed loop might never finish".into(),
+        ));
     }
     let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
     let closed = launch_serving(pair, &scenario, folder)?;

@@ -349,7 +349,7 @@ fn judge_matches(playing: &[Playing<'_>], suspects: &BTreeSet<usize>, plan: &Mat
             Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
             Some(_) if control.as_ref().is_some_and(says_changed) => {
                 played[index].why_not =
-                    Some(format!("{metric}: A differs from its own copy, by chance or noise"));
+                    Some(format!("{metric}: A differs from an identical copy of itself, by chance or noise"));
             }
             Some(judged) => {
                 let rounds = playing[index].rounds(suspects.contains(&index));

@@ -75,7 +75,9 @@ impl BenchNoise {
     pub fn reason_not_to_block(&self, tolerance: f64) -> Option<String> {
         let BenchNoise { rounds, windows, false_alarms, .. } = self;
         if *false_alarms > 0 {
-            return Some(format!("{false_alarms} of {windows} windows of this machine's noise alarmed"));
+            return Some(format!(
+                "{false_alarms} of {windows} A/A comparisons on this machine gave a false alarm"
+            ));
         }
         if *windows < FEWEST_WINDOWS || *rounds < FEWEST_ROUNDS {
             return Some(format!(

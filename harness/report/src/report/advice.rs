@@ -25,7 +25,7 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
         |one: &Recommendation| html! { li data-protocol=(one.protocol) { (recommendation(one, &places)) } };
     let (first, more) = advice.recommendations.split_at(UNFOLDED.min(advice.recommendations.len()));
     html! {
-        @if first.is_empty() { p { "No rule has evidence for a change." } }
+        @if first.is_empty() { p { "The results suggest no change." } }
         ol.advice { @for one in first { (item(one)) } }
         @if !more.is_empty() {
             details {

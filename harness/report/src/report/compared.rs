@@ -10,8 +10,9 @@ use maud::{Markup, html};
 use super::material::Material;
 use super::overview::when;
 
-const CAVEAT: &str = "Runs made at different times also differ by what else the machine did, and intervals from within \
-                      one run don't cover that: measured changes are for orientation. Exact ones are certain.";
+const CAVEAT: &str = "Runs made at different times also differ in background load, which the intervals within one run \
+                      do not cover. Changes in measured metrics are therefore only indicative; changes in exact \
+                      metrics are certain.";
 
 /// What is set against what.
 pub(super) fn heading(a: &Material, b: &Material) -> Markup {
@@ -175,7 +176,7 @@ pub(super) fn manifests(a: &Material, b: &Material) -> Markup {
         @if pairs.is_empty() { p { "Nothing: same commit, machine and command." } } @else {
             @let rows = pairs.into_iter().map(|((name, a), (_, b))| [name.to_string(), a, b]);
             @let table = Table::new(&["what", "A", "B"]).with_rows(rows);
-            (table.of_class("facts-table").scrolling("Differences of the manifests").html())
+            (table.of_class("facts-table").scrolling("Differences between the manifests").html())
         }
     }
 }

@@ -26,8 +26,8 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
         return None;
     }
     Some(html! {
-        p { "What each generator of the load saw of the same requests, by its host, and how busy that host was with \
-             everything that ran there. One that differs has a slower link or a busier machine." }
+        p { "The response times that each load generator measured, and the total CPU load of its host. A generator \
+             that differs from the others has a slower link or a busier host." }
         @for table in tables { (table) }
     })
 }

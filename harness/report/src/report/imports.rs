@@ -14,8 +14,8 @@ pub(super) fn section(material: &Material) -> Option<Markup> {
         Err(error) => return Some(html! { p { (error) } }),
     };
     Some(html! {
-        p { "From files of other tools, and so ranked nowhere on this page: their loads and machines may differ. Times that begin \
-             when a request was sent leave out how long it waited for that." }
+        p { "These results were imported from other tools and are not ranked, because their loads and machines may \
+             differ. Times measured from when a request was sent omit its wait before sending (coordinated omission)." }
         @for one in &imported {
             h3 { (one.name) " (" (one.tool) ")" }
             @if !one.is_unsafe() {

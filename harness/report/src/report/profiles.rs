@@ -102,14 +102,14 @@ fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
                     Measured::Share => { "Shares of the CPU time, because a profile does not count commits. \
                                           " }
                 }
-                "Intervals cover the error of sampling, not differences between processes; \"?\" marks \
-                 changes that may be chance."
+                "Intervals cover sampling error, not differences between processes; \"?\" marks changes that may be \
+                 chance."
             }
             @for note in &difference.notes { p.note { (note) } }
             (changes(difference).scrolling(format!("Changes of the CPU time of {}", one.name)).html())
             @match (&one.graph, embedded) {
                 (Ok(svg), true) => {
-                    p.about { "As wide as in B; red grew, blue shrank." }
+                    p.about { "Widths are taken from B. Red frames grew and blue frames shrank." }
                     (frame(&title, svg))
                 }
                 (Ok(_), false) => { (too_large(&with_own_command("what `cargo consensus-bench profile diff` draws"))) }

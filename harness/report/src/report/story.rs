@@ -202,7 +202,7 @@ impl Group {
             None => String::new(),
             Some(_) if is_exact(second) => String::new(),
             Some(Ratio { lower: None, upper: None, .. }) => {
-                " (by the values alone: chance is not ruled out)".into()
+                " (point estimates only, so this may be chance)".into()
             }
             Some(_) => String::new(),
         };

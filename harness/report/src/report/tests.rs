@@ -193,7 +193,7 @@ fn whole_bench() -> Material {
 fn a_whole_bench_fits_and_its_charts_keep_their_points() {
     let page = page(&whole_bench());
     assert!(page.len() <= MOST_BYTES, "{}", page.len());
-    let points = regex::Regex::new(r"value of each stretch: ([0-9]+) of").unwrap();
+    let points = regex::Regex::new(r"maximum of each interval: ([0-9]+) of").unwrap();
     let drawn: Vec<usize> = points.captures_iter(&page).map(|found| found[1].parse().unwrap()).collect();
     assert!(drawn.iter().all(|&points| points == super::charts::MOST_POINTS), "{drawn:?}");
     assert!(page.contains("<summary>Values</summary>"), "the first chart of a card has its values");

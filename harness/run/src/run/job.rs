@@ -86,8 +86,8 @@ impl Job {
             Work::Loads => Ok(None),
             Work::Groups { .. } => Ok(groups::refusal(pair).map(String::from)),
             Work::Events { .. } if runs_already(protocol) => Ok(Some(
-                "others run this cluster, so nothing is broken in it; scenarios without faults measure it, such as \
-                 low_load, high_load and throughput"
+                "this cluster is managed externally, so no faults are injected; use a scenario without faults, such \
+                 as low_load, high_load and throughput"
                     .into(),
             )),
             Work::Events { .. } => self.events_refusal(),
@@ -190,7 +190,7 @@ impl Job {
         let writes = scenario.storage == StorageConfig::Wal && !scenario.measure.is_virtual();
         let kind = in_memory(folder).filter(|_| writes)?;
         Some(format!(
-            "logs are on {kind}, in memory, where a flush costs nothing: set CONSENSUS_BENCH_HOME to a folder on a disk"
+            "logs are on {kind}, in memory, where an fsync costs nothing: set CONSENSUS_BENCH_HOME to a folder on a disk"
         ))
     }
 }

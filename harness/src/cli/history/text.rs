@@ -150,7 +150,7 @@ fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number])
     let (mut disturbed, mut interrupted) = ("", "");
     for entry in entries {
         if entry.disturbed {
-            disturbed = "\n* disturbed: `cargo consensus-bench history show ID` says by what";
+            disturbed = "\n* disturbed: `cargo consensus-bench history show ID` shows the cause";
         }
         if entry.outcome == "interrupted" {
             interrupted = "\n~ interrupted: the numbers cover the part that ran";

@@ -46,7 +46,7 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
     }
     say!("\n{}", sums.terminal());
     if !notes.is_empty() {
-        say!("what would have been noticed:\n{}", notes.join("\n"));
+        say!("smallest detectable differences:\n{}", notes.join("\n"));
     }
     for row in &comparison.unchecked_rows {
         // The name of a scenario is a stranger's text.

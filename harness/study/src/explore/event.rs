@@ -55,9 +55,9 @@ impl fmt::Display for Timed {
         match self.event {
             Event::Operator(task, ReplicaId(replica)) => write!(f, "{task} {replica}"),
             Event::Disk(ReplicaId(replica), disk) => match disk {
-                Disk::Stalled => write!(f, "the disk of {replica} stands still"),
+                Disk::Stalled => write!(f, "the disk of {replica} stalls"),
                 Disk::Slow(by) => write!(f, "flushes of {replica} take {by:?} more"),
-                Disk::Healthy => write!(f, "the disk of {replica} works again"),
+                Disk::Healthy => write!(f, "the disk of {replica} recovers"),
                 Disk::FailingOnce => write!(f, "the next flush of {replica} fails"),
                 Disk::Failing => write!(f, "all flushes of {replica} fail"),
             },

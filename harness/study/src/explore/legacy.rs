@@ -345,11 +345,11 @@ mod tests {
         for (action, meaning) in [
             (degrade(u32::MAX, 0, 0.0), "add member 1"),
             (degrade(u32::MAX, 3, 0.0), "compact the log of 1"),
-            (Action::Cut { from: 1, to: 1 }, "the disk of 1 stands still"),
+            (Action::Cut { from: 1, to: 1 }, "the disk of 1 stalls"),
             (degrade(1, 2_000, 0.0), "flushes of 1 take 2ms more"),
             (degrade(1, 0, 1.0), "all flushes of 1 fail"),
             (degrade(1, 0, 0.5), "the next flush of 1 fails"),
-            (degrade(1, 0, 0.0), "the disk of 1 works again"),
+            (degrade(1, 0, 0.0), "the disk of 1 recovers"),
             (degrade(0, 2_000, 0.5), "degrade 0 to 1: 2.000 ms later, 50 % lost"),
         ] {
             assert!(Step { at_us: 0, action }.to_string().ends_with(meaning), "{meaning}");

@@ -141,7 +141,7 @@ pub enum PredictError {
         missing: String,
     },
     /// The law has no finite value there.
-    #[error("{place}: the law says nothing of {replicas} replicas under this load")]
+    #[error("{place}: the model can't predict {replicas} replicas under this load")]
     NoValue { place: String, replicas: usize },
 }
 

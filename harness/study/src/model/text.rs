@@ -66,12 +66,10 @@ fn family<L>(chosen: &Chosen<L>) -> String {
         .collect();
     let own = chosen.compared.first().map(error).unwrap_or_default();
     match rivals.is_empty() {
-        true => format!("{} (mean error of cells left out one by one: {own})", chosen.candidate),
-        false => format!(
-            "{} (mean error of cells left out one by one: {own}), before {}",
-            chosen.candidate,
-            rivals.join(", ")
-        ),
+        true => format!("{} (mean leave-one-out error: {own})", chosen.candidate),
+        false => {
+            format!("{} (mean leave-one-out error: {own}), before {}", chosen.candidate, rivals.join(", "))
+        }
     }
 }
 
@@ -107,7 +105,7 @@ pub fn predictions(found: &[(String, Prediction)]) -> String {
         lines.extend(cost_note.map(|note| format!("{place}: CPU time of a commit: {note}")));
         if prediction.saturated {
             lines.push(format!(
-                "{place}: more is offered than the cluster does; response times grow with the length of the run"
+                "{place}: the offered load exceeds the cluster's capacity; response times grow with the length of the run"
             ));
         } else if prediction.p99_ns.is_none() {
             lines.push(format!(

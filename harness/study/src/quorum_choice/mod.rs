@@ -54,7 +54,7 @@ pub enum QuorumError {
     #[error("--leader {leader} of {replicas} replicas: they count from 0 to {}", replicas - 1)]
     NoSuchLeader { leader: usize, replicas: usize },
     #[error(
-        "--leader {leader}: {protocol} has no leader, every replica does what its clients ask; leave it out"
+        "--leader {leader}: {protocol} has no leader, every replica coordinates its own clients' requests; leave it out"
     )]
     Leaderless { protocol: String, leader: usize },
     /// The protocol refused, or a simulation failed.

@@ -188,7 +188,10 @@ impl Trial {
             return unsuitable(&why);
         }
         if closed && self.pair.protocol.descriptor().order == Order::Set {
-            return unsuitable("updates may miss a replica, so no closed loop ends; choose the goal min-p99");
+            return unsuitable(
+                "gossip does not guarantee delivery, so a closed loop might never finish; choose the \
+                               goal min-p99",
+            );
         }
         Ok(())
     }

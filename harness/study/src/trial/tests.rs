@@ -57,7 +57,7 @@ fn the_load_is_the_scenarios_as_far_as_it_suits_the_goal() {
 #[test]
 fn what_no_trial_can_measure_is_refused_in_one_line() {
     let gossip = trial(Order::Set, offered(), Goal::MaxThroughput).check().unwrap_err().to_string();
-    assert!(gossip.contains("no closed loop ends; choose the goal min-p99"), "{gossip}");
+    assert!(gossip.contains("a closed loop might never finish; choose the goal min-p99"), "{gossip}");
     assert!(trial(Order::Set, offered(), Goal::MinP99).check().is_ok());
     let faults =
         FaultPlan { rate_per_s: 1.0, before_s: 1.0, for_s: 1.0, after_s: 1.0, cycles: 1, faults: Vec::new() };

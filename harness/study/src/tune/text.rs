@@ -15,10 +15,10 @@ impl Display for Tuning {
         writeln!(f, "  searched {} in {}", self.tunables.join(", "), self.searched_in)?;
         write!(f, "  {} trials in {} blocks", self.trials, self.blocks)?;
         if self.pruned + self.failed > 0 {
-            write!(f, " ({} given up early, {} did not commit)", self.pruned, self.failed)?;
+            write!(f, " ({} pruned early, {} did not commit)", self.pruned, self.failed)?;
         }
         match self.known {
-            0 => writeln!(f, "; nothing known from earlier")?,
+            0 => writeln!(f, "; no earlier trials")?,
             known => writeln!(f, "; started from {known} trials of earlier tunings")?,
         }
         if !self.dropped.is_empty() {
@@ -40,7 +40,7 @@ impl Display for Tuning {
             (None, None) => writeln!(f, "Keeping current settings.")?,
         }
         for what in &self.disturbed {
-            writeln!(f, "  * disturbed {what} (pairs share it, and it widens the interval)")?;
+            writeln!(f, "  * disturbed {what} (this affects both sides and widens the interval)")?;
         }
         Ok(())
     }

@@ -192,7 +192,7 @@ pub trait Simulation: Send {
 
     /// Gives the disk of a replica a fault now, as [`Cluster::break_disk`](crate::Cluster::break_disk) does.
     fn break_disk(&mut self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
-        Err(DiskFaultError::new(fault, id, "its simulation gives disks no faults"))
+        Err(DiskFaultError::new(fault, id, "its simulation does not support disk faults"))
     }
 
     /// Takes one step of an event now. A simulation that can do more than faults of replicas, links and disks overrides it.

@@ -36,7 +36,7 @@ impl StorageSpec {
     /// How a log on disk is flushed.
     pub const GROUP_COMMIT: Tunable = Tunable::flag("group_commit_flag", true)
         .about(
-            "with a log on disk, 1: appends that queue up behind a flush share the next; 0: each has its own",
+            "with a log on disk, 1: queued appends share one fsync (group commit); 0: one fsync per append",
         )
         .role(Role::GroupCommit);
 
@@ -48,7 +48,7 @@ impl StorageSpec {
     /// For libraries that leave it to their user whether a leader with a stalled disk is still heard.
     pub const MESSAGES_WAIT: Tunable = Tunable::flag("messages_wait_flag", false)
         .about(
-            "with a log on disk, 1: all messages, heartbeats included, wait for the sender's pending flush",
+            "with a log on disk, 1: all messages, heartbeats included, wait for the sender's pending fsync",
         )
         .trades("whether a leader whose disk stalls is replaced");
 

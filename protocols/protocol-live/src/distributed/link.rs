@@ -146,7 +146,7 @@ impl Connection {
         let mut answers = BufReader::new(reader);
         match read(&mut answers).await? {
             Answer::Report(Report::State(state)) => Ok(Connection { answers, writer, state: *state }),
-            _ => Err(io::Error::other("the replica did not say how it is")),
+            _ => Err(io::Error::other("the replica did not report its status")),
         }
     }
 }

@@ -16,7 +16,7 @@ pub(in crate::advice) fn stalled_leader(result: &ScenarioResult) -> Option<Findi
         return None;
     }
     let reason = format!(
-        "the leader's disk stood still for {}, and the outage lasted as long: it went on sending heartbeats, so no \
+        "the leader's disk stalled for {}, and the outage lasted as long: the leader kept sending heartbeats, so no \
          other replica took over",
         time(lasted)
     );
@@ -29,8 +29,8 @@ pub(in crate::advice) fn idle_after_failure(result: &ScenarioResult) -> Option<F
     let fault = result.faults.iter().filter(|fault| fault.fault.starts_with("flush_error")).find(idle)?;
     let share = metric(fault, "restart_needed_share")?;
     let reason = format!(
-        "after a failed flush the replica's process ran on but took no part, in {:.0} % of the cycles: until it was \
-         restarted the cluster tolerated one failure less, and nothing said so",
+        "after an fsync error the replica kept running but stopped participating, in {:.0} % of the cycles: until it \
+         was restarted, the cluster silently tolerated one failure less",
         share * 100.0
     );
     Some(of_disks("failed-flush", reason).seen(&facts(fault), "restart_needed_share", share, Some(0.0), "1"))
@@ -90,7 +90,7 @@ mod tests {
                 &[("unavailability_ns", outage), ("replaced_share", replaced)],
             ))
         };
-        assert!(of(2e9, 0.0).unwrap().reason.contains("stood still for 2.00 s"));
+        assert!(of(2e9, 0.0).unwrap().reason.contains("stalled for 2.00 s"));
         assert!(of(1.5e9, 1.0).is_none() && of(5e6, 0.0).is_none());
     }
 

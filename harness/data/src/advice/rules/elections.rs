@@ -93,7 +93,7 @@ pub(super) fn too_slow(facts: &Facts) -> Option<Finding> {
     // The silence that starts it lies between the shortest and the longest time-out.
     let saved_most = (timing.election_max_ms - to.election_max_ms) * 1e6;
     let ratio = |saved: f64| ((recovery - saved) / recovery).max(to.election_min_ms * 1e6 / recovery);
-    let basis = "the time-outs' difference taken off the measured outage";
+    let basis = "the measured outage minus the reduction in the election time-out";
     let found = Finding::new("election-too-slow", Resource::Network, Severity::Medium, reason)
         .impact(saved / recovery)
         .confidence(Confidence::High)

@@ -11,7 +11,7 @@ pub const GENERATOR_LIMITED: &str = "generator-limited";
 pub(super) fn generator_limited(facts: &Facts) -> Option<Finding> {
     let achieved = facts.achieved_over_offered.filter(|&achieved| achieved < ACHIEVED_AT_LEAST)?;
     let reason = format!(
-        "the generator sent {:.1} % of the offered load: it, not the system, was the limit",
+        "the generator sent {:.1} % of the offered load, so the generator was the bottleneck, not the system",
         achieved * 100.0
     );
     let action = "offer less than the generator can send, or give it a dedicated core; until then these \

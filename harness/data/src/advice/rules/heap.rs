@@ -23,7 +23,7 @@ pub(super) fn allocation_heavy(facts: &Facts) -> Option<Finding> {
     let places = &facts.places;
     // Without the sites: what takes most of the time need not be what takes memory.
     let (functions, find) = match places.allocations.as_slice() {
-        [] => (&places.protocol, "find the sites by a profile of allocations, and "),
+        [] => (&places.protocol, "find the allocation sites with an allocation profile, and "),
         _ => (&places.allocations, ""),
     };
     let action = format!("{find}reuse buffers: one for each batch instead of one for each command");
@@ -66,7 +66,8 @@ fn by_count(facts: &Facts) -> Option<Found> {
         .confidence(Confidence::Medium)
         .seen(facts, "allocations_per_commit", count, Some(limit), "1")
         .seen(facts, "messages_per_commit", messages, None, "1");
-    let basis = "down to what messages and replicas explain at most, or to two for each message";
+    let basis =
+        "allocations fall to the number that messages and replicas account for, or to two per message";
     Some((
         1.0 - limit / count,
         by_arithmetic(
@@ -92,7 +93,7 @@ fn by_history(facts: &Facts) -> Option<Found> {
         Some(TIMES_USUAL * usual),
         "1",
     );
-    let basis = "back to the median of earlier runs, to a tenth";
+    let basis = "allocations return to the median of earlier runs, within 10 %";
     let ratio = usual / count;
     Some((1.0 - ratio, by_arithmetic("allocations_per_commit", (ratio / 1.1, ratio * 1.1), basis), found))
 }
@@ -104,7 +105,7 @@ fn start(reason: String) -> Finding {
 pub(super) fn serialisation_heavy(facts: &Facts) -> Option<Finding> {
     let share = *facts.work_shares.get("encoding").filter(|&&share| share > ENCODING_SHARE)?;
     let reason = format!("{:.0} % of the CPU time is spent on encoding and decoding messages", share * 100.0);
-    let action = "encode a message once for all its receivers, and hand payloads on as shared bytes";
+    let action = "encode a message once for all its receivers, and pass payloads as shared bytes";
     let basis = "Amdahl's law: half to all of encoding's share of a profile is saved";
     let functions = &facts.places.encoding;
     Some(

@@ -31,7 +31,7 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
         share * 100.0
     );
     let fewer = timing.heartbeat_ms / to_ms;
-    let basis = "heartbeats are sent by the clock: the ratio of the intervals, to a tenth";
+    let basis = "heartbeats are periodic, so their rate scales with the interval, within 10 %";
     let found = Finding::new("heartbeat-storm", Resource::Network, Severity::Medium, reason)
         .impact(share)
         .confidence(Confidence::High)

@@ -86,7 +86,7 @@ pub(super) fn run_queue(facts: &Facts) -> Option<Finding> {
 pub(super) fn memory(facts: &Facts) -> Option<Finding> {
     let growth = facts.memory_growth_lower_bytes_per_s.filter(|&growth| growth > MEMORY_GROWTH)?;
     let reason = format!(
-        "memory grew by at least {:.1} MiB/s; logs that replicas keep in memory are in it",
+        "memory grew by at least {:.1} MiB/s; this includes the replicas' in-memory logs",
         growth / MEMORY_GROWTH
     );
     Some(Finding::new(RULE, Resource::Memory, Severity::Medium, reason).seen(

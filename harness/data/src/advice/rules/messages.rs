@@ -25,8 +25,7 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
     let commits = facts.commits_per_s.zip(facts.measured_s).map(|(rate, seconds)| rate * seconds);
     let resent = facts.conduct.as_ref().zip(commits).map(|(conduct, all)| conduct.resubmissions as f64 / all);
     if let Some(resent) = resent.filter(|&resent| resent > RESENT) {
-        let action =
-            "find out why clients resend commands: a time-out below the response, a leader that changes";
+        let action = "find out why clients resend commands, such as a time-out shorter than the response time, or leader changes";
         return Some(
             found
                 .seen(facts, "resubmissions_per_commit", resent, Some(RESENT), "1")
@@ -34,7 +33,7 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
                 .change(Change::Surroundings { action: action.into() }),
         );
     }
-    let basis = "from the measured count down to one or two floors";
+    let basis = "the count falls to one or two times the theoretical minimum";
     let expected = by_arithmetic("messages_per_commit", (1.0 / over, 2.0 / over), basis);
     if let Some(knob) = facts.knobs_of(Role::Fanout).find(|knob| knob.value > knob.default) {
         return Some(

@@ -42,9 +42,7 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
         time(lag),
         time(usual)
     );
-    let action = format!(
-        "look at the machine, the disk and the links of replica {index}, or put another one in its place"
-    );
+    let action = format!("check the machine, the disk and the links of replica {index}, or replace it");
     Some(
         Finding::new("slow-replica", Resource::Network, Severity::Medium, reason)
             .impact(0.5)

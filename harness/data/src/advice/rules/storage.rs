@@ -18,11 +18,8 @@ pub(super) fn fsync_bound(facts: &Facts) -> Option<Finding> {
     let (fsync, consensus) = (facts.fsync_ns?, facts.consensus_ns?);
     let share = Some(fsync / consensus).filter(|&share| share.is_finite() && share > FSYNC_MEDIUM)?;
     let is_high = share > FSYNC_HIGH;
-    let reason = format!(
-        "a flush to stable storage takes {:.3} ms of the {:.3} ms that consensus takes",
-        fsync / 1e6,
-        consensus / 1e6
-    );
+    let reason =
+        format!("an fsync takes {:.3} ms of the {:.3} ms that consensus takes", fsync / 1e6, consensus / 1e6);
     let severity = if is_high { Severity::High } else { Severity::Medium };
     let threshold = if is_high { FSYNC_HIGH } else { FSYNC_MEDIUM };
     let found = Finding::new("fsync-bound", Resource::Fsync, severity, reason)
@@ -44,11 +41,11 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
     let commands =
         commands_per_sync(facts).filter(|&commands| commands < UNSHARED.max(in_flight / SHARING))?;
     let reason = format!(
-        "each replica flushes its log for every {commands:.1} commands while {in_flight:.0} requests are under way, \
-         for {} is 0",
+        "each replica flushes its log for every {commands:.1} commands while {in_flight:.0} requests are in flight, \
+         because {} is 0",
         knob.name
     );
-    let basis = "half to all of the requests under way share a flush";
+    let basis = "half to all of the requests in flight share one fsync";
     let bounds = (commands / in_flight, (2.0 * commands / in_flight).min(1.0));
     Some(
         Finding::new("group-commit-off", Resource::Fsync, Severity::High, reason)

@@ -40,8 +40,8 @@ pub(super) fn throughput_degradation(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "the highest throughput is {maximum:.0}/s, but only {optimal:.0}/s of it while the target holds: beyond that \
-         requests wait"
+        "the highest throughput is {maximum:.0}/s, but the target holds only up to {optimal:.0}/s: beyond that, \
+         requests queue"
     );
     Some(
         Finding::new("throughput-degradation", Resource::System, Severity::Medium, reason)
@@ -56,8 +56,7 @@ pub(super) fn latency_tail(facts: &Facts) -> Option<Finding> {
     if times <= TAIL {
         return None;
     }
-    let reason =
-        format!("one response in a hundred takes {} or more, {times:.0} times the median", time(tail));
+    let reason = format!("the p99 response time is {}, {times:.0} times the median", time(tail));
     Some(
         Finding::new("latency-tail", Resource::System, Severity::Low, reason)
             .impact(1.0 - TAIL / times)

@@ -393,7 +393,7 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     };
     let (at, action, evidence) = change(&known);
     assert_eq!(at, "some library");
-    assert!(action.starts_with("find the sites by a profile of allocations"), "{action}");
+    assert!(action.starts_with("find the allocation sites with an allocation profile"), "{action}");
     assert_eq!(evidence, known.places.protocol);
     // A profile of allocations knows it better.
     known.places.allocations = vec![place("raft/src/log.rs: grow")];

@@ -38,15 +38,15 @@ pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "{} views ended in a run without a fault, and one response in a hundred takes {} or more, which is as long as the \
-         time-out of a view ({}); meanwhile the replicas had little to do",
+        "{} views ended in a run without a fault, and the p99 response time is {}, as long as the view time-out ({}), \
+         while the replicas were mostly idle",
         conduct.view_changes,
         time(waited),
         time(time_out)
     );
-    let action = "find out which message a view waits for until its time-out: one that arrives before what it belongs to, \
-                  such as a vote before its proposal, has to be kept and not dropped; and heartbeats must not wait behind \
-                  a flush";
+    let action = "find out which message the view is waiting for when it times out: buffer messages that arrive \
+                  early, such as a vote before its proposal, instead of dropping them, and do not let heartbeats wait \
+                  for an fsync";
     let lost = conduct.view_changes as f64 * timing.election_min_ms / 1e3 / seconds;
     let found = Finding::new("needless-view-change", Resource::System, Severity::High, reason)
         .impact(lost.clamp(IMPACT.0, IMPACT.1))

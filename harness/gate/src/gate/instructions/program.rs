@@ -152,9 +152,9 @@ fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommi
     let Answer::Counted(counted) = answer else { return Ok(None) };
     let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
     match total(&text) {
-        Some(0) => Err(failed(
-            "its program has no names of functions: build it without `strip` in [profile.release]".into(),
-        )),
+        Some(0) => {
+            Err(failed("its program has no symbols: build it without `strip` in [profile.release]".into()))
+        }
         Some(instructions) => Ok(Some((instructions, counted))),
         None => Err(failed("callgrind wrote no total".into())),
     }

@@ -128,8 +128,8 @@ fn method(proof: &Proof) -> String {
         text(&proof.implementation)
     );
     if proof.counts.is_some() {
-        method += " Counts are those of simulated clusters, whose clock is simulated too, so that they are the same on every \
-                   machine.";
+        method +=
+            " Counts come from clusters simulated in virtual time, so they are the same on every machine.";
     }
     if proof.safety.is_some() {
         let byzantine = match proof.byzantine_schedules {
@@ -137,15 +137,15 @@ fn method(proof: &Proof) -> String {
             count => format!(", at least {} of them with a Byzantine replica", thousands(count)),
         };
         method += &format!(
-            " {} seeded schedules of crashes, cuts, pauses, and lost, late and repeated messages were simulated{byzantine}; \
-             agreement, durability, linearizability and liveness were checked after each.",
+            " {} seeded schedules of crashes, partitions, pauses, and lost, delayed and duplicated messages were \
+             simulated{byzantine}; agreement, durability, linearizability and liveness were checked after each.",
             thousands(proof.schedules)
         );
     }
     if let Some(speed) = &proof.speed {
         let machine = &proof.machine;
         method += &format!(
-            " For the speed both versions ran in turn, in processes of their own, on {} ({} cores)",
+            " To measure speed, both versions ran interleaved, in separate processes, on {} ({} cores)",
             text(&machine.cpu_model),
             machine.cores
         );
@@ -158,7 +158,7 @@ fn method(proof: &Proof) -> String {
         method.push('.');
     }
     if proof.verdict == ProofVerdict::Unsafe {
-        method += " The speed of what violates a guarantee is worth nothing, and was not measured.";
+        method += " Speed was not measured, because a guarantee is violated.";
     }
     method
 }

@@ -35,7 +35,7 @@ pub(super) fn headline(proof: &Proof) -> String {
 /// All that was found, a sentence each.
 pub(super) fn sentences(proof: &Proof) -> Vec<String> {
     if proof.same_program {
-        return vec!["Both sides make the same program, so there is nothing to measure.".into()];
+        return vec!["Both sides build the same program, so there is nothing to measure.".into()];
     }
     [cause(proof), speed(proof), counts(proof), schedules(proof), conformance(proof), judges(proof)]
         .into_iter()
@@ -191,8 +191,12 @@ fn judges(proof: &Proof) -> Option<String> {
         changed.iter().take(MOST_FILES).map(|file| format!("`{}`", clean(file))).collect();
     let left = changed.len() - told.len();
     let more = if left > 0 { format!(" and {left} more") } else { String::new() };
-    (!told.is_empty())
-        .then(|| format!("The change edits what judges it, so read that first: {}{more}.", told.join(", ")))
+    (!told.is_empty()).then(|| {
+        format!(
+            "The change edits files that are used to judge it, so review these first: {}{more}.",
+            told.join(", ")
+        )
+    })
 }
 
 /// A relative change with its sign, to a thousandth: that is what proofs are about.

@@ -453,6 +453,6 @@ mod tests {
         let outcome = judged_with("", &screened, &confirmed, Some(noise));
         let cpu = &outcome.findings[3];
         assert_eq!((cpu.verdict, cpu.effect), (FindingVerdict::Regressed, Effect::Warn));
-        assert!(cpu.reason.as_ref().unwrap().contains("1 of 300 windows"), "{:?}", cpu.reason);
+        assert!(cpu.reason.as_ref().unwrap().contains("1 of 300 A/A comparisons"), "{:?}", cpu.reason);
     }
 }

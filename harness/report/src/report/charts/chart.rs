@@ -226,8 +226,8 @@ impl ChartData {
         series.retain(|one| !one.points.is_empty());
         let notes = match left_out {
             0 => Vec::new(),
-            1 => vec!["One value of 0 has no place on the logarithmic scale.".into()],
-            many => vec![format!("{many} values of 0 have no place on the logarithmic scale.")],
+            1 => vec!["One value of 0 can't be shown on the logarithmic scale.".into()],
+            many => vec![format!("{many} values of 0 can't be shown on the logarithmic scale.")],
         };
         ChartData {
             title,
@@ -297,7 +297,7 @@ impl ChartData {
         }
         if longest > 0 {
             self.notes.push(format!(
-                "Drawn from the lowest and the highest value of each stretch: {most} of up to {longest} values."
+                "Downsampled to the minimum and maximum of each interval: {most} of up to {longest} values."
             ));
         }
     }

@@ -9,8 +9,8 @@ use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::{Material, Rows};
 
-const ABOUT: &str = "Counted in virtual time, and so the same on every machine. Dashed lines without marks are the \
-                     floor of each protocol's kind: a line that lies on its floor sends the minimum.";
+const ABOUT: &str = "These counts come from virtual time, so they are the same on every machine. Dashed lines without \
+                     marks show the floor: the theoretical minimum for that kind of protocol.";
 
 /// Costs that are drawn.
 const COSTS: [(&str, &str, &str); 5] = [

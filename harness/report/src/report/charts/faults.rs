@@ -6,11 +6,11 @@ use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Styl
 use super::{View, card, ids, view};
 use crate::report::material::{Material, Rows};
 
-const OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched stretch is how long it lasts. \
-                      A line at zero is an outage. The cycle with the median outage is shown.";
-const RECOVERY: &str = "From each fault on: the longest time without a commit, and how long until commits were back \
-                        at 95 % of the rate before. Further left is better. A fault that was given often has a chart of \
-                        all its outages.";
+const OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
+                      at zero is an outage. The cycle with the median outage is shown.";
+const RECOVERY: &str = "For each fault, the outage (the longest time without a commit) and the time until throughput \
+                        was back at 95 % of its earlier level. Further left is better. A fault that was injected many \
+                        times also has a chart of its outage distribution.";
 
 /// The fault that is looked at first.
 const FIRST: &str = "crash_leader";
@@ -111,7 +111,7 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
             view(rows.scenario, format!("all outages, {}", in_words(name)), spread(&rows, name))
         }));
     }
-    card(ids::RECOVERY, "How long until it is back?", RECOVERY, views)
+    card(ids::RECOVERY, "How long does recovery take?", RECOVERY, views)
 }
 
 /// Every outage of a fault that was given often, from the shortest to the longest.
@@ -133,7 +133,7 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
         }
     });
     ChartData::lines(
-        format!("{}: outages that were over by then, {}", rows.scenario, in_words(name)),
+        format!("{}: cumulative distribution of outages, {}", rows.scenario, in_words(name)),
         Axis::of("seconds without a commit", "s", Scale::Linear),
         Axis::of("share of the outages", "%", Scale::Linear),
         series.collect(),

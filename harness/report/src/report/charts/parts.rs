@@ -7,8 +7,8 @@ use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::{Material, Rows};
 
-const ABOUT: &str = "Means of acknowledged requests, from the moment they were sent; the parts add up to the service \
-                     time. What is longest is where to look first.";
+const ABOUT: &str = "Means over acknowledged requests, timed from when they were sent. The parts add up to the \
+                     service time; look at the longest part first.";
 
 /// The card of all scenarios whose requests were timed in parts.
 pub(super) fn card(material: &Material) -> Option<Card> {
@@ -31,7 +31,7 @@ fn chart(rows: &Rows) -> ChartData {
         // The flush is a part of the wait for the quorum, and not one beside it.
         let flush = if part == Part::QuorumWait && has_log { 1.0 } else { 0.0 };
         if flush > 0.0 {
-            series.push(parts(&shown, "own flush to storage", &|result| mean(result, Part::Fsync)));
+            series.push(parts(&shown, "local fsync", &|result| mean(result, Part::Fsync)));
         }
         let name = match part {
             Part::QuorumWait if has_log => "rest of the wait for a quorum",

@@ -4,10 +4,10 @@ use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{View, both_scales, card as card_of, ids};
 use crate::report::material::{MACHINE_ROW, Material, Percentiles, Rows, from};
 
-const ABOUT: &str = "Response time of the slowest share of requests, from the moment they were due. A curve \
-                     that rises late means few slow requests. The machine's own curve is how late threads \
-                     woke up that only sleep: no system can be better than that. Where several generators send \
-                     the load, thin curves are those of each.";
+const ABOUT: &str = "Response time of the slowest share of requests, from the moment they were due. A curve that \
+                     rises late means few slow requests. The machine's own curve shows the wake-up delay of idle \
+                     threads, which is a lower bound for every system. With several load generators, each has a thin \
+                     curve.";
 
 /// Places between two nines.
 const STEPS: i32 = 8;

@@ -6,8 +6,7 @@ use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::Material;
 
-const ABOUT: &str =
-    "One-way delays between places; distances on the map follow the delays, as far as a plane allows.";
+const ABOUT: &str = "One-way delays between regions. Distances on the map approximate the delays.";
 
 /// The card of all topologies with more than one place.
 pub(super) fn card(material: &Material) -> Option<Card> {
@@ -36,7 +35,7 @@ fn chart(topology: &Topology) -> ChartData {
         points: delays.iter().enumerate().map(|(to, ms)| Point::at(to as f64, ms * 1e6)).collect(),
     });
     let mut chart = ChartData::new(
-        format!("{}: one-way delays between {} places", topology.name, topology.regions.len()),
+        format!("{}: one-way delays between {} regions", topology.name, topology.regions.len()),
         Form::Map,
         Axis::named("to", topology.regions.clone()),
         Axis::of("one-way delay", "ns", Scale::Linear),
@@ -68,7 +67,7 @@ mod tests {
         let titles: Vec<&str> = card.views.iter().map(|view| view.chart.title.as_str()).collect();
         assert_eq!(
             titles,
-            ["ours: one-way delays between 3 places", "wan5: one-way delays between 5 places"]
+            ["ours: one-way delays between 3 regions", "wan5: one-way delays between 5 regions"]
         );
     }
 }

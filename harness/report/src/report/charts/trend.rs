@@ -7,8 +7,8 @@ use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
 use crate::report::material::{Material, TRENDS_OF};
 
-const ABOUT: &str = "Earlier runs on this machine with the same scenario and settings, oldest first. A \
-                     hollow mark begins a new level: a change that chance does not explain.";
+const ABOUT: &str = "Earlier runs on this machine with the same scenario and settings, oldest first. A hollow mark is \
+                     a change point: a statistically significant shift to a new level.";
 
 /// The card of all metrics with a history.
 pub(super) fn card(material: &Material) -> Option<Card> {

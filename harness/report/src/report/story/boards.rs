@@ -95,7 +95,7 @@ impl<'a> Boards<'a> {
 
     pub(super) fn leader(&self) -> Vec<Board> {
         let boards = self.until_all_are_shown(&CRASHES_FROM, |rows| {
-            let label = "without a commit after the leader's crash";
+            let label = "outage after a leader crash";
             let board = self.board(rows, "crash_leader_unavailability_ns", label, ids::OUTAGE);
             board.map(|board| Board { note: losses(rows), ..board }).into_iter().collect()
         });

@@ -46,7 +46,7 @@ fn a_verdict_says_who_by_how_much_and_how_sure() {
     assert_eq!(verdict(bound, Better::Lower), "not ranked: a 100, b 200");
     let mut bare = less();
     bare[1].ratio = Some(Ratio { value: 2.0, lower: None, upper: None, p: None });
-    assert!(verdict(bare, Better::Lower).ends_with("chance is not ruled out)"));
+    assert!(verdict(bare, Better::Lower).ends_with("this may be chance)"));
     let mut tied = less();
     tied[1].place = Some(1);
     tied.push(row("c", 300.0, Some(3), None));
