@@ -14,6 +14,7 @@ use protocol_core::{
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::allowance::Allowance;
+use crate::error_messages::is_full;
 use crate::hosts::{Answer, Order as HostOrder};
 use crate::members::Members;
 use crate::node::Node;
@@ -24,7 +25,6 @@ use crate::servers::Seen;
 use crate::service::{Failure, Kept, Service};
 use crate::serving::AGAIN_AFTER;
 use crate::start::{Links, Machinery, Started};
-use crate::words::is_full;
 
 /// How long a server may take to end in order before it is killed: less than the ten seconds that a fault may take.
 const LONGEST_END: Duration = Duration::from_secs(8);

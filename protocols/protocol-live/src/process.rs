@@ -151,7 +151,7 @@ pub(crate) fn use_all_cores() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::words::last_words;
+    use crate::error_messages::last_words;
 
     fn shell(script: &str) -> Command {
         let mut command = Command::new("sh");

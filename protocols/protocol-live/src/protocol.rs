@@ -14,20 +14,20 @@ use protocol_core::{
 };
 
 use crate::cluster::LiveCluster;
+use crate::durability::Worth;
 use crate::hosts::{Agent, HostSpec, Hosts, serve_servers};
 use crate::listener::Unknown;
-use crate::manner::MANNERS;
 use crate::node::Node;
-use crate::overhear::{Overheard, overhear};
 use crate::program::{find_program, version};
 use crate::running::Running;
 use crate::servers::Installed;
 use crate::service::{DiskStall, Product, Service, Usual};
 use crate::start::{Origin, Plan};
+use crate::traffic_recorder::{Overheard, overhear};
 use crate::tunables::{
     CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, LIMIT, LIMIT_MB, PROXY, SIZES, WHOLE_UNITS,
 };
-use crate::worth::Worth;
+use crate::write_mode::MANNERS;
 
 /// A product whose program was found.
 #[derive(Clone)]

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use protocol_core::locked;
 
-use crate::words::{is_final, is_full, on_one_line};
+use crate::error_messages::{is_final, is_full, on_one_line};
 
 /// Kinds of errors that are counted separately; some servers name something else in each.
 const MOST_KINDS: usize = 20;

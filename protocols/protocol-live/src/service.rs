@@ -11,10 +11,10 @@ use protocol_core::{
 };
 use tokio::runtime::Handle;
 
+use crate::durability::Worth;
 use crate::listener::Listener;
 use crate::node::Node;
 use crate::running::Access;
-use crate::worth::Worth;
 
 /// What a product is, as data.
 #[derive(Clone, Copy, Debug)]

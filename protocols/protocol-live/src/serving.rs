@@ -8,12 +8,12 @@ use protocol_core::{Command, CommandId, Committed, Operation, Phases, Request, S
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::allowance::Allowance;
+use crate::error_messages::is_final;
 use crate::members::Members;
 use crate::refusals::Refusals;
 use crate::running::Limit;
 use crate::service::Failure;
 use crate::tunables::SIZES;
-use crate::words::is_final;
 
 /// Between two attempts at what failed.
 pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(5);

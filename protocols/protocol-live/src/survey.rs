@@ -9,8 +9,8 @@ use std::time::Duration;
 use protocol_core::StorageSpec;
 use serde::{Deserialize, Serialize};
 
+use crate::host_probe::HostSurvey;
 use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, LinkMeasured, Order, misunderstood};
-use crate::look::HostSurvey;
 
 /// All hosts, with the link from each to the next one; none of a single host.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use protocol_core::{DiskFault, DiskSeen, ReplicaId, locked};
 use rustix::process::Signal;
 
+use crate::error_messages::last_words;
 use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
 use crate::process::{Name, Processes};
 use crate::process_use::of_group;
-use crate::words::last_words;
 
 /// How long the tracer may take to reach all threads of a server.
 const SLOWEST_ATTACH: Duration = Duration::from_secs(10);

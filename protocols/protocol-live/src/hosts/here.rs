@@ -12,15 +12,15 @@ use rustix::process::Signal;
 use super::talk::said_to_us;
 use super::{Answer, Host, Order, Programs, clock, network};
 use crate::assignment::{Assignment, Start};
+use crate::error_messages::last_words;
 use crate::folder::{DataFolder, is_full};
-use crate::look::{look, usable_cores};
+use crate::host_probe::{look, usable_cores};
 use crate::netem::Netem;
 use crate::ports;
 use crate::process::Processes;
 use crate::process_use::{busy_ns, used_by};
 use crate::servers::{Installed, Servers, log_of};
 use crate::traced_disks::TracedDisks;
-use crate::words::last_words;
 
 /// What a host runs.
 #[derive(Clone)]

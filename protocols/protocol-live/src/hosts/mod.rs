@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::assignment::Assignment;
 use crate::folder::DataFolder;
-use crate::look::HostSurvey;
+use crate::host_probe::HostSurvey;
 use crate::netem::Ways;
 use crate::ports::Part;
 use crate::servers::{Seen, Setup};

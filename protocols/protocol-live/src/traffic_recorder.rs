@@ -1,4 +1,4 @@
-//! What clients that others wrote ask a server for: heard by a proxy in front of it, which passes everything on.
+//! Records the requests of real clients, through a proxy in front of their server that forwards everything.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -1,4 +1,4 @@
-//! What an acknowledgement is worth.
+//! The durability of acknowledged writes.
 
 /// Where a command surely is when it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

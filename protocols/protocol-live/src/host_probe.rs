@@ -1,4 +1,4 @@
-//! What a machine can do, before anything is installed on it: how long a flush takes, and whether it stands still.
+//! Measures a host before anything is installed on it: its fsync latency and its stalls.
 
 use std::fs::File;
 use std::io::{self, Write};
