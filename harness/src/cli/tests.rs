@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Command;
+use clap::builder::StyledStr;
 use clap_complete::Shell;
 
 use super::compare::Kind;
@@ -40,8 +41,7 @@ fn every_visible_command_is_in_exactly_one_group() {
 
 #[test]
 fn the_help_fits_a_screen_and_lists_servers_only_where_there_are_some() {
-    let [plain, servers] =
-        [false, true].map(|has_servers| program(has_servers).render_long_help().to_string());
+    let [plain, servers] = [false, true].map(|has_servers| program(has_servers).render_help().to_string());
     assert!(plain.lines().count() <= 38, "{plain}");
     assert!(servers.lines().all(|line| line.chars().count() <= 80), "{servers}");
     assert!(!plain.contains("Servers:") && servers.contains("Servers:\n  check "), "{servers}");
@@ -56,7 +56,7 @@ fn the_help_lists_the_flags_of_a_program() {
         #[arg(long, help_heading = "Of the suite")]
         _own_flag: bool,
     }
-    let help = with_flags::<Own>(program(false)).render_long_help().to_string();
+    let help = with_flags::<Own>(program(false)).render_help().to_string();
     assert!(help.contains("own-flag") && help.contains("Measure:"), "{help}");
 }
 
@@ -155,8 +155,8 @@ fn every_shell_gets_completions_under_the_name_of_the_program() {
     }
 }
 
-fn long_help(command: &Command) -> String {
-    let help = command.clone().render_long_help().to_string();
+fn code_block(help: &StyledStr) -> String {
+    let help = help.to_string();
     let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
     format!("```text\n{}\n```\n", lines.join("\n"))
 }
@@ -165,7 +165,11 @@ fn long_help(command: &Command) -> String {
 fn section(command: &Command, path: &str) -> String {
     let level = "#".repeat(2 + path.split(' ').count());
     let below = visible(command).map(|one| section(one, &format!("{path} {}", one.get_name())));
-    format!("\n{level} `{path}`\n\n{}{}", long_help(command), below.collect::<String>())
+    format!(
+        "\n{level} `{path}`\n\n{}{}",
+        code_block(&command.clone().render_long_help()),
+        below.collect::<String>()
+    )
 }
 
 fn reference() -> String {
@@ -175,7 +179,7 @@ fn reference() -> String {
         "# Command line reference\n\n\
          This page is the `--help` of every command. `{UPDATE}=1 cargo test -p consensus-bench --lib cli::tests` regenerates it.\n\
          Only programs with servers list the group Servers, but its commands work in every program.\n\n{}",
-        long_help(&program)
+        code_block(&program.render_help())
     );
     for (heading, names) in help::GROUPS {
         page += &format!("\n## {heading}\n");
