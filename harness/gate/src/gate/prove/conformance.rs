@@ -127,7 +127,10 @@ fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
             files.iter().flat_map(|file| owners(metadata, &top.join(file))).collect()
         }
     };
-    let reaches = |package: &&Package| metadata.reachable(&package.id).iter().any(|id| changed.contains(id));
+    // What a change reaches only through an adapter is tested there: a suite of other adapters takes minutes to build.
+    let adapters = Vec::from_iter(metadata.members().filter(has_tests).map(|package| package.id.as_str()));
+    let reaches =
+        |package: &&Package| metadata.reachable(&package.id, &adapters).iter().any(|id| changed.contains(id));
     let (reached, others): (Vec<_>, Vec<_>) = metadata.members().filter(has_tests).partition(reaches);
     (if reached.is_empty() { others } else { reached }).iter().map(|package| package.name.clone()).collect()
 }
@@ -221,7 +224,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
         assert_eq!(found.failed, [FailedTest { name, reason: "command 17 is gone after a crash".into() }]);
     }
 
-    /// An adapter with such tests, its library outside of the workspace, the suite that has both, and a package that is beside them.
+    /// An adapter with such tests, its library outside of the workspace, the suite that has both, and another adapter that uses the first.
     fn workspace() -> Metadata {
         let package = |name: &str, tests: bool| {
             let dependencies = if tests {
@@ -239,7 +242,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
             "workspace_root": "/w",
             "workspace_members": ["adapter", "suite", "other", "consensus-bench"],
             "resolve": { "nodes": [node("adapter", &["library"]), node("library", &[]), node("suite", &["adapter", "other"]),
-                node("other", &[]), node("consensus-bench", &[])] },
+                node("other", &["adapter"]), node("consensus-bench", &[])] },
         });
         serde_json::from_value(text).unwrap()
     }

@@ -76,8 +76,8 @@ impl Metadata {
         self.packages.iter().filter(|package| self.workspace_members.contains(&package.id))
     }
 
-    /// Ids of a package and all that it depends on, for its tests too.
-    pub(in crate::gate) fn reachable<'a>(&'a self, id: &'a str) -> BTreeSet<&'a str> {
+    /// A package and all that it depends on, except by way of those that are `left_out`.
+    pub(in crate::gate) fn reachable<'a>(&'a self, id: &'a str, left_out: &[&str]) -> BTreeSet<&'a str> {
         let (mut found, mut next) = (BTreeSet::new(), vec![id]);
         while let Some(id) = next.pop() {
             if found.insert(id) {
@@ -86,7 +86,8 @@ impl Metadata {
                     nodes
                         .filter(|node| node.id == id)
                         .flat_map(|node| &node.dependencies)
-                        .map(String::as_str),
+                        .map(String::as_str)
+                        .filter(|id| !left_out.contains(id)),
                 );
             }
         }
