@@ -1,12 +1,6 @@
 #!/usr/bin/env bash
 # Sourced by .ci/run and ci/nightly, which define `run_part NAME`: runs parts, times them, and sums them up.
 
-# What is built once only needs nothing for building it again, and that takes gigabytes.
-export CARGO_INCREMENTAL=0
-# Crates in one piece take less CPU time.
-export CARGO_PROFILE_DEV_CODEGEN_UNITS=1
-# A failed test names its line anyway. The manifest keeps the lines that tests of profiles look for.
-export CARGO_PROFILE_DEV_DEBUG=false
 export PATH=$PATH:$PWD/target/tools/bin
 
 logs=$(mktemp -d)
