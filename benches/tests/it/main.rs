@@ -32,4 +32,5 @@ mod sizes;
 mod trial;
 mod tune;
 mod tune_command;
+mod tutorial;
 mod whose_numbers;

@@ -53,6 +53,15 @@ impl Place {
         text(&output.stdout)
     }
 
+    /// Takes a profile, and a longer one while a busy machine gives too few samples.
+    pub fn profiles(&self, arguments: &str) {
+        let mut outputs =
+            ["2s", "10s", "60s"].into_iter().map(|time| self.run(&format!("{arguments} --time {time}")));
+        let output =
+            outputs.find(|output| !text(&output.stderr).contains("are too few")).expect("enough samples");
+        assert_eq!(output.status.code(), Some(0), "{arguments}: {}", text(&output.stderr));
+    }
+
     pub fn json(&self, arguments: &str) -> Value {
         serde_json::from_str(&self.says(arguments)).unwrap()
     }
