@@ -1,5 +1,7 @@
 //! Time per commit in a closed loop with 1, 64 and 256 clients.
 
+use consensus_bench_suite::{FAMILIES, suite};
+
 fn main() -> std::process::ExitCode {
-    consensus_bench::bench::commit(&consensus_bench_suite::suite())
+    consensus_bench::bench::commit_of(&FAMILIES, &suite())
 }

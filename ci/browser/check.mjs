@@ -79,6 +79,8 @@ async function inEveryLook(browser, path) {
     for (const line of await page.evaluate(outside)) fault(`${path}, ${theme}, ${width}: ${line}`);
     const wider = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
     if (wider > 1) fault(`${path}, ${width}: ${wider} pixels wider than the window`);
+    const top = await page.evaluate(() => document.querySelector("#pictures svg.chart")?.getBoundingClientRect().top ?? 0);
+    if (top > 900) fault(`${path}, ${width}: the first chart begins ${Math.round(top)} pixels down, below the first screen`);
     if (ruled) await accessible(page, `${path}, ${theme}, ${width}`);
     await page.close();
   }

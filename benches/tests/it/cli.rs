@@ -296,11 +296,7 @@ fn a_run_that_is_detuned_is_advised_on_and_the_advice_is_tried_and_kept() {
     assert!(page.starts_with("# batch-too-small\n"), "{page}");
     assert!(text(&place.run("explain").stdout).contains("batch-too-small"));
     let healthy = place.run("run -q --file detuned.toml --protocol pbft");
-    assert!(
-        text(&healthy.stdout).contains("Try next: the rules of advice found nothing"),
-        "{}",
-        text(&healthy.stdout)
-    );
+    assert!(text(&healthy.stdout).contains("Try next: no rule has evidence"), "{}", text(&healthy.stdout));
     let nothing = text(&place.run("recommend --verify latest").stdout);
     assert!(nothing.starts_with("nothing to recommend: "), "{nothing}");
 }

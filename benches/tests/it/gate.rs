@@ -285,7 +285,7 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     repository.write("none.toml", without_schedules);
     let (code, reported) = repository.gate("--tier safety --policy none.toml");
     assert!(code == Some(5) && reported.starts_with("no verdict on safety: 0 metrics judged"), "{reported}");
-    assert!(reported.contains("`[safety]` has `schedules = 0`"), "{reported}");
+    assert!(reported.contains("`schedules = 0`"), "{reported}");
     // Beside a tier that judged something it is a remark, unless all that was named has to hold.
     let (code, reported) = repository.gate("--tier safety,exact --policy none.toml");
     assert!(

@@ -118,3 +118,14 @@ fn a_profile_is_made_found_and_compared() {
         assert!(size > 0, "{file}");
     }
 }
+
+#[test]
+fn advice_on_a_protocol_is_found_after_a_run_of_another_one() {
+    let place = Place::new();
+    place.says("run --scenario cost --protocol raft-rs --set max_size_per_msg_bytes=0");
+    place.says("run --scenario cost --protocol abd");
+    place.says("recommend --protocol raft-rs");
+    assert!(place.refuses("recommend --protocol pbft", 2).contains("no results of protocol `pbft`"));
+    place.profiles("profile high_load pbft");
+    place.says("recommend --protocol pbft");
+}

@@ -95,7 +95,9 @@ impl Sensitivity {
 
     /// What the throughput is multiplied by when a commit takes this share of its CPU time less.
     pub fn throughput_without(&self, share: f64) -> Bounded {
-        gain(share, self.throughput)
+        // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
+        let Bounded { value, lower, upper } = self.throughput;
+        gain(share, Bounded { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) })
     }
 
     /// The same of the 99th percentile of the response.
@@ -106,14 +108,22 @@ impl Sensitivity {
 }
 
 fn gain(share: f64, follows: Bounded) -> Bounded {
-    // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
-    let of = |follows: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-follows.min(1.0));
+    let of = |follows: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-follows);
     Bounded { value: of(follows.value), lower: of(follows.lower), upper: of(follows.upper) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_saving_gains_no_more_than_its_share_allows() {
+        let noisy = Bounded { value: 1.3, lower: 0.5, upper: 2.0 };
+        let gained = Sensitivity { throughput: noisy, p99: noisy }.throughput_without(0.2);
+        assert!(
+            gained.lower < 1.2 && [gained.value, gained.upper].iter().all(|most| (most - 1.25).abs() < 1e-9)
+        );
+    }
 
     fn seen(cpu: f64, time: f64) -> Seen {
         Seen { cpu, time, p99: 2.0 * time }

@@ -129,7 +129,10 @@ pub(crate) fn check_unless_behind(
     let is_behind = |log: &AppliedLog| {
         let is_beginning =
             log.last_slot() < longest.last_slot() && log.ids().difference(longest.ids()).next().is_none();
-        log.order() == Order::Total && is_beginning && lacks(log)
+        // A slot holds one command at most, so a replica that lacks more commands than slots has gaps.
+        let end = |log: &AppliedLog| log.last_slot().map_or(0, |slot| slot.0.saturating_add(1));
+        let has_gaps = longest.delivered() - log.delivered() > end(longest).saturating_sub(end(log));
+        log.order() == Order::Total && is_beginning && !has_gaps && lacks(log)
     };
     let behind: Vec<_> = logs.iter().filter(|(_, log)| is_behind(log)).collect();
     match behind.first() {
@@ -333,6 +336,7 @@ mod tests {
             Err("replica 1 is behind and makes no progress: it applied 1 of 3 commands".into())
         );
         assert_eq!(verdict(&all, &[(1, 0), (3, 2)]), Ok(1));
+        assert_eq!(verdict(&all, &[(2, 1)]), Ok(2), "it lacks the end, and has a gap too");
         assert_eq!(verdict(&all[..2], &all[..1]), Ok(2), "no replica has the last command");
     }
 

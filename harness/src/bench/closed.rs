@@ -82,7 +82,7 @@ impl ClosedLoops<'_> {
         let table = times_table(&scenario.name, &times, self.samples.beside.as_deref());
         // Criterion's own lines say the same.
         if !table.is_empty() && !talks {
-            say!("\n{table}");
+            say!("{table}");
             if !without.is_empty() {
                 say!("No closed loop for {}: gossip does not guarantee delivery.", without.join(", "));
             }

@@ -66,6 +66,18 @@ pub fn commit(suite: &Suite) -> ExitCode {
     }
 }
 
+/// As [`commit`], of only these protocols in the [overview](overview()) of a plain `cargo bench`.
+pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
+    take_over(suite).unwrap_or_else(|| match overview::is_plain(&BenchArgs::from_env()) {
+        true => selected(suite, protocols).map_or_else(|error| usage(&error), |suite| commit(&suite)),
+        false => commit(suite),
+    })
+}
+
+fn selected(suite: &Suite, protocols: &[&str]) -> Result<Suite, SuiteError> {
+    suite.select(&Vec::from_iter(protocols.iter().map(|name| name.to_string())))
+}
+
 /// One benchmark of the target `commit` inside `group` of another target, whose name is given too.
 pub fn commit_closed_loop(
     group: &mut BenchmarkGroup<'_, WallTime>,
@@ -129,17 +141,16 @@ pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCo
     }
 }
 
-/// The short form of a target in a plain `cargo bench`: these scenarios of these protocols, or of all if none is named, with the first four faults of a
-/// list and without Criterion's closed loop, which the target `commit` measures. None if `cargo bench` was given a target, a
+/// The short form of a target in a plain `cargo bench`: these scenarios of these protocols, or of all if none is named, with the first faults and sizes
+/// of a list and without Criterion's closed loop, which the target `commit` measures. None if `cargo bench` was given a target, a
 /// filter or a baseline, or the environment chooses protocols or scenarios.
 pub fn overview(names: &[&str], protocols: &[&str], suite: &Suite) -> Option<ExitCode> {
     take_over(suite).or_else(|| {
         let take = |file: Plans| {
             names.iter().map(|name| file.take(name).map(overview::shortened)).collect::<Result<Vec<_>, _>>()
         };
-        let chosen = || suite.select(&Vec::from_iter(protocols.iter().map(|name| name.to_string())));
         overview::is_plain(&BenchArgs::from_env()).then(|| {
-            match (configured_plans().and_then(take), chosen()) {
+            match (configured_plans().and_then(take), selected(suite, protocols)) {
                 (Ok(plans), Ok(suite)) => {
                     target(names.first().unwrap_or(&"overview"), &suite, &plans, Closed::Nothing)
                 }

@@ -2,13 +2,17 @@
 //! another target or the gate's exact tier measures too.
 
 use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{Measure, PhaseKind, Scenario};
 
 use super::args::Manner;
 use super::{BenchArgs, FILE_VARIABLE, PROTOCOLS_VARIABLE, chosen_preset};
 use crate::call::Call;
 
-/// Faults of a list that run in real time.
-const FAULTS: usize = 4;
+/// Faults of a list that run in real time, and sizes of a sweep.
+const FIRST: usize = 3;
+/// The phases before a search for the highest rate, in seconds. Each of its clusters repeats the warm-up.
+const WARM_UP_S: f64 = 0.2;
+const RAMP_S: f64 = 1.0;
 
 /// Whether nobody has chosen targets, benchmarks, protocols, scenarios or a baseline.
 pub(super) fn is_plain(args: &BenchArgs) -> bool {
@@ -20,13 +24,40 @@ pub(super) fn is_plain(args: &BenchArgs) -> bool {
     !(chooses || only_tries || is_set) && Call::of_this_process().is_some_and(Call::runs_all_targets)
 }
 
-/// The plan with only the first of its faults, if each of them takes real time.
-pub(super) fn shortened(plan: Plan) -> Plan {
-    match &plan.work {
-        Work::Events { faults, timeline } if timeline.is_empty() && !plan.scenario.measure.is_virtual() => {
-            let first = Work::apart(faults.iter().copied().take(FAULTS));
-            plan.with_work(first)
+/// The plan with only its first faults and sizes in real time, and with a shorter ramp before a search.
+pub(super) fn shortened(mut plan: Plan) -> Plan {
+    let Scenario { measure, phases, .. } = &mut plan.scenario;
+    match (measure, &plan.work) {
+        (Measure::FaultTolerance(_), Work::Events { faults, timeline }) if timeline.is_empty() => {
+            let first = Work::apart(faults.iter().copied().take(FIRST));
+            return plan.with_work(first);
         }
-        _ => plan,
+        (Measure::Scalability(sweep), _) => sweep.replicas.truncate(FIRST),
+        (Measure::Throughput(_), _) => phases.iter_mut().for_each(|phase| {
+            let longest_s = if phase.kind == PhaseKind::WarmUp { WARM_UP_S } else { RAMP_S };
+            phase.duration_s = phase.duration_s.min(longest_s);
+        }),
+        _ => {}
+    }
+    plan
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::Plans;
+
+    use super::*;
+
+    #[test]
+    fn only_what_takes_real_time_is_shortened_and_stays_valid() {
+        let plans = Plans::of_profile("quick").unwrap();
+        let short = |name| shortened(plans.take(name).unwrap());
+        let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
+        assert_eq!(faults, ["crash_leader", "crash_follower", "crash_majority"]);
+        assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
+        for name in ["throughput", "scalability"] {
+            assert_ne!(short(name), plans.take(name).unwrap());
+            short(name).check(name).unwrap();
+        }
     }
 }

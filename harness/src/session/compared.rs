@@ -28,7 +28,7 @@ impl Session {
                 break;
             }
             if can_take_turns(of_scenario) {
-                self.run_together(of_scenario, "in turns", run_in_turns);
+                self.run_together(of_scenario, "interleaved", run_in_turns);
             } else if can_run_at_once(of_scenario) {
                 self.run_together(of_scenario, "at once", run_at_once);
             } else {

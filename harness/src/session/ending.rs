@@ -33,6 +33,8 @@ impl Session {
                 }
                 say!("results: {}", folder.path.display());
             }
+            // Cargo has just named the target.
+            Report::Tables if self.options.call.is_some() => say!("{}", brief_tables(&self.results.results)),
             Report::Tables => say!("\n{}", brief_tables(&self.results.results)),
             Report::Json => match serde_json::to_string_pretty(&self.planned()) {
                 Ok(json) => say!("{json}"),

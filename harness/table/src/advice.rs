@@ -37,8 +37,8 @@ pub fn text(advice: &Advice) -> String {
     }
     let rules = rules_of(advice);
     if !rules.is_empty() {
-        let hint = with_own_command("`cargo consensus-bench explain RULE` explains a rule");
-        let _ = writeln!(text, "{hint}, of: {}", rules.join(", "));
+        let hint = with_own_command("`cargo consensus-bench explain RULE` explains these rules");
+        let _ = writeln!(text, "{hint}: {}", rules.join(", "));
     }
     text.trim_end().into()
 }

@@ -1,11 +1,12 @@
 //! Ports that nobody uses.
 
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use serde::{Deserialize, Serialize};
+use tokio::net::TcpSocket;
 
 /// Below the ports that Linux gives to those who connect, so that no connection takes one while a node is down.
 const RANGE: Range<u16> = 15_000..30_000;
@@ -54,14 +55,19 @@ pub(crate) fn free_of(ports: Vec<u16>) -> Vec<u16> {
 }
 
 fn free_among(ports: impl Iterator<Item = u16>, count: usize) -> Vec<u16> {
-    // Held until all are found, or the same one would be found again.
-    let held = ports.filter_map(|port| Some((TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?, port)));
-    let held: Vec<(TcpListener, u16)> = held.take(count).collect();
-    held.into_iter().map(|(_, port)| port).collect()
+    // The probe does not listen: a child that another thread starts meanwhile would keep a listener open for a moment.
+    let probe = |port: u16| {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_reuseaddr(true)?;
+        socket.bind((Ipv4Addr::LOCALHOST, port).into())
+    };
+    ports.filter(|&port| probe(port).is_ok()).take(count).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
 
     #[test]

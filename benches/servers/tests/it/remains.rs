@@ -43,17 +43,18 @@ async fn servers_end_with_a_benchmark_that_is_killed_and_their_data_goes_later()
     let processes: Vec<PathBuf> =
         processes.split_whitespace().map(|id| Path::new("/proc").join(id)).collect();
     assert!(processes.len() >= 3 && processes.iter().all(|process| process.exists()));
+    let prefix = format!("consensus-bench-{}-", victim.id());
+    let left = || {
+        let names = Path::new("/dev/shm").read_dir().unwrap().flatten().map(|entry| entry.file_name());
+        names.filter(|name| name.to_string_lossy().starts_with(&prefix)).count()
+    };
+    // Before the kill: afterwards a cluster of another test may be the one that cleans up.
+    assert_eq!(left(), 1);
     victim.kill().unwrap();
     victim.wait().unwrap();
     while processes.iter().any(|process| runs(process)) {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    let left = || {
-        let prefix = format!("consensus-bench-{}-", victim.id());
-        let names = Path::new("/dev/shm").read_dir().unwrap().flatten().map(|entry| entry.file_name());
-        names.filter(|name| name.to_string_lossy().starts_with(&prefix)).count()
-    };
-    assert_eq!(left(), 1);
     Mock::ordering(Slip::None).launch(LaunchSpec::in_memory(1)).await.unwrap().stop().await;
     assert_eq!(left(), 0, "the next run cleans up");
 }

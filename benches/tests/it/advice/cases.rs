@@ -199,7 +199,12 @@ pub fn in_virtual_time() -> Vec<Case> {
             &LAN,
             &[("batch_commands", 1_000.0), ("flush_batch_ticks", 20.0)],
         ),
-        hidden("a hot allocation", "allocation-heavy", "allocations", (Plant::Allocations(200), ALLOCATIONS)),
+        hidden(
+            "a hot allocation",
+            "allocation-heavy",
+            "allocation sites",
+            (Plant::Allocations(200), ALLOCATIONS),
+        ),
         hidden(
             "a slow follower",
             "slow-replica",

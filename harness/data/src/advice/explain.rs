@@ -57,8 +57,13 @@ mod tests {
 
     #[test]
     fn each_rule_has_its_page_and_each_page_its_rule() {
-        let rules: BTreeSet<&str> =
-            RULES.iter().map(|rule| rule.name).chain(CODE_RULES).chain(DISK_RULES).collect();
+        let rules: BTreeSet<&str> = RULES
+            .iter()
+            .map(|rule| rule.name)
+            .chain(CODE_RULES)
+            .chain(DISK_RULES)
+            .chain([crate::advice::UNBATCHED])
+            .collect();
         let pages: BTreeSet<&str> = PAGES.iter().map(|(name, _)| *name).collect();
         assert_eq!(rules, pages);
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../rules");

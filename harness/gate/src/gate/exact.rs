@@ -358,6 +358,12 @@ pub fn judge_counts(
     let source = if committed { Reference::Committed(COMMIT_THEM) } else { Reference::Base };
     let known = |row: &str, metric: &str| counted.known(row, metric);
     let mut findings = counted.broken(policy);
+    for finding in &mut findings {
+        let is_failure = finding.verdict == FindingVerdict::Missing;
+        if is_failure && was_never_counted(&finding.row, reference) {
+            (finding.verdict, finding.effect) = (FindingVerdict::New, Effect::Warn);
+        }
+    }
     let broken: Vec<String> = findings.iter().map(|finding| finding.row.clone()).collect();
     // The committed file leaves zeros out.
     let now = if committed { counted.values().without_zeros() } else { counted.values() };
@@ -373,4 +379,39 @@ pub fn judge_counts(
         }));
     }
     (judged, findings)
+}
+
+/// Whether the reference has other rows of a protocol, but not this one: the scenario failed before the change too.
+fn was_never_counted(row: &str, reference: &ExactValues) -> bool {
+    let protocol = |row: &str| row.split('/').nth(1).map(String::from);
+    let mut of_protocol = reference.rows().filter(|other| protocol(other) == protocol(row)).peekable();
+    of_protocol.peek().is_some() && of_protocol.all(|other| other != row)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::path::Path;
+
+    use consensus_bench_data::files::{SAMPLE, parse_results};
+
+    use super::*;
+
+    #[test]
+    fn a_scenario_that_has_always_failed_for_a_protocol_warns_and_one_that_fails_now_blocks() {
+        let mut failed = parse_results(Path::new("sample"), SAMPLE).unwrap().results.remove(0);
+        failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };
+        let (own, other) = (row_of(&failed), format!("other/{}", failed.protocol));
+        let counted = Counted { results: vec![failed] };
+        let effect = |committed: &str| {
+            let rows =
+                BTreeMap::from([(committed.to_string(), BTreeMap::from([("messages".to_string(), 1.0)]))]);
+            let (_, findings) = judge_counts(&counted, &rows.into(), true, None, &Policy::shipped().unwrap());
+            findings.into_iter().find(|finding| finding.row == own).unwrap().effect
+        };
+        assert_eq!(
+            [&*other, &*own, "other/stranger"].map(effect),
+            [Effect::Warn, Effect::Block, Effect::Block]
+        );
+    }
 }

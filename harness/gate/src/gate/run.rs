@@ -52,6 +52,11 @@ pub fn run_gate(
         };
         tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
     }
+    if is_same_code && GateVerdict::of(&tiers) == GateVerdict::Unsafe {
+        gate.sides
+            .notes
+            .push("only comments and documents have changed, so the base has this violation too".into());
+    }
     gate.note_rules_without_effect(&tiers);
     let base = gate.sides.base();
     Ok(report_of(

@@ -263,3 +263,24 @@ fn what_costs_more_with_more_of_something_is_known_by_a_second_profile() {
     assert!((growth("scan").value - 3.0).abs() < 1e-9 && growth("scan").lower > 2.0, "{:?}", growth("scan"));
     assert!(growth("collect").upper < 1.0);
 }
+
+#[test]
+fn a_cost_that_is_spread_below_one_function_is_that_functions() {
+    let file = format!("{LIBRARY}/votes.rs");
+    let names = Vec::from_iter((0..10).map(|index| format!("part_{index}")));
+    let below = |name: &String| stack(&[(name, &file), ("collect", &file), ("on_vote", &file)], 4);
+    let found = places(names.iter().map(below).chain([stack(&[], 60)]).collect(), Vec::new());
+    let spread = found.with_spread_cost(0.05);
+    assert_eq!(
+        Vec::from_iter(spread.iter().map(|one| (one.name.as_str(), one.alone.samples))),
+        [("collect", 40)]
+    );
+}
+
+#[test]
+fn what_clients_do_with_an_answer_is_not_the_authors() {
+    let book = ("answer", "/w/harness/load/src/load/book.rs");
+    let client = ("complete", "/w/protocols/consensus-bench-protocol/src/client/mod.rs");
+    let found = places(vec![stack(&[book], 30), stack(&[client], 20), stack(&[], 50)], Vec::new());
+    assert_eq!((found.all.unwrap().samples, named(&found, "step").alone.samples), (50, 50));
+}

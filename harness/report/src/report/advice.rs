@@ -66,7 +66,7 @@ impl<'a> Places<'a> {
 pub(super) fn action(change: &Change) -> String {
     match change {
         Change::Setting { name, from, to } => format!("set {name} from {from} to {to}"),
-        Change::Code { place, action } => format!("{action} in {place}"),
+        Change::Code { place, action } => format!("in {place}: {action}"),
         Change::Surroundings { action } => action.clone(),
     }
 }
@@ -143,7 +143,7 @@ fn effect_of(effect: &Effect) -> String {
 
 fn status_of(status: &Status) -> Markup {
     match status {
-        Status::Untested => html! { span.muted { "– not tested" } },
+        Status::Untested => html! { span.muted { "Not tested." } },
         Status::Verified { effect, .. } => {
             html! { span.good { "✓ tested: better" } ": " (effect_of(effect)) "." }
         }

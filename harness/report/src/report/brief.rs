@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::{
-    CurvePoint, ExactCell, ExactResult, Number, Outcome, ScenarioResult, head_of,
+    CurvePoint, ExactCell, ExactResult, Metric, Number, Outcome, ScenarioResult, head_of,
 };
 use consensus_bench_data::scenario::{Measure, PhaseKind};
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -77,7 +77,8 @@ fn table(rows: &Rows) -> String {
             Some(_) => result.protocol.clone(),
             None => result.row_name(),
         };
-        let queueing = result.queueing().map_or(String::new(), |_| format!(" {QUEUEING_MARK}"));
+        let queueing = result.queueing().filter(|_| shows_phases(rows));
+        let queueing = queueing.map_or(String::new(), |_| format!(" {QUEUEING_MARK}"));
         let mut cells = vec![format!("{name}{marks}{queueing}")];
         for (_, show) in &columns {
             let Shown(text, number) = show(result).unwrap_or_else(|| NOTHING.to_string().into());
@@ -92,9 +93,16 @@ fn table(rows: &Rows) -> String {
         parts.push(table.compact().terminal());
     }
     parts.extend(legend(&numbers));
-    parts.extend(response_notes(&Vec::from_iter(rows.shown())));
+    if shows_phases(rows) {
+        parts.extend(response_notes(&Vec::from_iter(rows.shown())));
+    }
     parts.extend(notes(rows));
     parts.join("\n")
+}
+
+/// Whether the table has the response times of the measured phase, which its notes are about.
+fn shows_phases(rows: &Rows) -> bool {
+    rows.all.iter().all(|result| result.throughput.is_none() && !is_rising(result))
 }
 
 /// Whether the rows are about disks and have the faults that say most. The sheet of all faults of disks is too long.
@@ -134,7 +142,6 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             vec![
                 offered("offered"),
                 derived("reached", ScenarioResult::reached_rate),
-                metric(head_of("response_ns_p50"), "response_ns_p50"),
                 metric(head_of("cpu_ns_per_commit"), "cpu_ns_per_commit"),
             ],
         ),
@@ -171,9 +178,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             ]),
         ),
         Measure::Scalability(sweep) => {
-            let sizes = sweep.replicas.iter();
-            let peak =
-                sizes.map(|size| metric(&format!("{size} replicas"), format!("replicas_{size}_peak_per_s")));
+            let peak = sweep.replicas.iter().copied().map(peak_of_size);
             ("most commits per second by size, in a closed loop".into(), peak.collect())
         }
         _ if has_usual_disks(rows) => {
@@ -254,6 +259,18 @@ fn derived(head: &str, of: impl Fn(&ScenarioResult) -> Option<Number> + 'static)
     (head.into(), Box::new(move |result| of(result).map(|number| Shown(number.to_string(), Some(number)))))
 }
 
+/// The peak of a size, or of the next larger size that the protocol can have.
+fn peak_of_size(size: usize) -> Column {
+    let shown = move |result: &ScenarioResult| {
+        let Measure::Scalability(sweep) = &result.scenario.measure else { return None };
+        let own = sweep.replicas.iter().copied().filter(|&own| own >= size).min()?;
+        let number = result.number(&format!("replicas_{own}_peak_per_s"))?;
+        let other_size = if own == size { String::new() } else { format!(" with {own}") };
+        Some(Shown(format!("{number}{other_size}"), Some(number)))
+    };
+    (format!("{size} replicas"), Box::new(shown))
+}
+
 /// The rates of the measured phase, which may differ between protocols.
 fn offered(head: &str) -> Column {
     let shown = |result: &ScenarioResult| {
@@ -267,15 +284,24 @@ fn offered(head: &str) -> Column {
 }
 
 /// A response time of the probe that confirmed the highest rate.
-fn at_highest_rate(head: &str, of: fn(&CurvePoint) -> u64) -> Column {
-    let shown = move |result: &ScenarioResult| {
-        let found = result.throughput.as_ref()?;
-        let at_knee =
-            |probe: &&CurvePoint| probe.held && Some(probe.offered_per_s) == found.knee.sustainable_per_s;
-        let probe = found.curve.iter().filter(at_knee).max_by_key(|probe| probe.confirming)?;
-        Some(quantity::in_unit(of(probe) as f64, "ns").into())
-    };
-    (head.into(), Box::new(shown))
+fn at_highest_rate(percentile: &'static str, of: fn(&CurvePoint) -> u64) -> Column {
+    derived(percentile, move |result| {
+        let (found, Measure::Throughput(search)) = (result.throughput.as_ref()?, &result.scenario.measure)
+        else {
+            return None;
+        };
+        let confirms = |probe: &&CurvePoint| {
+            probe.held && probe.confirming && Some(probe.offered_per_s) == found.knee.sustainable_per_s
+        };
+        let probe = found.curve.iter().find(confirms)?;
+        let samples = (probe.achieved_per_s * search.confirm_s).max(2.0) as u64;
+        Some(Number::of(&Metric::measured(
+            &format!("response_ns_{percentile}"),
+            of(probe) as f64,
+            None,
+            samples,
+        )))
+    })
 }
 
 /// The smallest cluster with the fewest clients at one place.
@@ -331,7 +357,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
         notes.push("† interrupted: the numbers cover what ran until then".into());
     }
     let left_out = rows.shown().filter_map(ScenarioResult::left_out_share).max_by(f64::total_cmp);
-    if let Some(share) = left_out {
+    if let Some(share) = left_out.filter(|_| shows_phases(rows)) {
         notes.push(format!(
             "Response times exclude requests that were in flight while the machine was stalled: {} at most",
             quantity::share(share)

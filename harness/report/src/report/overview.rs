@@ -83,7 +83,7 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
             p.note { "Measured: " (sources) "." }
             ul.brief {
                 @for step in families.iter().flat_map(|family| &family.steps) {
-                    @let (change, command) = story::step_in_words(step);
+                    @let (change, command) = story::step_in_words(material, step);
                     li data-protocol=(step.protocol) {
                         strong { (step.protocol) } ": " (change) "."
                         @if let Some(command) = command { " Verify with " code { (command) } "." }

@@ -16,6 +16,8 @@ use super::story::{
 
 /// Width of the summary.
 const COLUMNS: usize = 80;
+/// Width of a next step, whose place in the code is long.
+const WIDER: usize = 100;
 /// Characters of a sparkline.
 const SPARK: usize = 48;
 /// A sparkline goes up to this many times its median.
@@ -84,7 +86,16 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let mut lines = vec![table.compact().terminal()];
     lines.extend(paragraph(&format!("{}.", capitalised(&sources)), 1));
     lines.extend(crash_sparklines(material, paint));
-    lines.extend(problems(material, &story.protocols, paint));
+    // Targets of the others are on the page; their failures belong here.
+    let is_shown = |one: &&ProtocolStory| {
+        families.iter().any(|family| family.protocol == one.protocol)
+            || !(one.unsafe_in.is_empty() && one.failed_in.is_empty())
+    };
+    lines.extend(problems(
+        material,
+        &Vec::from_iter(story.protocols.iter().filter(is_shown).cloned()),
+        paint,
+    ));
     lines.push(String::new());
     let head = with_own_command("Try next (`cargo consensus-bench recommend` has the evidence)");
     lines.push(paint.bold(&head));
@@ -93,8 +104,8 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
             lines.push(format!("  {}: no rule has evidence for a change", printable(family.protocol)));
             continue;
         };
-        let (change, command) = step_in_words(step);
-        lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", COLUMNS));
+        let (change, command) = step_in_words(material, step);
+        lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", WIDER));
         lines.extend(command.map(|command| format!("    verify: {}", printable(&command))));
     }
     lines
@@ -250,7 +261,7 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
     match count(|one| one.disturbed_in.len()) {
         0 => {}
         results => say(format!(
-            "* {results} of {} results were disturbed; the page says by what.",
+            "* {results} of {} results were disturbed; the report gives the causes.",
             material.results().count()
         )),
     }
@@ -280,9 +291,9 @@ fn next(material: &Material, paint: &Paint) -> Vec<String> {
             "Try next: nothing for certain: no basis for advice in {}; `cargo consensus-bench recommend` says why",
             quantity::counted(advice.withheld.len(), "result")
         ),
-        Some((_, None)) => "Try next: the rules of advice found nothing; `cargo consensus-bench recommend` \
-                            says why"
-            .into(),
+        Some((_, None)) => {
+            "Try next: no rule has evidence for a change; a plain `cargo bench` also takes profiles".into()
+        }
         None => "Try next: `cargo consensus-bench recommend` says what to change, and why".into(),
     };
     let mut lines = paragraph(&with_own_command(text), 0);

@@ -34,7 +34,7 @@ impl Table {
         table.add_rows(rows.iter().map(|cells| cells.iter().map(text)));
         for column in table.column_iter_mut() {
             let is_right = self.is_right_aligned(column.index);
-            column.set_padding((1, 0));
+            column.set_padding((if self.is_compact && column.index > 0 { 2 } else { 1 }, 0));
             column.set_cell_alignment(if is_right { CellAlignment::Right } else { CellAlignment::Left });
         }
         table

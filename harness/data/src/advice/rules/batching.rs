@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol_core::Role;
+use protocol_core::{Order, Role};
 
 use crate::advice::facts::Facts;
 use crate::advice::finding::{Finding, by_arithmetic, time};
@@ -100,6 +100,8 @@ fn affordable_ns(scenario: &Scenario) -> Option<f64> {
 pub(in crate::advice) fn unbatched(facts: &Facts, scenario: &Scenario) -> Option<Finding> {
     let (rate, batch) = (facts.commits_per_s?, facts.commands_per_proposal.filter(|&batch| batch > 0.0)?);
     let knob = facts.knobs_of(Role::Linger).find(|knob| knob.nanoseconds() == Some(0.0))?;
+    // Operations on registers share no round of messages, however long they wait.
+    facts.order.filter(|order| *order == Order::Total)?;
     let arriving = rate * LINGER_NS / 1e9;
     let has_room = facts.knobs_of(Role::BatchSize).all(|knob| knob.commands(facts.payload_bytes) >= arriving);
     if batch >= FEW || arriving < ARRIVING || !has_room || LINGER_NS > affordable_ns(scenario)? {

@@ -460,3 +460,26 @@ fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
     let held = with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(80.0), Some(100.0)));
     assert_eq!(found(&held), [""; 0]);
 }
+
+#[test]
+fn a_linger_is_recommended_only_where_cost_is_measured_and_is_not_taken_back_there() {
+    use crate::scenario::{Measure, Scenario};
+    let (of_cost, of_latency) =
+        (Scenario { measure: Measure::Resources, ..Scenario::named("a") }, Scenario::named("b"));
+    let at = |rate: f64, batch: f64| {
+        with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))
+    };
+    let advised = unbatched(&at(20_000.0, 1.0), &of_cost).unwrap();
+    assert_eq!(advised.change, Some(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 }));
+    assert_eq!(unbatched(&at(20_000.0, 1.0), &of_latency), None);
+    assert_eq!(unbatched(&Facts { order: Some(Order::Reads), ..at(20_000.0, 1.0) }, &of_cost), None);
+    assert_eq!(unbatched(&at(20_000.0, 4.0), &of_cost), None, "batches form by themselves");
+    assert_eq!(unbatched(&at(7_000.0, 1.0), &of_cost), None, "few commands would share the wait");
+
+    let mut lingers = at(20_000.0, 1.0);
+    set(&mut lingers, "linger_us", 1_000.0);
+    lingers.response_ns_p50 = Some(2e6);
+    assert_eq!(unbatched(&lingers, &of_cost), None);
+    let too_long = batching::linger_too_long(&lingers).unwrap();
+    assert!(is_affordable_linger(&too_long, &of_cost) && !is_affordable_linger(&too_long, &of_latency));
+}

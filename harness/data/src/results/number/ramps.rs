@@ -21,7 +21,8 @@ impl ScenarioResult {
     /// The most commits per second in an interval of the measured phase.
     pub fn reached_rate(&self) -> Option<Number> {
         let intervals = &self.phases.get(self.scenario.measured_phase()?)?.intervals;
-        let rates = intervals.iter().map(|interval| interval.succeeded as f64 / interval.duration_s);
+        // The backlog of a stall is served at once, which is no rate that the load has reached.
+        let rates = intervals.iter().map(|one| one.offered_per_s.min(one.succeeded as f64 / one.duration_s));
         let most = Number::of(&Metric::measured("maximum_per_s", rates.max_by(f64::total_cmp)?, None, 1));
         let fell_behind =
             |one: &Interval| (one.succeeded as f64) < self.scenario.target.success * one.sent as f64;

@@ -148,3 +148,42 @@ fn a_busy_thread_queues_requests_inside_the_protocol() {
     assert_eq!(queueing("pbft@processes", 870e3, "messages_per_commit"), None);
     assert_eq!(queueing("etcd", 870e3, "bytes_per_commit"), None);
 }
+
+#[test]
+fn a_ramp_that_ends_before_the_cluster_does_gives_bounds() {
+    use crate::results::{Interval, PhaseResult};
+    use crate::scenario::PhaseKind;
+    let mut row = row();
+    row.metrics.clear();
+    let (steady, usual) = (row.scenario.measured_phase().unwrap(), row.phases[0].clone());
+    let phase = |phase, rates: &[(u64, u64)]| {
+        let interval = |&(sent, succeeded): &(u64, u64)| Interval {
+            offered_per_s: sent as f64,
+            sent,
+            succeeded,
+            duration_s: 1.0,
+            reached: 1.0,
+            ..usual.intervals[0].clone()
+        };
+        PhaseResult {
+            phase,
+            duration_s: 2.0,
+            intervals: rates.iter().map(interval).collect(),
+            ..usual.clone()
+        }
+    };
+    let mut reached = |rates: &[(u64, u64)]| {
+        row.phases[steady] = phase(PhaseKind::Steady, rates);
+        row.reached_rate().unwrap().value_text()
+    };
+    assert_eq!(reached(&[(100, 100), (200, 200)]), "≥ 200/s");
+    assert_eq!(reached(&[(100, 100), (200, 150)]), "150/s");
+    assert_eq!(reached(&[(100, 10), (100, 190)]), "100/s", "a backlog is not a rate");
+
+    assert_eq!((row.breaking_point(), row.recovery_time()), (None, None));
+    row.phases.extend([phase(PhaseKind::Stress, &[(300, 300)]), phase(PhaseKind::Recovery, &[(100, 100)])]);
+    assert_eq!(row.breaking_point().unwrap().value_text(), "≥ 300/s");
+    assert_eq!(row.recovery_time().unwrap().value_text(), "≥ 2.00 s");
+    row.metrics.push(Metric::measured("recovery_ns", 0.0, Some((0.0, 5e7)), 1));
+    assert_eq!(row.recovery_time().unwrap().value_text(), "< 50.0 ms");
+}

@@ -24,10 +24,10 @@ fn every_card_of_the_stored_run_is_drawn_as_before() {
     let names: Vec<&str> = cards.iter().map(|card| card.id.as_str()).collect();
     let expected = [
         ids::LOAD,
+        ids::OVER_TIME,
         ids::OUTAGE,
         ids::RECOVERY,
         ids::PERCENTILES,
-        ids::OVER_TIME,
         ids::PARTS,
         ids::COST,
         ids::SCALABILITY,

@@ -1,13 +1,15 @@
 //! The answer for each family of protocols: highest rate, response times, CPU time, outage, and the best next step.
 
-use consensus_bench_data::advice::GENERATOR_LIMITED;
+use consensus_bench_data::advice::{GENERATOR_LIMITED, UNBATCHED};
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Change, NO_OP, Number, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::results::{
+    Change, NO_OP, Number, NumberKind, Recommendation, ScenarioResult, Status,
+};
 use consensus_bench_data::scenario::Measure;
+use consensus_bench_profile::ProfiledLoad;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, shows_numbers};
 
-use super::is_rising;
 use crate::report::material::Material;
 
 /// A column: its head, its metric, and which results it prefers; none for those that it does not take.
@@ -15,8 +17,8 @@ type Column = (&'static str, &'static str, fn(&ScenarioResult) -> Option<u8>);
 
 const COLUMNS: [Column; 5] = [
     ("highest rate", "sustainable_per_s", |_| Some(0)),
-    ("p50", "response_ns_p50", |result| under_constant_load(result, Measure::Latency)),
-    ("p99", "response_ns_p99", |result| under_constant_load(result, Measure::Latency)),
+    ("p50", "response_ns_p50", |result| under_constant_load(result, Measure::Load)),
+    ("p99", "response_ns_p99", |result| under_constant_load(result, Measure::Load)),
     ("CPU per commit", "cpu_ns_per_commit", |result| under_constant_load(result, Measure::Resources)),
     ("outage", "crash_leader_unavailability_ns", |result| Some(result.scenario.measure.is_virtual().into())),
 ];
@@ -57,7 +59,8 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
 fn under_constant_load(result: &ScenarioResult, best: Measure) -> Option<u8> {
     let measure = &result.scenario.measure;
     let is_load = matches!(measure, Measure::Load | Measure::Latency | Measure::Resources);
-    (is_load && !is_rising(result)).then_some(u8::from(*measure != best))
+    let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
+    (is_load && is_constant).then_some(u8::from(*measure != best))
 }
 
 impl<'a> Family<'a> {
@@ -95,7 +98,9 @@ pub fn family_table(families: &[Family]) -> (Table, String) {
     let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&[2, 3, 4, 5, 6]);
     for family in families {
         let cell = |found: &Option<(Number, &ScenarioResult)>| match found {
-            Some((number, result)) if result.disturbed.is_empty() => number.value_text(),
+            Some((number, result)) if result.disturbed.is_empty() || number.kind == NumberKind::Absent => {
+                number.value_text()
+            }
             Some((number, _)) => format!("{} *", number.value_text()),
             None => NOTHING.into(),
         };
@@ -123,7 +128,7 @@ fn sources(families: &[Family]) -> String {
         }),
         each(1, "response times at", rate),
         each(3, "CPU time of all replicas at", rate),
-        each(4, "outage after", |_| Some("a crash of the leader, or of any replica if none leads".into())),
+        each(4, "outage after", |_| Some("a crash of the leader (of any replica where none leads)".into())),
     ];
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
     let mark = has_mark.into_iter().any(|(_, result)| !result.disturbed.is_empty());
@@ -132,15 +137,16 @@ fn sources(families: &[Family]) -> String {
 }
 
 /// What to change, what that should gain, and the command that tests it.
-pub fn step_in_words(step: &Recommendation) -> (String, Option<String>) {
+pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
     let protocol = &step.protocol;
     let (change, command) = match &step.change {
         Change::Setting { name, to, .. } => {
-            (format!("set {name}={to}"), Some(format!("recommend --protocol {protocol} --verify=1")))
+            let others = step.with.iter().map(|(name, to)| format!(", {name}={to}"));
+            let price = if step.rule == UNBATCHED { " (responses wait for it)" } else { "" };
+            let change = format!("set {name}={to}{}{price}", String::from_iter(others));
+            (change, Some(format!("recommend --protocol {protocol} --verify=1")))
         }
-        Change::Code { place, .. } => {
-            (format!("optimise {place}"), Some(format!("prove --protocol {protocol}")))
-        }
+        Change::Code { place, .. } => (format!("optimise {place}"), Some(command_for_code(material, step))),
         Change::Surroundings { action } => (action.clone(), None),
     };
     let gain = step.expected.as_ref().map_or_else(String::new, |effect| {
@@ -151,6 +157,20 @@ pub fn step_in_words(step: &Recommendation) -> (String, Option<String>) {
         format!(": {least:.0} to {most:.0} % {direction} {}", metric_in_words(&effect.metric))
     });
     (change + &gain, command.map(|command| with_own_command(format!("cargo consensus-bench {command}"))))
+}
+
+/// A proof needs a closed loop. Gossip has none, so its profile is taken again.
+fn command_for_code(
+    material: &Material,
+    Recommendation { protocol, scenario, .. }: &Recommendation,
+) -> String {
+    let mut profiled = material.profiles.iter().map(|one| &one.profile.attribution.profiled);
+    match profiled.find(|one| one.protocol == *protocol).map(|one| one.load) {
+        Some(ProfiledLoad::Open { rate_per_s }) => {
+            format!("profile {scenario} {protocol} --rate {rate_per_s}")
+        }
+        _ => format!("prove --protocol {protocol}"),
+    }
 }
 
 fn metric_in_words(metric: &str) -> String {

@@ -71,3 +71,51 @@ fn long_words_are_cut_and_lines_are_wrapped() {
     let lines = paragraph(&format!("{} {}", "word ".repeat(40), "x".repeat(200)), 2);
     assert!(lines.len() > 2 && lines.iter().all(|line| line.chars().count() <= COLUMNS), "{lines:?}");
 }
+
+#[test]
+fn several_families_are_one_table_with_a_next_step_for_each() {
+    use consensus_bench_data::results::{
+        Advice, Change, Confidence, Effect, Recommendation, Severity, Status,
+    };
+    let mut material = samples::material();
+    for result in material.runs.iter_mut().flat_map(|run| &mut run.results) {
+        result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
+    }
+    let basis = String::new();
+    let step = |change, status| Recommendation {
+        rule: "costly-function".into(),
+        protocol: "raft-rs".into(),
+        scenario: "resources".into(),
+        cell: None,
+        severity: Severity::Medium,
+        impact: 0.2,
+        change,
+        with: Default::default(),
+        reason: String::new(),
+        evidence: Vec::new(),
+        expected: Some(Effect {
+            metric: "cpu_ns_per_commit".into(),
+            ratio: 0.85,
+            lower: 0.8,
+            upper: 0.9,
+            basis: basis.clone(),
+        }),
+        confidence: Confidence::Medium,
+        status,
+    };
+    let recommendations = vec![
+        step(
+            Change::Setting { name: "tried".into(), from: 0.0, to: 1.0 },
+            Status::Refused { reason: basis.clone() },
+        ),
+        step(
+            Change::Code { place: "raft/src/raft.rs:7 (step)".into(), action: String::new() },
+            Status::Untested,
+        ),
+    ];
+    material.advice = Some(Advice { recommendations, ..Advice::default() });
+    let shown = summary(&material, false);
+    assert!(shown.contains("optimise raft/src/raft.rs:7 (step): 10 to 20 % less CPU time"), "{shown}");
+    assert!(shown.lines().count() <= 40, "{shown}");
+    insta::assert_snapshot!(shown);
+}

@@ -263,6 +263,18 @@ mod tests {
         })
     }
 
+    #[test]
+    fn searches_share_the_probes_that_are_far_from_the_knee() {
+        let mut rates = Vec::new();
+        find(&SEARCH, |probe| {
+            rates.push(probe.rate_per_s);
+            if probe.rate_per_s > 33_000.0 { Verdict::Broke } else { Verdict::Held }
+        });
+        let far = |rate: &&f64| !(33_000.0 / CLEARLY..33_000.0 * CLEARLY).contains(*rate);
+        // The coarse search takes seven probes.
+        assert!(rates[7..].iter().filter(far).count() <= 4, "{rates:?}");
+    }
+
     proptest::proptest! {
         #[test]
         fn the_bracket_holds_the_knee_and_is_narrow(knee in 2.0f64..900_000.0) {
@@ -294,7 +306,10 @@ mod tests {
             rates.push(probe.rate_per_s.round());
             if probe.rate_per_s < 1_500.0 { Verdict::Held } else { Verdict::Broke }
         });
-        assert_eq!(rates[..9], [1_000.0, 2_000.0, 1_000.0, 794.0, 630.0, 2_000.0, 1_587.0, 1_260.0, 2_000.0]);
+        assert_eq!(
+            rates[..9],
+            [1_000.0, 2_000.0, 2_000.0, 1_587.0, 1_260.0, 1_587.0, 1_414.0, 1_682.0, 1_335.0]
+        );
     }
 
     #[test]
