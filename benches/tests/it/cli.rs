@@ -200,7 +200,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "explore --liars 1 --protocol raft-rs",
             2,
-            "`--liars 1`: raft-rs tolerates crashes, but no Byzantine replicas",
+            "`--byzantine 1`: raft-rs tolerates crashes, but no Byzantine replicas",
         ),
         ("compare latest latest", 5, "no run with readable results"),
         ("compare old new", 5, "`old` is not a results file, run folder, baseline or run"),

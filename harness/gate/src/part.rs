@@ -74,8 +74,9 @@ pub(crate) struct CountedWork {
 pub(crate) struct Schedules {
     /// The protocol, by its name in the suite.
     pub(crate) protocol: String,
-    /// Byzantine replicas.
-    pub(crate) liars: usize,
+    /// Byzantine replicas. Older programs know only the key `liars`.
+    #[serde(rename = "liars")]
+    pub(crate) byzantine: usize,
     /// Seed of the first one; the others follow.
     pub(crate) first_seed: u64,
     pub(crate) count: u64,

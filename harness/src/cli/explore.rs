@@ -40,14 +40,14 @@ pub(super) struct Explore {
     #[arg(long, default_value_t = 0, help_heading = help::SCHEDULES)]
     first_seed: u64,
     /// Also randomises cluster size, settings and load, and times faults to hit elections, fsyncs and commits
-    #[arg(long, conflicts_with_all = ["liars", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
+    #[arg(long, conflicts_with_all = ["byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
     varied: bool,
     /// Size of the cluster; by default 3, or the smallest that the protocol supports
     #[arg(long, help_heading = help::SELECTION)]
     replicas: Option<usize>,
     /// Number of Byzantine replicas, for protocols that tolerate some
-    #[arg(long, default_value_t = 0, help_heading = help::SCHEDULES)]
-    liars: usize,
+    #[arg(long = "byzantine", alias = "liars", default_value_t = 0, help_heading = help::SCHEDULES)]
+    byzantine: usize,
     /// Commands that clients send per schedule
     #[arg(long, default_value_t = Plan::default().commands, help_heading = help::SCHEDULES)]
     commands: usize,
@@ -170,8 +170,8 @@ impl Explore {
 
     fn plan(&self, protocol: &Descriptor, settings: &Settings) -> Result<Plan, Failure> {
         let replicas = self.replicas.unwrap_or(Plan::default().replicas.max(protocol.cluster_sizes.0));
-        if let Some(why) = too_many(self.liars, replicas, protocol, settings) {
-            return Err(Failure::usage(format!("`--liars {}`: {why}", self.liars)));
+        if let Some(why) = too_many(self.byzantine, replicas, protocol, settings) {
+            return Err(Failure::usage(format!("`--byzantine {}`: {why}", self.byzantine)));
         }
         Ok(Plan {
             seed: self.first_seed,
@@ -179,14 +179,15 @@ impl Explore {
             commands: self.commands,
             horizon_ms: self.horizon_ms,
             fifo: self.fifo,
-            liars: self.liars,
+            liars: self.byzantine,
             behaviours: protocol.particulars.behaviours,
         })
     }
 
     fn replay(&self, name: &str, plan: &Plan, seed: u64) -> String {
         let fifo = if self.fifo { " --fifo" } else { "" };
-        let liars = if self.liars > 0 { format!(" --liars {}", self.liars) } else { String::new() };
+        let byzantine =
+            if self.byzantine > 0 { format!(" --byzantine {}", self.byzantine) } else { String::new() };
         let set: String = self.settings.iter().map(|setting| format!(" --set {setting}")).collect();
         let schedule = match (self.varied, self.replicas) {
             (true, None) => "--varied".into(),
@@ -199,7 +200,7 @@ impl Explore {
             }
         };
         with_own_command(format!(
-            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 {schedule}{liars}{fifo}{set}"
+            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 {schedule}{byzantine}{fifo}{set}"
         ))
     }
 

@@ -14,7 +14,7 @@ use crate::replica::PbftReplica;
 /// Names what never was.
 const MADE_UP: &[u8] = b"made up";
 /// Sequence numbers that a false view change covers.
-const LIES: u64 = 4;
+const FALSE_CLAIMS: u64 = 4;
 
 impl PbftReplica {
     /// Authenticates something else instead of a message, for the same receiver.
@@ -47,9 +47,9 @@ impl PbftReplica {
         let low = change.low();
         // In every other view nothing was ever prepared; in the rest, much that others know nothing of.
         let silent = (change.view / self.replicas as u64).is_multiple_of(2);
-        let claims: Vec<Seen> = (low + 1..=low + LIES).filter(|_| !silent).map(made_up).collect();
-        let lie = ViewChange { prepared: claims.clone(), preprepared: claims, ..change.clone() };
-        lie.signed(&self.keys)
+        let claims: Vec<Seen> = (low + 1..=low + FALSE_CLAIMS).filter(|_| !silent).map(made_up).collect();
+        let forged = ViewChange { prepared: claims.clone(), preprepared: claims, ..change.clone() };
+        forged.signed(&self.keys)
     }
 }
 
@@ -90,9 +90,9 @@ impl Corruptible for PbftReplica {
                 Body::Content { seq: *seq, batch: batch.clone(), requests: Vec::new() }
             }
             Body::Status(status) => {
-                let mut lie = *status;
-                (lie.executed, lie.stable) = (u64::MAX, u64::MAX);
-                Body::Status(lie)
+                let mut forged = *status;
+                (forged.executed, forged.stable) = (u64::MAX, u64::MAX);
+                Body::Status(forged)
             }
             _ => return None,
         };
@@ -134,8 +134,8 @@ impl Corruptible for PbftReplica {
         let body = match &message.body {
             Body::ViewChange(change) => Body::ViewChange(Arc::new(self.other_past(change))),
             Body::NewView(new_view) => {
-                let lie = NewView { chosen: Vec::new(), ..(**new_view).clone() };
-                Body::NewView(Arc::new(lie.signed(&self.keys)))
+                let forged = NewView { chosen: Vec::new(), ..(**new_view).clone() };
+                Body::NewView(Arc::new(forged.signed(&self.keys)))
             }
             _ => return None,
         };

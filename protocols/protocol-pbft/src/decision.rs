@@ -163,7 +163,7 @@ mod tests {
         /// anything else.
         #[test]
         fn a_committed_batch_is_never_lost(
-            lie in proptest::option::of((0u64..9, 1u8..4)),
+            false_claim in proptest::option::of((0u64..9, 1u8..4)),
             seen in proptest::collection::vec((0u64..9, 1u8..4), 0..3),
             earlier in proptest::option::of((0u64..2, 1u8..4)),
             left_out in 0usize..5,
@@ -171,7 +171,7 @@ mod tests {
             let honest = |replica| change(replica, Some((2, 1)), &[(2, 1)]);
             let fourth: Vec<(u64, u8)> = earlier.into_iter().collect();
             let mut changes =
-                vec![honest(0), honest(1), change(2, earlier, &fourth), change(3, lie, &seen)];
+                vec![honest(0), honest(1), change(2, earlier, &fourth), change(3, false_claim, &seen)];
             if left_out < 4 {
                 changes.remove(left_out);
             }

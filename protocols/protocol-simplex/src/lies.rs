@@ -9,7 +9,7 @@ use crate::keys::Keyring;
 use crate::messages::{Channel, Packet};
 use crate::replica::Node;
 
-/// All but lies about earlier views: a vote to skip a view says nothing about them.
+/// All but false claims about earlier views: a vote to skip a view says nothing about them.
 pub(crate) const BEHAVIOURS: &[Behaviour] = &[
     Behaviour::Silent,
     Behaviour::Slow,

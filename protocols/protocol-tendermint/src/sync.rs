@@ -217,7 +217,7 @@ mod tests {
     fn a_snapshot_is_believed_when_enough_send_the_same() {
         let mut sync = Sync::new(ReplicaId(0), 4);
         let snapshot = |state| Snapshot { height: Height(9), state: Bytes::from_static(state) };
-        assert_eq!(sync.learn_snapshot(ReplicaId(1), snapshot(b"lie"), NEXT), None);
+        assert_eq!(sync.learn_snapshot(ReplicaId(1), snapshot(b"bad"), NEXT), None);
         assert_eq!(sync.learn_snapshot(ReplicaId(2), snapshot(b"truth"), NEXT), None);
         assert_eq!(sync.learn_snapshot(ReplicaId(2), snapshot(b"truth"), NEXT), None, "once each");
         assert_eq!(sync.learn_snapshot(ReplicaId(3), snapshot(b"truth"), NEXT), Some(snapshot(b"truth")));

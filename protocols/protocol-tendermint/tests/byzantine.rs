@@ -31,7 +31,7 @@ fn spec(replicas: usize, seed: u64) -> SimulationSpec {
 }
 
 /// Runs a cluster with f Byzantine replicas; whom the honest ones accuse.
-fn lie(protocol: Tendermint, behaviour: Behaviour, replicas: usize, seed: u64) -> BTreeSet<String> {
+fn run_byzantine(protocol: Tendermint, behaviour: Behaviour, replicas: usize, seed: u64) -> BTreeSet<String> {
     let case = format!("{behaviour:?}, {replicas} replicas, seed {seed}");
     let mut simulation = protocol.simulate(&spec(replicas, seed)).unwrap();
     let faulty = (protocol.descriptor().tolerates)(replicas, &Default::default());
@@ -78,10 +78,10 @@ fn lie_often(behaviour: Behaviour) -> BTreeSet<String> {
     let mut accusations = BTreeSet::new();
     for replicas in [4, 7] {
         for seed in 0..seeds(100) {
-            accusations.extend(lie(Tendermint::CODES, behaviour, replicas, seed));
+            accusations.extend(run_byzantine(Tendermint::CODES, behaviour, replicas, seed));
         }
         for seed in 0..seeds(100) / 5 {
-            accusations.extend(lie(Tendermint::SIGNATURES, behaviour, replicas, seed));
+            accusations.extend(run_byzantine(Tendermint::SIGNATURES, behaviour, replicas, seed));
         }
     }
     accusations

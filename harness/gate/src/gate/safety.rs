@@ -115,8 +115,12 @@ impl Batch {
         while all.schedules < self.count && all.findings.is_empty() {
             progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
             let count = AT_ONCE.min(self.count - all.schedules);
-            let Explored { schedules, findings, undecided } =
-                explore(Schedules { protocol: protocol.into(), liars: self.byzantine, first_seed, count })?;
+            let Explored { schedules, findings, undecided } = explore(Schedules {
+                protocol: protocol.into(),
+                byzantine: self.byzantine,
+                first_seed,
+                count,
+            })?;
             (first_seed, all.schedules, all.findings) =
                 (first_seed + count, all.schedules + schedules, findings);
             let is_rare = self.is_varied && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
@@ -155,7 +159,7 @@ impl Batch {
         let (kind, flag) = match (self.is_varied, self.byzantine) {
             (true, _) => ("varied_", " --varied".into()),
             (false, 0) => ("", String::new()),
-            (false, byzantine) => ("", format!(" --liars {byzantine}")),
+            (false, byzantine) => ("", format!(" --byzantine {byzantine}")),
         };
         let finding = |(seed, verdict, why)| Finding {
             verdict,
@@ -202,7 +206,7 @@ pub fn judge_safety(
             broken.push(name);
         } else if explored.undecided.is_empty() && explored.schedules < batch.count {
             notes.push(format!(
-                "{name}: {} of {} {}: there was no time for more (`minutes` in [budget] of the policy)",
+                "{name}: {} of {} {}: the time budget ran out (`minutes` in [budget] of the policy)",
                 explored.schedules,
                 batch.count,
                 batch.name()
@@ -226,7 +230,7 @@ pub(crate) fn explore_part(
 ) -> Result<Explored, ExploreError> {
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
-    let plan = Plan { seed: asked.first_seed, liars: asked.liars, ..plan_of(registration) };
+    let plan = Plan { seed: asked.first_seed, liars: asked.byzantine, ..plan_of(registration) };
     let sweep = Sweep { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
     let Survey { report, undecided, .. } = match is_varied {
         true => survey_varied(protocol, &settings, &sweep, None, || {}),

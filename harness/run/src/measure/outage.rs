@@ -372,12 +372,12 @@ mod tests {
     }
 
     #[test]
-    fn beyond_tolerance_time_counts_from_the_end_and_an_answer_is_a_lie() {
+    fn beyond_tolerance_time_counts_from_the_end_and_an_answer_is_a_violation() {
         let honest = fault_cycle(&trace(2_000..3_100), &marks(false));
         assert_eq!((honest.acknowledged_during, honest.first_commit_ns), (0, Some(100 * MS + MS / 2)));
-        let lying = fault_cycle(&trace(0..0), &marks(false));
+        let violating = fault_cycle(&trace(0..0), &marks(false));
         // Due from 2,001 ms on, answered before 3,000 ms.
-        assert_eq!(lying.acknowledged_during, 998);
+        assert_eq!(violating.acknowledged_during, 998);
     }
 
     #[test]

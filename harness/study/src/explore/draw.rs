@@ -101,9 +101,9 @@ fn operator_events(plan: &Plan) -> Vec<Timed> {
 /// Each Byzantine replica starts with one behaviour and may change to others. Drawn from its own stream, so
 /// that the rest of a schedule is the same with and without Byzantine replicas.
 fn byzantine_events(plan: &Plan) -> Vec<Timed> {
-    const LIES: u64 = 1;
+    const BYZANTINE_STREAM: u64 = 1;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
-    random.set_stream(LIES);
+    random.set_stream(BYZANTINE_STREAM);
     let mut replicas: Vec<u32> = (0..plan.replicas as u32).collect();
     replicas.shuffle(&mut random);
     let mut events = Vec::new();
@@ -341,9 +341,10 @@ mod tests {
     #[test]
     fn byzantine_replicas_misbehave_in_ways_that_are_known_and_change_nothing_else() {
         let honest = Timeline::draw(&plan(5));
-        let lying = Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
-        let mut schedule = Timeline::draw(&lying);
-        let liars: Vec<(u32, Behaviour)> = schedule
+        let with_byzantine =
+            Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
+        let mut schedule = Timeline::draw(&with_byzantine);
+        let corrupted: Vec<(u32, Behaviour)> = schedule
             .events
             .iter()
             .filter_map(|timed| match timed.event {
@@ -351,11 +352,11 @@ mod tests {
                 _ => None,
             })
             .collect();
-        let mut replicas: Vec<u32> = liars.iter().map(|liar| liar.0).collect();
+        let mut replicas: Vec<u32> = corrupted.iter().map(|entry| entry.0).collect();
         replicas.sort_unstable();
         replicas.dedup();
         assert_eq!(replicas.len(), 2);
-        assert!(liars.iter().all(|liar| lying.behaviours.contains(&liar.1)));
+        assert!(corrupted.iter().all(|entry| with_byzantine.behaviours.contains(&entry.1)));
         schedule.events.retain(|timed| !matches!(timed.event, Event::Fault(Fault::Corrupt(..))));
         assert_eq!(schedule, honest);
     }

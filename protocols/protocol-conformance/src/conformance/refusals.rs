@@ -24,10 +24,10 @@ async fn faults(protocol: &dyn Protocol) {
         let refused = bench.cluster.inject(fault).await;
         assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?}: {refused:?}");
     }
-    for lie in Behaviour::LIES {
-        if !protocol.descriptor().particulars.behaviours.contains(&lie) {
-            let refused = bench.cluster.inject(Fault::Corrupt(ReplicaId(0), lie)).await;
-            assert!(matches!(refused, Err(FaultError::Unsupported { .. })), "{lie:?}: {refused:?}");
+    for behaviour in Behaviour::LIES {
+        if !protocol.descriptor().particulars.behaviours.contains(&behaviour) {
+            let refused = bench.cluster.inject(Fault::Corrupt(ReplicaId(0), behaviour)).await;
+            assert!(matches!(refused, Err(FaultError::Unsupported { .. })), "{behaviour:?}: {refused:?}");
         }
     }
     bench.stop().await;
