@@ -27,6 +27,7 @@ use consensus_bench_data::topology;
 use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress, Verbosity};
+use consensus_bench_load::quantity::counted;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;
@@ -357,7 +358,7 @@ impl Session {
 
 /// Tells what a baseline now holds, and what it could not take.
 pub(crate) fn print_saved(name: &str, report: &SaveReport) {
-    say!("baseline `{name}`: {} rows saved", report.saved.len());
+    say!("baseline `{name}`: {} saved", counted(report.saved.len(), "row"));
     for row in &report.not_saved {
         say!("baseline `{name}`: {} not saved: {}", row.row, row.reason);
     }

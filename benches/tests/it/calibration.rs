@@ -159,7 +159,7 @@ fn costs_that_are_broken_or_of_the_future_are_refused() {
     };
     for (content, expected) in [
         (later, "written by a later version (schema 7, this one reads up to 3)"),
-        (good[..good.len() / 2].to_string(), "costs.json: cut off ("),
+        (good[..good.len() / 2].to_string(), "costs.json: truncated ("),
         (elsewhere, "measured on another machine (000000000000"),
     ] {
         std::fs::write(&path, content).unwrap();
@@ -197,7 +197,7 @@ fn a_file_that_is_broken_or_out_of_date_does_not_keep_a_new_one_away() {
     let output = calibrate(&path);
     let (code, error) = refusal(&output);
     assert_eq!(code, Some(0), "{error}");
-    assert!(error.ends_with("costs.json: it is cut off: it is replaced, and raft-rs stays\n"), "{error}");
+    assert!(error.ends_with("costs.json: it is truncated: it is replaced, and raft-rs is kept\n"), "{error}");
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let protocols = report["calibration"]["protocols"].as_array().unwrap();
     let names: Vec<_> = protocols.iter().map(|costs| costs["protocol"].as_str().unwrap()).collect();

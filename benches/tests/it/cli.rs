@@ -117,13 +117,13 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("run --file missing.toml", 2, "missing.toml: No such file"),
         ("run --file bad.toml", 2, "bad.toml: scenario `brief`: phase 1 (steady): rate_per_s = -5; expected"),
         ("run --replicas 0", 2, "replicas = 0; expected 1 to 1000"),
-        ("run --protocol pbft --replicas 5", 2, "with n = 3f + 1; nearest to it: 4 and 7"),
+        ("run --protocol pbft --replicas 5", 2, "with n = 3f + 1; nearest valid size: 4 and 7"),
         (
             "run --protocol tendermint --replicas 3",
             2,
-            "with n ≥ 3f + 1 for f Byzantine replicas; nearest to it: 4",
+            "with n ≥ 3f + 1 for f Byzantine replicas; nearest valid size: 4",
         ),
-        ("run --replicas 900", 2, "raft-rs can't run 900 replicas: it takes 1 to 101"),
+        ("run --replicas 900", 2, "raft-rs can't run 900 replicas: it supports 1 to 101"),
         ("run --delay-ms -1", 2, "network.delay_ms = -1; expected 0 to 60000"),
         ("run --set batch=3", 2, "has no setting `batch`; it has: "),
         ("run --protocol raft-rs --set max_inflight_messages=0", 2, "is outside 1 to 65536"),
@@ -144,7 +144,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "run --file large.toml --protocol plumtree",
             2,
-            "scenario `brief`: payload_bytes: plumtree can't carry payloads of 5000 bytes: it takes at most \
+            "scenario `brief`: payload_bytes: plumtree can't carry payloads of 5000 bytes: it supports at most \
              4016",
         ),
         (
@@ -180,7 +180,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "run --file again.toml",
             2,
-            "again.toml: scenario `faults`: fault 1 (crash_majority): cycles = 3; expected none: each seed",
+            "again.toml: scenario `faults`: fault 1 (crash_majority): cycles = 3; expected none: the fault is injected once per seed",
         ),
         ("run --file wired.toml", 2, "wired.toml: scenario `faults`: network = given; expected"),
         ("run --scenario virtual_scalability --replicas 900", 2, "can't run 900 replicas"),
@@ -190,7 +190,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "prove --protocol swim",
             2,
-            "`swim` spreads commands and answers no client, so it has no CPU time per commit",
+            "`swim` disseminates commands without responding to clients, so it has no CPU time per commit",
         ),
         ("prove --protocol raft", 2, "no protocol `raft`"),
         ("recommend nowhere", 2, "`nowhere` is not a results file"),
@@ -198,6 +198,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("run --save exact", 2, "`exact` is not a valid baseline name"),
         ("explore --replicas 300 --protocol raft-rs", 2, "can't run 300 replicas"),
         (
+            // The flag's former spelling is still accepted.
             "explore --liars 1 --protocol raft-rs",
             2,
             "`--byzantine 1`: raft-rs tolerates crashes, but no Byzantine replicas",

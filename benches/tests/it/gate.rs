@@ -239,7 +239,7 @@ fn what_can_not_be_judged_is_told_on_one_line_with_its_exit_code() {
     repository.write("baselines/exact.json", "{}");
     expect("--tier paired --base HEAD", 2, "the working tree has changes");
     for (broken, code, words) in [
-        (&committed[..committed.len() / 2], 5, "exact.json: cut off"),
+        (&committed[..committed.len() / 2], 5, "exact.json: truncated"),
         ("{\"schema_version\": 1, \"rows\": 3}", 5, "exact.json: invalid exact counts"),
         ("{\"schema_version\": 9}", 5, "written by a later version (schema 9"),
         ("nonsense", 5, "exact.json: not JSON"),
@@ -263,7 +263,7 @@ fn targets_are_held_by_those_of_the_policys_protocols_that_were_asked_for() {
     assert!(reported.contains("low_load/raft-rs") && !reported.contains("low_load/openraft"), "{reported}");
     repository.write("targets.toml", &policy.replace("\"raft-rs\", ", ""));
     let (code, reported) = repository.gate("--tier targets --policy targets.toml");
-    assert!(code == Some(5) && reported.contains("none of openraft was asked for"), "{reported}");
+    assert!(code == Some(5) && reported.contains("none of openraft was selected"), "{reported}");
     repository.write("targets.toml", &policy.replace("openraft", "zab"));
     let (code, reported) = repository.gate("--tier safety,targets --policy targets.toml");
     assert!(code == Some(2) && reported.contains("targets.toml: [targets]: no protocol `zab`"), "{reported}");
@@ -495,6 +495,6 @@ fn programs_are_measured_against_each_other() {
 
     let nothing = repository.run(&format!("pair /bin/false {program} --protocol raft-rs"));
     assert_eq!(nothing.status.code(), Some(5), "{}", text(&nothing.stderr));
-    assert!(text(&nothing.stderr).starts_with("error: base: its program can't measure such a block"));
+    assert!(text(&nothing.stderr).starts_with("error: base: its program can't measure this kind of block"));
     assert_eq!(repository.run(&format!("pair /nowhere {program}")).status.code(), Some(1));
 }

@@ -119,7 +119,7 @@ fn a_trend_says_how_many_runs_it_needs() {
     let place = Recorded::run();
     let shown = place.says("trend");
     assert!(
-        shown.contains("series with less than the 12 runs that are needed; the longest has 1"),
+        shown.contains("series with fewer than the 12 runs that are needed; the longest has 1"),
         "{shown}"
     );
     let shown = place.says("trend --metric response_ns_p99 --protocol raft-rs");
@@ -236,7 +236,7 @@ fn a_history_that_cant_be_written_can_be_read() {
     assert_eq!(place.says("list"), listed);
     assert!(place.says("show 1").contains("entry 1"));
     let error = place.refuses("pin 2", 1);
-    assert!(error.contains("can be read but not written here: ask for the right to write it"), "{error}");
+    assert!(error.contains("is read-only for this user: get write permission for it"), "{error}");
 }
 
 #[test]

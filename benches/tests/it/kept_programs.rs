@@ -35,7 +35,7 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
         );
     };
     std::fs::write(program, &whole[..whole.len() - 1]).unwrap();
-    compared(5, "its program was changed since it was kept");
+    compared(5, "its program has changed since it was saved");
     std::fs::remove_file(program).unwrap();
     compared(5, "its program was removed");
     std::fs::remove_file(place.home().join("baselines/before/kept-programs")).unwrap();

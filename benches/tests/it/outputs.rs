@@ -33,7 +33,7 @@ fn two_files_do_not_fit_one_output() {
     assert_eq!(output.status.code(), Some(2));
     assert!(output.stdout.is_empty());
     let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.ends_with("takes one: name a file, as in numbers.json\n"), "{said}");
+    assert!(said.ends_with("can hold only one: name a file, as in numbers.json\n"), "{said}");
 }
 
 #[test]

@@ -14,8 +14,8 @@ fn tune_and_profile_refuse_what_is_more_than_one_load() {
         ("scalability", "name one with `--replicas`"),
         ("fault_tolerance", "without faults"),
         ("disks", "without faults"),
-        ("members", "changes of members"),
-        ("joining", "changes of members"),
+        ("members", "membership changes"),
+        ("joining", "membership changes"),
     ] {
         for command in [
             format!("tune raft-rs --goal min-cost --scenario {scenario}"),
@@ -50,5 +50,5 @@ fn groups_never_pass_against_a_baseline() {
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(5), "{said}");
     assert!(said.contains("No verdict") && said.contains("groups_2_heap_bytes_per_group"), "{said}");
-    assert!(text(&compared.stderr).contains("a regression can't be excluded in groups_2 raft-rs"));
+    assert!(text(&compared.stderr).contains("a regression can't be ruled out in groups_2 raft-rs"));
 }

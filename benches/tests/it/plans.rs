@@ -203,7 +203,7 @@ fn what_would_run_nothing_is_refused_before_the_start() {
     for (arguments, why) in [
         (
             "--scenario groups --network tcp --protocol raft-rs",
-            "groups does not run for raft-rs: groups are those",
+            "groups does not run for raft-rs: groups need a library",
         ),
         (
             "--scenario virtual_members --place processes --protocol raft-rs",
@@ -215,7 +215,7 @@ fn what_would_run_nothing_is_refused_before_the_start() {
         ),
         (
             "--scenario members --replicas 101 --protocol raft-rs",
-            "add_member takes replicas beside the 101 members",
+            "add_member needs replicas in addition to the 101 members",
         ),
         ("--scenario low_load --protocol abd@processes --generators 2", "can't send reads"),
         ("--scenario groups --size 1000000 --protocol openraft", "1000000 groups need "),

@@ -124,7 +124,7 @@ fn quorums_are_ranked_priced_and_verified_on_the_command_line() {
     assert_eq!(output.status.code(), Some(0), "{text}");
     for expected in [
         "abd on 5 replicas of wan5, 90 % reads",
-        "Price, in replicas: reads go on with",
+        "Price, in replicas: reads continue with",
         "coordinator",
         "simulated mean/p99",
     ] {
@@ -147,9 +147,9 @@ fn wrong_wishes_are_refused_in_one_line() {
         ("quorums abd --topology mars", 2, "no topology `mars`"),
         ("quorums abd --topology wan5 --read-share 1.5", 2, "outside 0 to 1"),
         ("quorums abd --topology wan5 --tolerate 3", 2, "tolerate 3 failures; at most 2 is possible"),
-        ("quorums omnipaxos --topology wan5 --leader 5", 2, "they count from 0 to 4"),
+        ("quorums omnipaxos --topology wan5 --leader 5", 2, "replicas are numbered from 0 to 4"),
         ("quorums abd --topology wan5 --leader 0", 2, "abd has no leader"),
-        ("quorums dynamo --topology wan5 --leader 9", 2, "they count from 0 to 4"),
+        ("quorums dynamo --topology wan5 --leader 9", 2, "replicas are numbered from 0 to 4"),
         ("quorums abd --topology wan5 --replicas 200", 2, "can't run 200 replicas"),
         ("model raft-rs", 5, "no run with readable results"),
         ("model zab", 2, "no protocol `zab`"),

@@ -49,7 +49,7 @@ fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
         assert!(!said.contains("`sh evil"), "{said}");
     };
     expect(|_| {}, 0, "\nreproduced: ");
-    expect(|_| {}, 0, "only safety is checked of timed/raft-rs");
+    expect(|_| {}, 0, "only safety is checked for timed/raft-rs");
     expect(with_counts_moved, 3, "not reproduced");
     expect(|one| _ = one.rows[0].equal.pop_first(), 4, "not in the receipt");
     expect(|one| _ = one.rows.remove(0), 4, "no count, ratio or verdict to check");

@@ -260,7 +260,7 @@ fn a_default_that_misses_the_target_gives_way_whatever_the_goal_loses() {
         "{text}"
     );
     assert!(
-        text.contains("Keeping current settings: none of the best few meets p99<0.001ms either"),
+        text.contains("Keeping current settings: none of the best candidates meets p99<0.001ms either"),
         "{text}"
     );
 }
@@ -362,12 +362,9 @@ fn what_does_not_change_live_is_refused_in_one_line() {
         live(&case.trial(), &options(tunable)).unwrap_err().to_string()
     };
     let found = error("raft-rs", Some("batch_append_flag"));
-    assert!(
-        found.starts_with("raft-rs: `batch_append_flag` does not change while a cluster runs"),
-        "{found}"
-    );
+    assert!(found.starts_with("raft-rs: `batch_append_flag` can't change while a cluster runs"), "{found}");
     assert!(found.contains("linger_us") && found.lines().count() == 1, "{found}");
-    assert!(error("openraft", None).ends_with("what does: nothing"), "{}", error("openraft", None));
+    assert!(error("openraft", None).ends_with("tunables that can: nothing"), "{}", error("openraft", None));
 }
 
 #[test]

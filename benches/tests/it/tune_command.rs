@@ -85,13 +85,13 @@ fn of_a_scenario_with_several_clusters_one_is_chosen_and_told() {
     let tune = "tune raft-rs --file s.toml --scenario wide --goal max-throughput \
                 --tunable batch_append_flag --trials 4 --no-history";
     let error = place.refuses(tune, 2);
-    assert!(error.contains("name one with `--topology`, of: lan, wan3"), "{error}");
+    assert!(error.contains("name one with `--topology`; available: lan, wan3"), "{error}");
     let error = place.refuses(&format!("{tune} --topology wan3"), 2);
-    assert!(error.contains("name one with `--replicas`, of: 3, 5"), "{error}");
+    assert!(error.contains("name one with `--replicas`; available: 3, 5"), "{error}");
     let text = place.says(&format!("{tune} --topology wan3 --replicas 5"));
     assert!(text.starts_with("wide/raft-rs: max-throughput, 64 clients; wan3, 5 replicas\n"), "{text}");
     let error = place.refuses("tune raft-rs --scenario low_load --goal min-p99 --topology wan3", 2);
-    assert!(error.contains("`--delay-ms` sets the links of others"), "{error}");
+    assert!(error.contains("`--delay-ms` sets the link delay for other loads"), "{error}");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn what_can_not_be_tuned_is_told_in_one_line() {
         ("--goal min-p99 --set heartbeat_ms=5000", "election_min_ms = 2239.05"),
         (
             "--live --target p99<1s --rate-per-s 9 --tunable batch_append_flag",
-            "does not change while a cluster runs",
+            "can't change while a cluster runs",
         ),
         ("--live --target p99<1s", "`--adapt` needs an offered rate"),
         (
@@ -128,7 +128,7 @@ fn what_can_not_be_tuned_is_told_in_one_line() {
         ),
         ("--goal min-p99 --rate-per-s 0", "0 requests/s are not a load"),
         ("--goal min-p99 --rate-per-s nan", "NaN requests/s are not a load"),
-        ("--goal max-throughput --clients 0", "0 clients ask for nothing"),
+        ("--goal max-throughput --clients 0", "0 clients send no requests"),
         ("--goal min-p99 --apply s.toml", "s.toml: "),
     ] {
         let error = place.refuses(&format!("tune raft-rs --file s.toml --scenario narrow {arguments}"), 2);

@@ -97,7 +97,7 @@ impl JudgedComparison {
         };
         let named = names[..names.len().min(ROWS_NAMED)].join("; ");
         Some(format!(
-            "a regression can't be excluded in {named}{more}: leave out what can't be compared, or save the baseline again"
+            "a regression can't be ruled out in {named}{more}: leave out what can't be compared, or save the baseline again"
         ))
     }
 

@@ -265,7 +265,7 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
     }
     if metrics.is_empty() && !same_machine {
         let [a, b] = machines;
-        return Err(format!("measured on different machines ({a}, {b}), and no metric of it is exact"));
+        return Err(format!("measured on different machines ({a}, {b}), and the row has no exact metric"));
     }
     let why = |side: &'static str, row: Row| -> Vec<String> {
         row.result.disturbed.iter().map(|reason| format!("{side}: {reason}")).collect()

@@ -113,7 +113,7 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
         (|run| run.schema_version = 0, "results schema differs: 1 ≠ 0"),
         (
             |run| run.manifest.machine.fingerprint = "another".into(),
-            "measured on different machines (0f3a9c21d4e7, another), and no metric of it is exact",
+            "measured on different machines (0f3a9c21d4e7, another), and the row has no exact metric",
         ),
     ];
     for (edit, expected) in cases {

@@ -92,12 +92,12 @@ pub fn ask_within<T: DeserializeOwned>(
         command.env("TMPDIR", beside);
     }
     let ended = run_to_end(command, &question, limit, program)?;
-    let reason = || last_line(&ended.errors).unwrap_or_else(|| "it ended without a reason".into());
+    let reason = || last_line(&ended.errors).unwrap_or_else(|| "it exited without an error message".into());
     match ended.status.code() {
         Some(code) if code == i32::from(EXIT_OK) => {
             let answer = last_line(&ended.output).unwrap_or_default();
             serde_json::from_str(&answer).map_err(|error| {
-                let reason = format!("its answer is not understood ({error})");
+                let reason = format!("its response can't be parsed ({error})");
                 PartError::NotUnderstood { program: program.into(), reason }
             })
         }

@@ -36,7 +36,7 @@ pub enum FileError {
     #[error("{}: can't be written: {source}", path.display())]
     Unwritable { path: PathBuf, source: std::io::Error },
     /// The text ends in the middle.
-    #[error("{}: cut off ({reason}); measure again, or fetch the whole file", path.display())]
+    #[error("{}: truncated ({reason}); measure again, or fetch the whole file", path.display())]
     CutOff {
         path: PathBuf,
         /// What was expected, with line and column.
@@ -256,9 +256,9 @@ mod tests {
     fn errors_say_which_file_where_and_what_to_do() {
         let text = String::from_utf8(SAMPLE.to_vec()).unwrap();
         for (broken, expected) in [
-            ("", "r.json: cut off (EOF while parsing a value at line 1 column 0); measure again"),
-            (&text[..text.len() / 2], "r.json: cut off (EOF while parsing"),
-            ("{\"run_id\": 1.", "r.json: cut off (invalid number at line 1 column 13"),
+            ("", "r.json: truncated (EOF while parsing a value at line 1 column 0); measure again"),
+            (&text[..text.len() / 2], "r.json: truncated (EOF while parsing"),
+            ("{\"run_id\": 1.", "r.json: truncated (invalid number at line 1 column 13"),
             ("{\"run_id\": 1.}", "r.json: not JSON: invalid number"),
             ("hello", "r.json: not JSON: expected value at line 1 column 1"),
             ("nonsense", "r.json: not JSON: expected ident at line 1 column 2"),
@@ -290,7 +290,7 @@ mod tests {
             assert_eq!(parse_results(Path::new("r.json"), &bytes).unwrap(), sample(), "{how}");
         }
         let damaged = parse_results(Path::new("r.json"), b"\xFF\xFE{\0}").unwrap_err().to_string();
-        assert!(damaged.starts_with("r.json: not JSON: its UTF-16 is damaged or cut off"), "{damaged}");
+        assert!(damaged.starts_with("r.json: not JSON: its UTF-16 is damaged or truncated"), "{damaged}");
     }
 
     #[test]

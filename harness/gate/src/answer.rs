@@ -20,9 +20,9 @@ use crate::turns::take_part;
 /// Why a child has no answer.
 #[derive(Debug, Error)]
 enum NoAnswer {
-    #[error("the question: {0}")]
+    #[error("the request: {0}")]
     Question(#[from] serde_json::Error),
-    #[error("the question: {0}")]
+    #[error("the request: {0}")]
     Input(#[from] std::io::Error),
     #[error(transparent)]
     Suite(#[from] SuiteError),

@@ -427,15 +427,15 @@ impl Rule {
     fn check(&self) -> Result<(), String> {
         let is_target = self.at_most.is_some() || self.at_least.is_some();
         if is_target && self.tier != Some(Tier::Targets) {
-            return Err("`at_most` and `at_least` go with tier = \"targets\"".into());
+            return Err("`at_most` and `at_least` require tier = \"targets\"".into());
         }
         if [self.at_most, self.at_least].into_iter().flatten().any(|target| !target.is_finite()) {
-            return Err("`at_most` and `at_least` are finite numbers".into());
+            return Err("`at_most` and `at_least` must be finite numbers".into());
         }
         let is_share = self.metric.ends_with("_ratio") || self.metric.ends_with("_share");
         if let Some(target) = self.at_least.filter(|target| is_share && *target > 1.0) {
             return Err(format!(
-                "at_least = {target} is outside 0 to 1: `{}` is a share, and 95 % are 0.95",
+                "at_least = {target} is outside 0 to 1: `{}` is a fraction, so write 95 % as 0.95",
                 self.metric
             ));
         }
@@ -444,7 +444,7 @@ impl Rule {
         }
         if let Some(tolerance) = self.tolerance.filter(|tolerance| !(0.0..=1.0).contains(tolerance)) {
             return Err(format!(
-                "tolerance = {tolerance} is outside 0 to 1: it is a share of the value, and 5 % are 0.05"
+                "tolerance = {tolerance} is outside 0 to 1: it is a fraction of the value, so write 5 % as 0.05"
             ));
         }
         if self.tier.is_none() && self.metric == "*" && self.scenario == "*" && self.protocol == "*" {

@@ -63,8 +63,8 @@ pub enum HistoryError {
     },
     /// Not a name for a namespace.
     #[error(
-        "`{name}` is not a valid namespace name: use letters, digits, `.`, `_` and `-`, not `.` first, \
-         and not `latest`"
+        "`{name}` is not a valid namespace name: use letters, digits, `.`, `_` and `-`, do not start with `.`, and \
+         avoid the reserved name `latest`"
     )]
     BadNamespace { name: String },
     #[error("`{text}` is not an entry id: `cargo consensus-bench history list` shows ids, which are numbers")]
@@ -109,9 +109,9 @@ pub enum HistoryError {
 fn said_of(source: &rusqlite::Error) -> String {
     match source.sqlite_error_code() {
         Some(ErrorCode::ReadOnly) => {
-            "can be read but not written here: ask for the right to write it and its folder".into()
+            "is read-only for this user: get write permission for it and its folder".into()
         }
-        Some(ErrorCode::DiskFull) => "the disk is full: make room and try again".into(),
+        Some(ErrorCode::DiskFull) => "the disk is full: free some space and try again".into(),
         _ => format!("can't be used as a database: {source}"),
     }
 }

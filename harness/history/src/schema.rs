@@ -298,7 +298,7 @@ mod tests {
         let error =
             HistoryError::of(&path, connection.execute("DELETE FROM entries", []).unwrap_err()).to_string();
         assert!(
-            error.ends_with("can be read but not written here: ask for the right to write it and its folder"),
+            error.ends_with("is read-only for this user: get write permission for it and its folder"),
             "{error}"
         );
         assert_eq!(std::fs::read(&path).unwrap(), before);

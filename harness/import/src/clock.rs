@@ -132,8 +132,8 @@ impl Suspects {
             false => format!("`{}` and `{}`", start.field, end.field),
         };
         Some(format!(
-            "the history: by {named} its entries are in another order than in the file. Rename that to `time` if it is a \
-             time, or else remove it"
+            "the history: ordering its entries by {named} differs from their order in the file. Rename that field to \
+             `time` if it is a timestamp, or else remove it"
         ))
     }
 

@@ -33,7 +33,7 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
         if line == SUMMARY {
             reports.push(Report::default());
         } else if let Some(report) = reports.last_mut() {
-            report.take(line).ok_or_else(|| format!("line {} is damaged or cut off", index + 1))?;
+            report.take(line).ok_or_else(|| format!("line {} is damaged or truncated", index + 1))?;
         }
     }
     let row = |(index, report): (usize, Report)| match index {
@@ -68,7 +68,7 @@ impl Report {
 
     fn row(mut self, requests: String) -> Result<Row, String> {
         let (Some(total_ns), Some(per_s)) = (self.total_ns, self.per_s) else {
-            return Err("a summary lacks `Total` or `Requests/sec`: is it cut off?".into());
+            return Err("a summary lacks `Total` or `Requests/sec`: is the file truncated?".into());
         };
         let succeeded = (per_s * total_ns / 1e9).round();
         let all = succeeded + self.errors.unwrap_or_default();

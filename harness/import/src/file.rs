@@ -19,7 +19,7 @@ const NO_TEXT: [(&[u8], &str); 5] = [
     (b"\x28\xB5\x2F\xFD", "it is compressed: unpack it first, with `unzstd`"),
     (b"\xFD7zXZ", "it is compressed: unpack it first, with `unxz`"),
     (b"BZh", "it is compressed: unpack it first, with `bunzip2`"),
-    (b"JEPSEN", "it has the format that only Jepsen reads: import the history.edn beside it"),
+    (b"JEPSEN", "it is in Jepsen's own binary format: import the history.edn beside it"),
 ];
 
 pub(super) fn text_of(path: &Path) -> Result<String, ImportError> {
@@ -41,7 +41,7 @@ pub(super) fn text_of(path: &Path) -> Result<String, ImportError> {
         let unpacked = MultiGzDecoder::new(&bytes[..]).take(MOST_BYTES + 1).read_to_end(&mut text);
         unpacked.map_err(|error| ImportError::Unusable {
             path: path.into(),
-            reason: format!("its gzip is damaged or cut off: {error}"),
+            reason: format!("its gzip is damaged or truncated: {error}"),
         })?;
         bytes = text;
     }

@@ -30,7 +30,7 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
     for (number, line) in lines.map(|(index, line)| (index + 1, format!("{line}\n"))) {
         let interval = match IntervalLogIterator::new(line.as_bytes()).next() {
             Some(Ok(LogEntry::Interval(interval))) => interval,
-            Some(Err(_)) => return Err(format!("line {number} is damaged or cut off")),
+            Some(Err(_)) => return Err(format!("line {number} is damaged or truncated")),
             _ => continue,
         };
         let tag = interval.tag().map(|tag| tag.as_str().to_string()).unwrap_or_default();
@@ -44,7 +44,7 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
         let histogram = bytes.ok().and_then(decode);
         let Some(histogram): Option<Histogram<u64>> = histogram else {
             return Err(format!(
-                "the histogram in line {number} can't be decoded: it is damaged or cut off, or written before 2015"
+                "the histogram in line {number} can't be decoded: it is damaged or truncated, or written before 2015"
             ));
         };
         match tags.get_mut(&tag) {

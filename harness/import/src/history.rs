@@ -122,7 +122,7 @@ fn entry(number: usize, form: &Form, values: &mut Values) -> Result<Option<Entry
         Some(Form::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
         // Files of Elle have nothing but transactions.
         None | Some(Form::Nil) if value.is_some_and(is_list_of_lists) => "txn".into(),
-        _ => return Err(format!("entry {number} has no `f`, which says what is done")),
+        _ => return Err(format!("entry {number} has no `f`, which names the operation")),
     };
     Ok(Some(Entry {
         number,
@@ -147,7 +147,7 @@ fn order_by_time(entries: &mut [Entry], field: &str) -> Result<Option<i64>, Stri
     }
     if let Some(entry) = entries.iter().find(|entry| entry.at.is_none()) {
         return Err(format!(
-            "entry {} has no `{field}`, and others have one: give all of them one, or none",
+            "entry {} has no `{field}`, but other entries do: add it to all entries or to none",
             entry.number
         ));
     }
@@ -211,7 +211,9 @@ fn operations(entries: &[Entry], values: &Values) -> Result<Vec<Operation>, Stri
             let known = open.insert(process, (operations.len(), at_ns, number));
             if let Some((.., before)) = known.filter(|_| !has_answers_only) {
                 let name = name_of(process, number, values)?;
-                return Err(format!("entry {number}: {name} asks again without an answer to entry {before}"));
+                return Err(format!(
+                    "entry {number}: {name} invokes another operation before entry {before} has completed"
+                ));
             }
             let (outcome, ended, ns) = (Outcome::Unknown, None, None);
             operations.push(Operation {
@@ -247,7 +249,7 @@ fn operations(entries: &[Entry], values: &Values) -> Result<Vec<Operation>, Stri
 }
 
 fn name_of(process: Option<Value>, number: usize, values: &Values) -> Result<String, String> {
-    let process = process.ok_or(format!("entry {number} has no `process`, which says who asked"))?;
+    let process = process.ok_or(format!("entry {number} has no `process`, which identifies the client"))?;
     Ok(format!("process {}", values.name(process)))
 }
 
@@ -258,11 +260,13 @@ fn without_question(entries: &[Entry], answer: &Entry, name: &str) -> String {
     let mut later = entries.iter().filter(|entry| entry.at > answer.at && entry.number < number);
     match later.find(|entry| entry.process == answer.process && entry.kind == Kind::Invoke) {
         Some(question) => format!(
-            "entry {number} answers entry {}, and has an earlier time: the clock was set back, or they are of two clocks. Without \
-             `time`, entries are in their order",
+            "entry {number} completes entry {}, but has an earlier time: the clock was set back, or the times come \
+             from two clocks. Without `time`, the order in the file is used",
             question.number
         ),
-        None => format!("entry {number}: {name} has an answer, but asked nothing: is the beginning missing?"),
+        None => format!(
+            "entry {number}: {name} completes an operation that it never invoked: is the beginning missing?"
+        ),
     }
 }
 

@@ -101,7 +101,7 @@ fn points(text: &str) -> Result<Found, String> {
     let (mut requests, mut failed) = (0.0, 0.0);
     for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let line: Line = serde_json::from_str(line)
-            .map_err(|error| format!("line {} is damaged or cut off: {error}", index + 1))?;
+            .map_err(|error| format!("line {} is damaged or truncated: {error}", index + 1))?;
         let (Kind::Point, Some(value)) = (line.kind, line.data.value) else { continue };
         if line.metric == "http_req_failed" {
             (requests, failed) = (requests + 1.0, failed + value);

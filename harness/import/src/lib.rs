@@ -215,7 +215,7 @@ pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported
     // One value, or one after the other.
     let damage = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>().find_map(Result::err);
     match damage.filter(|_| text.trim_start().starts_with('{')) {
-        Some(error) => unusable(&format!("damaged or cut off JSON: {error}")),
+        Some(error) => unusable(&format!("damaged or truncated JSON: {error}")),
         None => Err(ImportError::Unknown { path: path.into() }),
     }
 }

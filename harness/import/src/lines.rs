@@ -17,7 +17,7 @@ pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = Result<Form<'_>
     let mut is_in_error = false;
     Some(text.lines().enumerate().filter_map(move |(index, line)| {
         let line = line.trim();
-        let damaged = || Some(Err(format!("line {} is damaged or cut off", index + 1)));
+        let damaged = || Some(Err(format!("line {} is damaged or truncated", index + 1)));
         let is_quoted = |entry: &Line| entry.is_after_other_words || entry.text.starts_with(['{', '(']);
         match entry_in(line).filter(|entry| is_log || !is_in_error || !is_quoted(entry)) {
             Some(entry) => {

@@ -94,7 +94,7 @@ impl<'a> Entries<'a> {
     /// The next value within another, or after what announces one.
     fn inner(&mut self, depth: usize) -> Result<Form<'a>, Problem> {
         if depth >= MOST_DEPTH {
-            return Err(format!("a value is nested more than {MOST_DEPTH} times").into());
+            return Err(format!("a value is nested more than {MOST_DEPTH} levels deep").into());
         }
         self.skip(depth + 1)?;
         self.form(depth + 1)
@@ -246,7 +246,7 @@ impl<'a> Iterator for Entries<'a> {
         Some(entry.map_err(|problem| {
             let line = 1 + self.text[..self.began].matches('\n').count();
             (self.at, self.in_list) = (self.text.len(), false);
-            format!("line {line} is damaged or cut off: {problem}")
+            format!("line {line} is damaged or truncated: {problem}")
         }))
     }
 }

@@ -63,7 +63,8 @@ fn line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
     let is_digits = |remark: &&&str| remark.bytes().all(|byte| byte.is_ascii_digit());
     if let Some(rest) = remarks.first().filter(is_digits).filter(|_| separator == ',') {
         return Err(format!(
-            "line {number}: `{value},{rest}` may be one number or two: save the file with points in numbers"
+            "line {number}: `{value},{rest}` may be one number or two: save the file with decimal points instead of \
+             decimal commas"
         ));
     }
     let value =

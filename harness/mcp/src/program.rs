@@ -45,7 +45,7 @@ impl Program {
                 if let Some(process) = process {
                     kill_process(process, Signal::TERM).ok();
                 }
-                let late = |_| std::io::Error::other("it did not end when it was interrupted");
+                let late = |_| std::io::Error::other("it did not exit after an interrupt");
                 tokio::time::timeout(LAST_WORDS, &mut ended).await.map_err(late)??
             }
         };

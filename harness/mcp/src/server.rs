@@ -108,7 +108,7 @@ impl ServerHandler for Server {
         };
         let measuring = self.measuring.try_lock();
         if command.measures && measuring.is_err() {
-            return refused("something is being measured already; wait for it, or cancel it".into());
+            return refused("a measurement is already running; wait for it, or cancel it".into());
         }
         let _measuring = measuring.ok().filter(|_| command.measures);
         match self.carry_out(&line, &context).await {
@@ -166,7 +166,7 @@ fn internal(error: std::io::Error) -> ErrorData {
 fn answer(said: &Said) -> CallToolResult {
     let (output, errors) = (said.output.trim(), said.errors.trim());
     if output.is_empty() {
-        let why = if errors.is_empty() { "it ended without a word" } else { errors };
+        let why = if errors.is_empty() { "it exited without output" } else { errors };
         let text = vec![ContentBlock::text(shortened(why))];
         return if said.code == Some(0) {
             CallToolResult::success(text)
@@ -189,7 +189,7 @@ fn shortened(text: &str) -> String {
     }
     let start: String = text.chars().take(LONGEST / 4).collect();
     let end: String = text.chars().skip(letters - LONGEST * 3 / 4).collect();
-    format!("{start}\n[… {} letters left out …]\n{end}", letters - LONGEST)
+    format!("{start}\n[… {} characters omitted …]\n{end}", letters - LONGEST)
 }
 
 #[cfg(test)]
@@ -200,7 +200,7 @@ mod tests {
     fn long_answers_lose_their_middle() {
         let text = "ä".repeat(LONGEST) + "end";
         let short = shortened(&text);
-        assert!(short.ends_with("end") && short.contains("[… 3 letters left out …]"));
+        assert!(short.ends_with("end") && short.contains("[… 3 characters omitted …]"));
         assert_eq!(shortened("brief"), "brief");
     }
 }

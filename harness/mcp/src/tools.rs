@@ -52,7 +52,7 @@ const fn required(name: &'static str, kind: Kind, about: &'static str) -> Argume
     Argument { name, about, kind, required: true }
 }
 
-const PROTOCOLS: &str = "Names of protocols, as `list` has them; all if left out";
+const PROTOCOLS: &str = "Names of protocols, as shown by `list`; by default all";
 const RUN: &str = "A run's id, `latest`, or the name of a baseline";
 
 pub(crate) const COMMANDS: [Command; 9] = [
@@ -66,11 +66,12 @@ pub(crate) const COMMANDS: [Command; 9] = [
     },
     Command {
         name: "run",
-        about: "Measures protocols in scenarios, and gives a summary with the run's id and its page. Takes seconds for a \
-                scenario such as low_load, and minutes for all; several protocols are compared under the same load.",
+        about: "Measures protocols in scenarios, and returns a summary with the run's id and its HTML report. Takes \
+                seconds for a scenario such as low_load, and minutes for all; several protocols are compared under the \
+                same load.",
         words: &["run", "--quiet"],
         arguments: &[
-            required("scenarios", Kind::Names("--scenario"), "Names of scenarios, as `list` has them"),
+            required("scenarios", Kind::Names("--scenario"), "Names of scenarios, as shown by `list`"),
             argument("protocols", Kind::Names("--protocol"), PROTOCOLS),
             argument("save", Kind::Flag("--save"), "Keeps the results as a baseline with this name"),
             argument("settings", Kind::Settings, "Values for tunables, by name"),
@@ -81,30 +82,30 @@ pub(crate) const COMMANDS: [Command; 9] = [
     },
     Command {
         name: "compare",
-        about: "Compares two runs or baselines, and runs both programs side by side where they are kept.",
+        about: "Compares two runs or baselines, and runs both programs side by side if they were saved.",
         // The default budget. Only runs and baselines accept the flag, so an operand is never executed as a program.
         words: &["compare", "--budget", "2m"],
         arguments: &[
             required("a", Kind::Word, RUN),
-            required("b", Kind::Word, "What to compare it with, likewise"),
+            required("b", Kind::Word, "The run or baseline to compare it with"),
         ],
         measures: true,
         leaves: Leaves::Nothing,
     },
     Command {
         name: "gate",
-        about: "Judges the changes of this working tree: may they be merged? Takes minutes.",
+        about: "Checks whether the changes in this working tree may be merged. Takes minutes.",
         words: &["gate", "--format", "markdown"],
         arguments: &[
             argument(
                 "base",
                 Kind::Flag("--base"),
-                "The commit to compare with; the committed baselines if left out",
+                "The commit to compare with; by default the committed baselines",
             ),
             argument(
                 "tiers",
                 Kind::Names("--tier"),
-                "Of safety, exact, instructions, paired and targets; all if left out",
+                "Tiers to run: safety, exact, instructions, paired or targets; by default all",
             ),
             argument("protocols", Kind::Names("--protocol"), PROTOCOLS),
         ],
@@ -113,16 +114,16 @@ pub(crate) const COMMANDS: [Command; 9] = [
     },
     Command {
         name: "prove",
-        about: "Proves that a change makes one protocol faster and keeps it safe, or says why not: CPU time per commit, counts, \
-                conformance tests and 10,000 schedules of faults. Commit the change first, or name a changed library. Its text \
-                can be attached to a pull request. Takes many minutes.",
+        about: "Proves that a change makes one protocol faster and keeps it safe, or says why not: CPU time per \
+                commit, counts, conformance tests and 10,000 fault schedules. Commit the change first, or name a \
+                changed library. Its text can be attached to a pull request. Takes many minutes.",
         words: &["prove", "--format", "markdown"],
         arguments: &[
-            required("protocol", Kind::Flag("--protocol"), "The protocol, as `list` has it"),
+            required("protocol", Kind::Flag("--protocol"), "The protocol, as shown by `list`"),
             argument(
                 "base",
                 Kind::Flag("--base"),
-                "The commit to compare with; where HEAD left its base branch if left out",
+                "The commit to compare with; by default the merge base of HEAD and its base branch",
             ),
             argument(
                 "patch",
@@ -148,7 +149,7 @@ pub(crate) const COMMANDS: [Command; 9] = [
         name: "explain",
         about: "Explains a rule that a recommendation names: how it is found, what helps, when it misleads.",
         words: &["explain"],
-        arguments: &[argument("rule", Kind::Word, "The rule's name; all rules if left out")],
+        arguments: &[argument("rule", Kind::Word, "The rule's name; by default all rules")],
         measures: false,
         leaves: Leaves::Nothing,
     },
@@ -157,9 +158,9 @@ pub(crate) const COMMANDS: [Command; 9] = [
         about: "Lists earlier results, newest first, with their ids.",
         words: &["history", "list"],
         arguments: &[
-            argument("protocol", Kind::Flag("--protocol"), "Only of this protocol"),
-            argument("scenario", Kind::Flag("--scenario"), "Only of this scenario"),
-            argument("since", Kind::Flag("--since"), "Only of this last period, as in 7d"),
+            argument("protocol", Kind::Flag("--protocol"), "Only results of this protocol"),
+            argument("scenario", Kind::Flag("--scenario"), "Only results of this scenario"),
+            argument("since", Kind::Flag("--since"), "Only results from this recent period, as in 7d"),
         ],
         measures: false,
         leaves: Leaves::Nothing,
@@ -170,8 +171,8 @@ pub(crate) const COMMANDS: [Command; 9] = [
         words: &["history", "trend"],
         arguments: &[
             argument("metric", Kind::Flag("--metric"), "Only this metric, such as throughput_per_s"),
-            argument("protocol", Kind::Flag("--protocol"), "Only of this protocol"),
-            argument("scenario", Kind::Flag("--scenario"), "Only of this scenario"),
+            argument("protocol", Kind::Flag("--protocol"), "Only results of this protocol"),
+            argument("scenario", Kind::Flag("--scenario"), "Only results of this scenario"),
         ],
         measures: false,
         leaves: Leaves::Nothing,

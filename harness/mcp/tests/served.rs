@@ -74,7 +74,7 @@ async fn an_assistant_finds_its_way_by_descriptions_alone() {
     tokio::select! {
         ended = endless => panic!("{ended:?}"),
         (second, question) = meanwhile => {
-            assert!(second.contains("being measured already"), "{second}");
+            assert!(second.contains("measurement is already running"), "{second}");
             assert_eq!(question, "asked: explain x");
         }
     }

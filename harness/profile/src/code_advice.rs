@@ -70,7 +70,8 @@ fn needless<'a>(
             flushing,
             CODE_RULES[7],
             "flushes",
-            "flush only what a message promises, and once for all that waits: what a replica can learn again from others needs no flush",
+            "flush only the state that an outgoing message depends on, and use one flush for all pending writes: state \
+             that a replica can recover from its peers needs no flush",
         ),
         (
             Counted::Messages,
@@ -78,7 +79,7 @@ fn needless<'a>(
             own,
             CODE_RULES[8],
             "messages",
-            "send one message to a peer where several follow each other: merge appends, and announce commits with the next one",
+            "combine consecutive messages to the same peer: merge appends, and announce commits with the next one",
         ),
     ];
     kinds.into_iter().filter_map(move |(counted, limit, share, rule, name, action)| {
@@ -89,7 +90,7 @@ fn needless<'a>(
         })?;
         let (count, impact) = (most(&place)?, share * (1.0 - 1.0 / over));
         let why = format!(
-            "a proposal takes {over:.1} times the {name} that such a protocol needs; here {} are caused per commit",
+            "a proposal takes {over:.1} times the {name} that such a protocol needs; this code causes {} per commit",
             quantity::count(count)
         );
         let evidence = Evidence {
@@ -129,14 +130,17 @@ pub fn of_newest(
             _ if !is_of_this_build => {
                 let other =
                     of.commit.as_deref().map_or("another build".into(), |commit| format!("commit {commit}"));
-                Some(format!("its newest profile is of {other}: {} makes one of this", command(&profile)))
+                Some(format!(
+                    "its newest profile is of {other}: {} makes one of this scenario",
+                    command(&profile)
+                ))
             }
             Ok(Some(places)) => {
                 advice.recommendations.extend(of_profile(&profile, &places, &source(&files, &profile)));
                 None
             }
             Ok(None) => {
-                Some(format!("its profile has no costs of functions: {} makes one", command(&profile)))
+                Some(format!("its profile has no per-function costs: {} makes one", command(&profile)))
             }
             Err(ProfileError::File(FileError::Missing { .. })) => None,
             Err(error) => Some(error.to_string()),
@@ -169,7 +173,7 @@ pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, 
             .is_ok_and(|profile| measured.iter().any(|(_, name)| *name == profile.profiled.protocol))
     };
     if found.withheld.is_empty() && ProfileFiles::all(store).take(LOOKED_THROUGH).any(is_of) {
-        return Some("code: no function takes 5 % of the CPU time, by its profile".into());
+        return Some("code: no function takes 5 % of the CPU time in its profile".into());
     }
     Some(with_own_command(format!(
         "code: `cargo consensus-bench profile {scenario} {protocol}` finds the functions that cost most"
@@ -263,7 +267,7 @@ fn on(
 /// What the whole gains: from half of the place's cost to all of it.
 fn expected(share: Bounded, sensitivity: Option<Sensitivity>) -> Effect {
     let Some(sensitivity) = sensitivity else {
-        let basis = "a profile: half of the place's cost to all of it is saved";
+        let basis = "a profile: half to all of this code's cost is saved";
         let (lower, upper) = (1.0 - share.value, 1.0 - share.value / 2.0);
         let ratio = (lower * upper).sqrt();
         return Effect { metric: "cpu_ns_per_commit".into(), ratio, lower, upper, basis: basis.into() };
@@ -277,7 +281,7 @@ fn expected(share: Bounded, sensitivity: Option<Sensitivity>) -> Effect {
         lower: half.value.min(all.value),
         upper: all.upper.max(half.upper),
         basis: format!(
-            "half of the place's cost to all of it is saved; 1 % less CPU time per commit gives {follows:.2} % more \
+            "half to all of this code's cost is saved; 1 % less CPU time per commit gives {follows:.2} % more \
              throughput here, measured"
         ),
     }
@@ -289,7 +293,7 @@ fn limit(profile: &Attribution) -> String {
         profile.waits.iter().flat_map(|waits| &waits.phases).max_by(|a, b| a.share.total_cmp(&b.share));
     longest.map_or(String::new(), |phase| {
         format!(
-            ". CPU time does not limit this load: {} of a request's time it waits for {}",
+            ". CPU time does not limit this load: {} of a request's time is spent waiting for {}",
             percent(phase.share),
             phase.waits_for
         )
@@ -313,8 +317,8 @@ fn grows(place: &CodePlace) -> Option<String> {
 fn remedy(place: &CodePlace, all: &[CodePlace]) -> Remedy {
     let [costly, copies, allocations, encoding, again, waking, growing, ..] = CODE_RULES;
     if let Some(because) = grows(place) {
-        let action = "find what it goes through that gets longer, such as the log, a table of answered commands or a list of \
-                      clients: keep an index, a sum or the last position instead";
+        let action = "find the growing collection that it iterates over, such as the log, a table of answered commands \
+                      or a list of clients: keep an index, a sum or the last position instead";
         return Remedy { rule: growing, because, action: action.into() };
     }
     let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MUCH);
@@ -335,14 +339,17 @@ fn remedy(place: &CodePlace, all: &[CodePlace]) -> Remedy {
             false => by(
                 copies,
                 (share, "copies"),
-                "move the value or pass a reference instead of copying it; share what several keep (`Arc`, `Bytes`)",
+                "move the value or pass a reference instead of copying it; share values that have several owners \
+                 (`Arc`, `Bytes`)",
             ),
         };
     }
     if let Some(share) = much(Work::Encoding) {
         let action = match sends {
             true => "encode a message once for all receivers, and send the same bytes",
-            false => "keep the bytes that were read or written before instead of encoding the same again",
+            false => {
+                "reuse the bytes that were already read or written instead of encoding the same value again"
+            }
         };
         return by(encoding, (share, "encoding and decoding"), action);
     }
@@ -353,7 +360,7 @@ fn remedy(place: &CodePlace, all: &[CodePlace]) -> Remedy {
         let mut found = by(
             again,
             (share, "hashes, signatures or keys"),
-            "keep what it computes for the same input, such as decoded keys, digests and checked signatures",
+            "cache its results for repeated inputs, such as decoded keys, digests and checked signatures",
         );
         if let Some(other) = all.iter().find(too) {
             found.because += &format!("; {} ({}) computes such too", other.place(), other.name);
@@ -364,22 +371,21 @@ fn remedy(place: &CodePlace, all: &[CodePlace]) -> Remedy {
         return by(
             waking,
             (share, "locks, channels and waking other tasks"),
-            "do it once for all commands at hand, and not for each: take the lock, send and wake at the end of a round",
+            "do it once per batch instead of once per command: take the lock, send and wake at the end of a round",
         );
     }
     if let Some(share) = much(Work::Allocation) {
         return by(
             allocations,
-            (share, "taking memory and giving it back"),
-            "keep buffers and tables and clear them instead of making new ones for each command or message",
+            (share, "allocating and freeing memory"),
+            "clear and reuse buffers and tables instead of allocating new ones for each command or message",
         );
     }
-    let because =
-        much(Work::Lookups).map_or(String::new(), |share| spent(share, "finding entries of maps and sets"));
+    let because = much(Work::Lookups).map_or(String::new(), |share| spent(share, "lookups in maps and sets"));
     Remedy {
         rule: costly,
         because,
-        action: "call it less often, or keep what it finds: look at what is done again for the same input"
+        action: "call it less often, or cache its results: look for work that is repeated for the same input"
             .into(),
     }
 }
@@ -390,7 +396,7 @@ fn in_words(counted: Counted) -> &'static str {
         Counted::AllocatedBytes => "allocated bytes",
         Counted::Messages => "messages to peers",
         Counted::Flushes => "flushes asked for",
-        Counted::Signatures => "signatures made or checked",
+        Counted::Signatures => "signatures created or verified",
     }
 }
 

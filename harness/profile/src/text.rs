@@ -62,7 +62,7 @@ fn places_text(places: &Places) -> String {
     let (passing, shown): (Vec<&CodePlace>, Vec<&CodePlace>) =
         places.functions.iter().partition(|place| place.passes_on_to.is_some());
     if shown.is_empty() {
-        return "No sample was in the adapter or in the library that it is for.".into();
+        return "No sample was in the adapter or in the library that it wraps.".into();
     }
     let per_commit = shown.iter().any(|place| place.inclusive.ns_per_commit.is_some());
     let mut heads = vec!["your code", "with callees", "by itself"];

@@ -49,8 +49,8 @@ impl Waits {
         let fsync = mean(Part::Fsync).min(quorum_wait);
         let network = (round_trip_ns - fsync).clamp(0.0, quorum_wait - fsync);
         let parts = [
-            ("submission", "a replica to take it up: the queue before the leader", mean(Part::Submission)),
-            ("replication", "the replica to hand it to the network and the log", mean(Part::Replication)),
+            ("submission", "a replica to dequeue it (the leader's input queue)", mean(Part::Submission)),
+            ("replication", "the replica to submit it to the network and the log", mean(Part::Replication)),
             ("fsync", "the replica's own log to be flushed", fsync),
             ("network", "one round trip of the links' configured delay, beyond the flush", network),
             (

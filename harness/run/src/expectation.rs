@@ -83,7 +83,7 @@ fn rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
         (2 * round_trip(survey), "the round trip between hosts"),
     ];
     if let Some((_, why)) = slow.iter().find(|(time, _)| *time > TARGET) {
-        return (None, format!("{why} take too long for 100 ms"));
+        return (None, format!("{why} take too long for a target of 100 ms"));
     }
     let share = if survey.hosts.len() > 1 { OF_LEADER } else { 1.0 };
     let of_host = |host: &HostSurvey| {
@@ -173,7 +173,7 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
         let measured = |name: &str| result.metric(name).map(|metric| metric.value);
         if let (Some(expected), Some(held)) = (expected.held_per_s, measured("sustainable_per_s")) {
             lines.push(format!(
-                "`check` expected {} to hold {expected:.0} requests/s; measured: {held:.0}, × {:.2}",
+                "`check` expected {} to sustain {expected:.0} requests/s; measured: {held:.0}, × {:.2}",
                 result.protocol,
                 held / expected
             ));

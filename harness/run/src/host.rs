@@ -39,7 +39,7 @@ pub enum HostError {
     #[error("{what} panicked")]
     Panicked { what: &'static str },
     /// The system gave no thread or runtime.
-    #[error("no thread for the cluster: {0}")]
+    #[error("the cluster's thread can't be started: {0}")]
     Thread(#[from] std::io::Error),
 }
 

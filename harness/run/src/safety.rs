@@ -171,12 +171,12 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
         }
         let sent = |id: &CommandId| id.0 >= claims.submitted;
         if let Some(names) = named(log.ids().difference(&IdSet::default()).filter(sent)) {
-            violations.push(format!("replica {id} applied what no client sent: {names}"));
+            violations.push(format!("replica {id} applied commands that no client sent: {names}"));
         }
         applied_twice = applied_twice.max(log.duplicates().saturating_sub(observation.resubmissions));
         if log.duplicates() > observation.resubmissions {
             violations.push(format!(
-                "replica {id} delivered {} commands again, but clients sent only {} again",
+                "replica {id} delivered {} duplicate commands, but clients resent only {}",
                 log.duplicates(),
                 observation.resubmissions
             ));
@@ -290,8 +290,8 @@ mod tests {
             (&[&[(1, 0), (2, 1)], &[(1, 1), (2, 0)]], &[], 0, "same commands in another order"),
             (&[&[(1, 0), (2, 1)], &[(1, 0), (2, 2)]], &[], 0, "only on 0: command 1; only on 1: command 2"),
             (&[&[(1, 0)], &[(1, 0)]], &[0, 3], 0, "replica 1 did not apply acknowledged command 3"),
-            (&[&[(1, 11)]], &[], 0, "replica 0 applied what no client sent: command 11"),
-            (&[&[(1, 0), (2, 0)]], &[], 0, "delivered 1 commands again, but clients sent only 0 again"),
+            (&[&[(1, 11)]], &[], 0, "replica 0 applied commands that no client sent: command 11"),
+            (&[&[(1, 0), (2, 0)]], &[], 0, "delivered 1 duplicate commands, but clients resent only 0"),
         ];
         for (logs, acknowledged, resubmissions, expected) in cases {
             let violations = verdict(logs, acknowledged, resubmissions);

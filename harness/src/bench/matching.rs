@@ -54,7 +54,7 @@ fn explained(pattern: &str, protocols: &[&str]) -> String {
         Some(name) => format!("did you mean `{name}`?"),
         None => format!("they are called SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", ")),
     };
-    format!("no benchmark matches `{pattern}`, so nothing ran; {hint} `-- --list` names all")
+    format!("no benchmark matches `{pattern}`, so nothing ran; {hint} `-- --list` lists all benchmarks")
 }
 
 /// The benchmarks of a target.
@@ -104,7 +104,7 @@ mod tests {
         let explained = |pattern| explained(pattern, &["openraft", "raft-rs"]);
         assert_eq!(
             explained("raft_rs"),
-            "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` names all"
+            "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` lists all benchmarks"
         );
         assert!(explained("paxos").contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: "));
     }

@@ -46,7 +46,7 @@ pub(super) fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
     let mut admitted = admit(jobs_of(suite, &[plan], Limits::default())?)?.admitted;
     if let [(_, first), _, ..] = &admitted[..] {
         return Err(Failure::usage(format!(
-            "the scenario has reads: name one way of reading, as in `{}`",
+            "the scenario has reads: choose one read mode, as in `{}`",
             first.pair.name
         )));
     }

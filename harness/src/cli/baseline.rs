@@ -9,6 +9,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
+use consensus_bench_load::quantity::counted;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::scenario_table;
 
@@ -80,7 +81,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
                     bytes => format!("program {:.0} MB", bytes as f64 / 1e6),
                 };
                 let (place, path) = (entry.place.name(), entry.path.display());
-                say!("{} ({place}, {} rows, {programs}): {path}", entry.name, entry.rows);
+                say!("{} ({place}, {}, {programs}): {path}", entry.name, counted(entry.rows, "row"));
             }
         }
         BaselineCommand::Save { name, run } => {

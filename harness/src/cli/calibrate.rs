@@ -92,8 +92,8 @@ impl Calibrate {
         // Errors are reported before anything is measured.
         let before = costs_before(&path, &machine.fingerprint, path == costs_path(&store))?;
         make_room(&path)?;
-        let scratch =
-            scratch_folder(&store).map_err(|error| Failure::tool(format!("a folder for logs: {error}")))?;
+        let scratch = scratch_folder(&store)
+            .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
         let (design, probes) = match self.brief {
             true => (Design::brief(), PROBES_IN_BRIEF),
             false => (Design::default(), PROBES),
@@ -172,7 +172,9 @@ impl Calibrate {
         let brief = self.brief.then(|| BRIEF.to_string());
         let missed = (fit_error_median > FIT_ERROR_AT_MOST).then(|| {
             let percent = fit_error_median * 100.0;
-            format!("the costs miss half of the loops they were fitted to by more than {percent:.0} %")
+            format!(
+                "for half of the closed loops used in the fit, the costs are off by more than {percent:.0} %"
+            )
         });
         let waited = (run_delay_share > RUN_DELAY_AT_MOST).then(|| {
             let percent = run_delay_share * 100.0;
@@ -225,7 +227,7 @@ fn costs_before(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCos
     };
     let names: Vec<&str> = left.iter().map(|costs| costs.protocol.as_str()).collect();
     let stays = if names.is_empty() { "nothing of it".into() } else { names.join(", ") };
-    eprintln!("{}: {reason}: it is replaced, and {stays} stays", path.display());
+    eprintln!("{}: {reason}: it is replaced, and {stays} is kept", path.display());
     Ok(left)
 }
 

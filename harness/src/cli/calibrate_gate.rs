@@ -136,7 +136,7 @@ impl CalibrateGate {
             Some(format!("+{:.0} %{seen}: {blocked} of {windows} windows", 100.0 * effect))
         };
         let found: Vec<String> = self.effects.iter().filter_map(blocked).collect();
-        format!("{protocol}: without what was measured here a gate would block at {}", found.join(", "))
+        format!("{protocol}: without this noise measurement, the gate would block at {}", found.join(", "))
     }
 
     fn protocols<'a>(&self, suite: &'a Suite) -> Result<Vec<&'a Registration>, Failure> {
@@ -165,7 +165,8 @@ impl CalibrateGate {
         let name = &server.name;
         let false_verdicts = found.map_err(|reason| Failure::tool(format!("{name}: {reason}")))?;
         say!(
-            "{name} and itself: {rounds} rounds; of {matches} comparisons drawn from them, {false_verdicts} found a difference"
+            "{name} against itself: {rounds} rounds; of {matches} comparisons drawn from them, {false_verdicts} found \
+             a difference"
         );
         Ok(())
     }

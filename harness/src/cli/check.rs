@@ -120,7 +120,7 @@ impl Check {
             return;
         }
         let heads =
-            ["three nodes of", "hold 100 ms up to", "without a leader for", "limited by", "times to set"];
+            ["three nodes of", "highest rate within 100 ms", "leader outage", "limited by", "times to set"];
         let mut table = Table::new(&heads);
         for (name, one) in expected {
             let times = |(heartbeat, election): (f64, f64)| {

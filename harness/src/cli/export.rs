@@ -80,7 +80,7 @@ impl Export {
         let into = is_written_into(output).then_some(output);
         if let (Some(path), ToolFormat::ActionBenchmark) = (into, format) {
             return Err(Failure::usage(format!(
-                "action-benchmark reads two files, and --output {} takes one: name a file, as in numbers.json",
+                "action-benchmark reads two files, and --output {} can hold only one: name a file, as in numbers.json",
                 path.display()
             )));
         }

@@ -72,7 +72,7 @@ impl Import {
     pub(super) fn run(&self) -> Result<u8, Failure> {
         if self.name.is_some() && self.files.len() > 1 {
             let count = self.files.len();
-            return Err(Failure::usage(format!("--name names one file, and there are {count}")));
+            return Err(Failure::usage(format!("--name applies to one file, but {count} were given")));
         }
         let promise = match self.promise {
             Promised::ReadCommitted => Promise::ReadCommitted,
@@ -90,7 +90,7 @@ impl Import {
             self.files.iter().map(|file| import_with(file, &options)).collect::<Result<_, _>>()?;
         let tables: Vec<String> = imported.iter().map(imported_table).collect();
         say!(
-            "{}\n\nNot ranked beside results of consensus-bench: loads and machines differ.",
+            "{}\n\nNot ranked against results of consensus-bench: loads and machines differ.",
             tables.join("\n\n")
         );
         let code = if imported.iter().any(Imported::is_unsafe) {

@@ -63,7 +63,7 @@ fn metrics(now: &[(String, Seen)]) -> String {
         }
     };
     let only = |value: Option<f64>| value.map(|value| (String::new(), value)).into_iter().collect::<Vec<_>>();
-    family("phase", "gauge", "What is being done.", &|seen| {
+    family("phase", "gauge", "The current activity.", &|seen| {
         vec![(format!(",phase=\"{}\"", escaped(&seen.phase)), 1.0)]
     });
     family("requests", "counter", "Requests that ended.", &|seen| {
@@ -81,7 +81,7 @@ fn metrics(now: &[(String, Seen)]) -> String {
         let times = times.into_iter().flatten();
         times.map(|(quantile, ns)| (format!(",quantile=\"{quantile}\""), ns as f64 / 1e9)).collect()
     });
-    family("leader", "gauge", "The replica that leads.", &|seen| {
+    family("leader", "gauge", "The current leader.", &|seen| {
         only(seen.leader.map(|leader| f64::from(leader.0)))
     });
     text + "# EOF\n"

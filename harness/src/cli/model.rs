@@ -87,12 +87,14 @@ impl FromStr for Wanted {
                 })
             };
             match key {
-                "clients" | "rate" if load.is_some() => return Err("one of clients and rate, once".into()),
+                "clients" | "rate" if load.is_some() => {
+                    return Err("give either clients or rate, and only once".into());
+                }
                 "clients" => load = Some(Load::Clients(whole()?)),
                 "rate" => load = Some(Load::Rate(number(1e-3)?)),
                 "replicas" => replicas = Some(whole()?),
                 "topology" | "delay_ms" if place.is_some() => {
-                    return Err("one of topology and delay_ms, once".into());
+                    return Err("give either topology or delay_ms, and only once".into());
                 }
                 "topology" => place = Some(Place::Topology(value.into())),
                 "delay_ms" => place = Some(Place::DelayMs(number(0.0)?)),
@@ -128,7 +130,7 @@ impl ModelCommand {
         if model.places.is_empty() {
             let (protocol, runs) = (&self.protocol, self.runs.join(", "));
             return Err(Failure::baseline(format!(
-                "{runs}: nothing of {protocol} to fit a model to: `cargo consensus-bench run --preset full \
+                "{runs}: no results of {protocol} to fit a model to: `cargo consensus-bench run --preset full \
                  --protocol {protocol} --scenario scalability,throughput` measures enough"
             )));
         }
@@ -229,7 +231,7 @@ impl ModelCommand {
         };
         prediction.cost = Some(match elsewhere {
             Some(machine) if place.surroundings.is_of_the_clock() => {
-                CommitCost::unknown(format!("the runs are of another machine ({machine})"))
+                CommitCost::unknown(format!("the runs are from another machine ({machine})"))
             }
             _ => match simulator().and_then(|simulator| simulator.cost_per_commit(setting)) {
                 Err(error @ RunError::Unsafe(_)) => return Err(error.into()),
@@ -298,8 +300,8 @@ mod tests {
             ("replicas=3", "clients=… or rate=… is missing"),
             ("clients=0", "a number from 1"),
             ("clients=1.5", "a whole number"),
-            ("clients=2,rate=3", "one of clients and rate, once"),
-            ("clients=2,topology=lan,delay_ms=3", "one of topology and delay_ms, once"),
+            ("clients=2,rate=3", "give either clients or rate, and only once"),
+            ("clients=2,topology=lan,delay_ms=3", "give either topology or delay_ms, and only once"),
             ("clients", "`clients` is not KEY=VALUE"),
             ("speed=3", "no key `speed`; available: clients"),
             ("rate=inf", "a number from"),

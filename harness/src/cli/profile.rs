@@ -217,7 +217,7 @@ impl MakeProfile {
         line.set_message(format!("profiling {} for {}", pair.id(), humantime::format_duration(time)));
         let taken = take_profile(pair, load, time, run_folder).and_then(|taken| {
             line.set_message(format!(
-                "counting what functions of {} cause, and what savings are worth",
+                "measuring per-function costs of {}, and the effect of saving CPU time",
                 pair.id()
             ));
             let more = self.beside_time(pair, load, taken.attribution.cpu_ns_per_commit, run_folder)?;

@@ -35,7 +35,7 @@ impl WriteReceipt {
             )));
         };
         if !run.complete || run.results.is_empty() {
-            return Err(Failure::usage(format!("`{}` did not run to its end: run it again", self.run)));
+            return Err(Failure::usage(format!("`{}` did not finish: run it again", self.run)));
         }
         let mut receipt = Receipt::of(run);
         receipt.lock_file = run.manifest.commit.as_deref().and_then(lock_file_of);

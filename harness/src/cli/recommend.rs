@@ -62,7 +62,7 @@ impl Recommend {
         if self.verify.is_some()
             && let Err(error) = interrupt::listen()
         {
-            eprintln!("Ctrl-C will lose the trial that runs, and print nothing: {error}");
+            eprintln!("Ctrl-C will lose the current trial, and print nothing: {error}");
         }
         let store = store();
         let mut all = Advice::default();

@@ -61,7 +61,7 @@ impl Record {
             .map_err(|error| refused(format!("{}: {error}", self.server)))?;
         if all.requests() == 0 {
             return Err(refused(format!(
-                "no request was understood on {} connections{}; TLS connections can't be recorded",
+                "no request could be parsed on {} connections{}; TLS connections can't be recorded",
                 all.connections,
                 left_out(&unknown)
             )));
@@ -115,7 +115,7 @@ fn median_size(all: &Overheard) -> usize {
 
 fn summary(all: &Overheard) -> String {
     format!(
-        "{} requests of {} connections in {} s, {} % of them reads, of {} keys; values of {} bytes in the median",
+        "{} requests on {} connections in {} s, {} % of them reads, over {} keys; median value size {} bytes",
         all.requests(),
         all.connections,
         active(all).len(),
@@ -129,7 +129,7 @@ fn summary(all: &Overheard) -> String {
 fn left_out(unknown: &Unknown) -> String {
     match unknown.count() {
         0 => String::new(),
-        count => format!("; {count} more are not understood and left out: {}", unknown.in_words()),
+        count => format!("; {count} more could not be parsed and were skipped: {}", unknown.in_words()),
     }
 }
 
@@ -199,7 +199,7 @@ mod tests {
                 .unwrap();
         assert!(
             scenario_of(&all, &left_out(&unknown), "")
-                .contains("3 more are not understood and left out: 3 EVALSHA")
+                .contains("3 more could not be parsed and were skipped: 3 EVALSHA")
         );
         let rates: Vec<f64> = scenarios[0].phases.iter().map(|phase| phase.rate_per_s).collect();
         assert_eq!((rates, scenarios[0].payload_bytes), (vec![100.0, 100.0, 1.0, 400.0], 101));

@@ -121,7 +121,7 @@ impl Run {
             plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.scenario.phases.is_empty())
         {
             eprintln!(
-                "{}: it has no phases, so this process sends its load and no generators do",
+                "{}: it has no phases, so its load is sent by this process instead of by generators",
                 plan.scenario.name
             );
         }

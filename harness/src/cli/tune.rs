@@ -161,7 +161,7 @@ impl Tune {
             Measure::Exact(plan) => plan.topologies = vec![topology.clone()],
             _ => {
                 return Err(Failure::usage(format!(
-                    "{name}: `--topology` is for loads in virtual time; `--delay-ms` sets the links of others"
+                    "{name}: `--topology` is for loads in virtual time; `--delay-ms` sets the link delay for other loads"
                 )));
             }
         }

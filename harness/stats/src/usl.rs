@@ -102,10 +102,12 @@ pub enum UslError {
     #[error("{distinct} different loads were measured; the law has three parameters and needs three")]
     TooFewLoads { distinct: usize },
     /// The law knows no load below one and no throughput of zero.
-    #[error("the load of {clients} clients has a round without throughput, or is below one")]
+    #[error("the load of {clients} clients has a round with zero throughput, or has less than one client")]
     NotPositive { clients: f64 },
     /// The numbers are beyond what floating point can hold the squares of.
-    #[error("no start led to a fit: the loads or throughputs are too large for floating point")]
+    #[error(
+        "the fit failed from every starting point: the loads or throughputs are too large for floating point"
+    )]
     NoFit,
 }
 

@@ -51,12 +51,13 @@ pub fn at_its_own_size(mut scenario: Scenario) -> Scenario {
 pub fn beyond_one_load(scenario: &Scenario, measurement: &str) -> Option<String> {
     let one_size = |sizes: &[usize]| {
         let known = sizes.iter().map(usize::to_string).collect::<Vec<_>>().join(", ");
-        (sizes.len() > 1)
-            .then(|| format!("{measurement} measures one size; name one with `--replicas`, of: {known}"))
+        (sizes.len() > 1).then(|| {
+            format!("{measurement} measures one size; name one with `--replicas`; available: {known}")
+        })
     };
     match (Subject::of(scenario), &scenario.measure) {
         (Subject::Events, _) => Some(format!(
-            "{measurement} measures a load without faults or changes of members; choose a scenario such as `low_load`"
+            "{measurement} measures a load without faults or membership changes; choose a scenario such as `low_load`"
         )),
         (Subject::Groups, _) => Some(format!(
             "{measurement} measures one cluster, not many groups; choose a scenario such as `low_load`"
@@ -64,7 +65,9 @@ pub fn beyond_one_load(scenario: &Scenario, measurement: &str) -> Option<String>
         (Subject::Sizes(sweep), _) => one_size(&sweep.replicas),
         (_, Measure::Exact(plan)) if plan.topologies.len() > 1 => {
             let known = plan.topologies.join(", ");
-            Some(format!("{measurement} measures one topology; name one with `--topology`, of: {known}"))
+            Some(format!(
+                "{measurement} measures one topology; name one with `--topology`; available: {known}"
+            ))
         }
         (_, Measure::Exact(plan)) => one_size(&plan.replicas),
         _ => None,

@@ -57,7 +57,7 @@ fn findings(result: &ScenarioResult) -> String {
     let target = &result.scenario.target;
     let broke = match result.metric("breaking_point_per_s") {
         Some(point) => format!(
-            "breaks at {}/s (held {}/s)",
+            "breaks at {}/s (sustained {}/s)",
             quantity::count(point.value),
             quantity::count(point.lower.unwrap_or(0.0))
         ),

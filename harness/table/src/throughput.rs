@@ -39,9 +39,9 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point)));
     }
     format!(
-        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, as the median of searches on \
-         fresh clusters;\nthe knee lies within their range. Optimal: the best interval of the ramp with that success.\n\n\
-         Latency against throughput\n{}",
+        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, as the median of \
+         searches on fresh clusters;\nthe knee lies within their range. Optimal: the best interval of the ramp that \
+         reached this success ratio.\n\nLatency against throughput\n{}",
         summary.terminal(),
         first.knee.target_p99_ms,
         quantity::share(first.knee.target_success),

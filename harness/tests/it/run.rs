@@ -99,7 +99,7 @@ fn unsafe_clusters_are_found_and_give_no_numbers() {
         (Conduct::Forgets, "replica 2 did not apply acknowledged command"),
         (Conduct::AppliesTwice, "delivered after slot"),
         (Conduct::Reorders, "diverge within deliveries"),
-        (Conduct::Invents, "applied what no client sent: command 1048576"),
+        (Conduct::Invents, "applied commands that no client sent: command 1048576"),
     ] {
         let result = run(conduct);
         assert_eq!(result.outcome, Outcome::Unsafe, "{conduct:?}");

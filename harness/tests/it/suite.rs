@@ -68,7 +68,7 @@ fn names_and_settings_are_checked_before_anything_runs() {
     let mut large = scenarios();
     large[0].replicas = 5;
     let size = suite.pairs(&large, Limits::default()).err().unwrap();
-    assert!(size.to_string().contains("toy can't run 5 replicas: it takes 3 to 3"), "{size}");
+    assert!(size.to_string().contains("toy can't run 5 replicas: it supports 3 to 3"), "{size}");
 }
 
 /// A replica of this protocol comes back from a crash without what it knew, and so the cluster never catches up.

@@ -100,7 +100,7 @@ impl AppliedLog {
             return Applied::New;
         }
         if id.0 >= IdSet::LIMIT {
-            self.violate(format!("slot {} holds command id {}, which no run hands out", slot.0, id.0));
+            self.violate(format!("slot {} holds command id {}, which no run assigns", slot.0, id.0));
         }
         self.duplicates += 1;
         Applied::Duplicate

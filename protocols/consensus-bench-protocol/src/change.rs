@@ -37,7 +37,7 @@ pub enum ChangeError {
     #[error("replica {0} is down")]
     Down(ReplicaId),
     #[error(
-        "{running} of the {members} new members run, which would leave no quorum: start more of them first"
+        "only {running} of the {members} new members are running, which would leave no quorum: start more of them first"
     )]
     NoQuorum { running: usize, members: usize },
     #[error("a state of {0} bytes is too large; at most {MOST_STATE_BYTES}")]

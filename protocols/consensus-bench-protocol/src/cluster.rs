@@ -41,10 +41,10 @@ pub enum SubmitError {
         leader: Option<ReplicaId>,
     },
     /// No replica took the command before its deadline.
-    #[error("no replica took the command")]
+    #[error("no replica accepted the command")]
     Unavailable,
     /// The replica that took it went down, and took the answer with it.
-    #[error("the replica that took the command went down with it")]
+    #[error("the replica that accepted the command crashed before it responded")]
     Lost,
     /// A replica took it, but no answer came before the deadline.
     #[error("timed out")]
@@ -183,7 +183,7 @@ impl Fault {
         }
         match self {
             Fault::Degrade { loss, .. } if !(0.0..=1.0).contains(&loss) => {
-                refused(format!("a loss of {loss} is not a share of messages; shares are 0 to 1"))
+                refused(format!("a loss of {loss} is not a fraction of messages; give a value from 0 to 1"))
             }
             _ => Ok(()),
         }

@@ -265,7 +265,7 @@ pub fn check_size(protocol: &Descriptor, replicas: usize) -> Result<(), LaunchEr
         let below = (low..replicas.min(high + 1)).rev().find(|&size| protocol.fits(size));
         let above = (replicas.max(low)..=high).find(|&size| protocol.fits(size));
         let nearest: Vec<String> = below.into_iter().chain(above).map(|size| size.to_string()).collect();
-        format!(", with {}; nearest to it: {}", sizes.rule, nearest.join(" and "))
+        format!(", with {}; nearest valid size: {}", sizes.rule, nearest.join(" and "))
     });
     Err(LaunchError::ClusterSize { protocol: protocol.name, replicas, low, high, rule })
 }

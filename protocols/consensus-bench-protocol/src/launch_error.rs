@@ -10,7 +10,7 @@ use thiserror::Error;
 #[allow(missing_docs)]
 pub enum LaunchError {
     /// The protocol does not work with this many replicas.
-    #[error("{protocol} can't run {replicas} replicas: it takes {low} to {high}{rule}")]
+    #[error("{protocol} can't run {replicas} replicas: it supports {low} to {high}{rule}")]
     ClusterSize {
         protocol: &'static str,
         replicas: usize,
@@ -20,7 +20,7 @@ pub enum LaunchError {
         rule: String,
     },
     /// The library takes no payload as large as this.
-    #[error("{protocol} can't carry payloads of {bytes} bytes: it takes at most {largest}")]
+    #[error("{protocol} can't carry payloads of {bytes} bytes: it supports at most {largest}")]
     PayloadTooLarge { protocol: &'static str, bytes: usize, largest: usize },
     /// No tunable has this name.
     #[error("{protocol} has no setting `{name}`; it has: {known}")]

@@ -54,7 +54,7 @@ pub trait Protocol: Send + Sync {
     /// How its sans-IO replicas are made and driven, in a cluster of a size that the descriptor allows. Only
     /// [`launch`](Protocol::launch) and [`simulate`](Protocol::simulate) ask, and only where they are not written out.
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (protocol, why) = (self.descriptor().name, "its adapter does not say how");
+        let (protocol, why) = (self.descriptor().name, "its adapter does not implement this");
         Err(match spec.virtual_time {
             true => LaunchError::NotSimulated { protocol, why },
             false => LaunchError::Library(format!("{protocol} can't be launched: {why}")),
@@ -102,7 +102,7 @@ mod tests {
     #[tokio::test]
     async fn an_adapter_that_says_nothing_is_refused_in_either_clock() {
         let launched = Silent.launch(LaunchSpec::in_memory(3)).await.err().unwrap();
-        assert_eq!(launched.to_string(), "silent can't be launched: its adapter does not say how");
+        assert_eq!(launched.to_string(), "silent can't be launched: its adapter does not implement this");
         let simulated = Silent.simulate(&SimulationSpec::uniform(3, Duration::ZERO, 1)).err().unwrap();
         assert!(matches!(simulated, LaunchError::NotSimulated { protocol: "silent", .. }), "{simulated}");
     }

@@ -86,7 +86,7 @@ pub(crate) fn detach(mut whole: Bytes) -> Result<(Bytes, u64), WireError> {
         Some(data) => Ok((whole.slice(data.len()..), data.len() as u64)),
         None => Err(WireError::Malformed {
             what: "snapshot of the application",
-            reason: "its data is cut short or altered".into(),
+            reason: "its data is truncated or corrupted".into(),
         }),
     }
 }

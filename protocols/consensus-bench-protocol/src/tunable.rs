@@ -147,7 +147,7 @@ pub fn not_whole(name: &str, value: f64) -> String {
 #[allow(missing_docs)]
 pub enum LiveError {
     /// It can't change while the cluster runs.
-    #[error("`{name}` can't change while the cluster runs; what can: {live}")]
+    #[error("`{name}` can't change while the cluster runs; tunables that can: {live}")]
     Unsupported {
         name: String,
         /// Names of those that can.

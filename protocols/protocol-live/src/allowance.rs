@@ -41,7 +41,7 @@ impl Allowance {
     ) -> Result<Self, String> {
         let known = || before.iter().flatten();
         if let Some(words) = known().find_map(|room| room.closed.as_deref()) {
-            return Err(format!("it takes no writes now: {words}"));
+            return Err(format!("it currently rejects writes: {words}"));
         }
         let left = |room: &Room| Some((room.most?.saturating_sub(room.used), room.used, room.most?));
         let of_room = known().filter_map(left).min();
@@ -53,7 +53,7 @@ impl Allowance {
             Some((left, used, all)) if left / PART < limit => (
                 left / PART,
                 format!(
-                    "a quarter of what was free ({} of {} were used), so that others can go on writing; give it more \
+                    "a quarter of what was free ({} of {} were used), so that others can keep writing; give it more \
                      space, or send less",
                     in_mb(used),
                     in_mb(all)
@@ -100,7 +100,7 @@ impl Allowance {
 
     fn look(&self, now: &[Option<Room>]) {
         if let Some(words) = now.iter().flatten().find_map(|room| room.closed.as_deref()) {
-            self.refusals.end_with(&format!("it takes no more writes: {words}"));
+            self.refusals.end_with(&format!("it accepts no more writes: {words}"));
         }
         // A node that does not answer may have grown.
         let Some(grown) = self.grown(now) else { return };

@@ -94,7 +94,9 @@ impl LiveCluster {
         match self.owner {
             Owner::This => None,
             Owner::Others => Some("this cluster is managed externally, so no faults are injected"),
-            Owner::Inviter => Some("another process launched the cluster, and gives its faults"),
+            Owner::Inviter => {
+                Some("another process launched the cluster, and only that process can inject faults")
+            }
         }
     }
 
@@ -188,7 +190,8 @@ impl LiveCluster {
                 let answer = host.tell(HostOrder::Bypass).map_err(|error| refused(error.to_string()))?;
                 if let Answer::Bypass(Some((from, to))) = answer {
                     return Err(refused(format!(
-                        "node {from} has a connection to node {to} that avoids the proxy, and would not notice"
+                        "node {from} has a connection to node {to} that bypasses the proxy, so the fault would not \
+                         affect it"
                     )));
                 }
             }

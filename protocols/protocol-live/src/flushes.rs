@@ -80,7 +80,7 @@ pub(crate) fn calls_in(text: &[u8]) -> u64 {
 /// Whether this machine can count them; the error says how to get what is missing.
 pub(crate) fn check_tracer() -> io::Result<()> {
     let missing = |error: io::Error| {
-        let why = format!("flushes are seen by `{TRACER}` (Debian: `apt install {TRACER}`): {error}");
+        let why = format!("counting flushes needs `{TRACER}` (Debian: `apt install {TRACER}`): {error}");
         io::Error::new(error.kind(), why)
     };
     Command::new(TRACER).arg("--version").output().map(drop).map_err(missing)

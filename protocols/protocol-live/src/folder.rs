@@ -74,7 +74,7 @@ pub(crate) fn check_room(folder: &Path, bytes: u64) -> io::Result<()> {
     };
     let (folder, free, bytes) = (folder.display(), in_mb(free), in_mb(bytes));
     Err(io::Error::other(format!(
-        "{folder} has {free} left, and its nodes take {bytes} at their start: {remedy}"
+        "{folder} has {free} left, but its nodes need {bytes} at start-up: {remedy}"
     )))
 }
 

@@ -89,7 +89,7 @@ impl LiveCluster {
             if let Some((id, why)) =
                 self.ids().find_map(|id| Some((id, self.members.known(id).failure.clone()?)))
             {
-                return Err(LaunchError::Library(format!("{name}: node {id} ended at its start: {why}")));
+                return Err(LaunchError::Library(format!("{name}: node {id} exited during start-up: {why}")));
             }
             let silent = self.ids().find(|&id| self.members.known(id).status.is_none());
             let waits_for = match silent {
@@ -101,7 +101,7 @@ impl LiveCluster {
                 None => match tokio::time::timeout_at(deadline.into(), self.prepare()).await {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(failure)) => failure.why().into(),
-                    Err(_) => "it does not create what commands go to".into(),
+                    Err(_) => "it did not create the stream, queue or key space for the commands".into(),
                 },
             };
             if Instant::now() >= deadline {
@@ -148,7 +148,7 @@ async fn visit(
     if locked(&ANNOUNCED).insert(name) {
         let stays = service.stays().map_or_else(String::new, |stays| format!("; what stays is {stays}"));
         let most = in_mb(allowance.most());
-        eprintln!("{name}: a run writes at most {most}, and removes that at its end{stays}");
+        eprintln!("{name}: a run writes at most {most}, and removes that data when it ends{stays}");
     }
     machinery.clients.handle().spawn(allowance.clone().watch(members.clone()));
     Ok(allowance)

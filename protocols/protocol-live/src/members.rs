@@ -201,12 +201,14 @@ impl Members {
         for member in &self.members {
             let client = member.clients().first().cloned().flatten();
             let client = client
-                .ok_or_else(|| Failure::Refused(format!("node {} takes no connections", member.node.id)))?;
+                .ok_or_else(|| Failure::Refused(format!("node {} accepts no connections", member.node.id)))?;
             // A cluster that is still forming may drop the request, and has to be asked again.
             let answer = timeout(self.service.product().slowest_start / 3, client.prepare()).await;
-            match answer
-                .unwrap_or_else(|_| Err(Failure::Unknown("it does not create what commands go to".into())))
-            {
+            match answer.unwrap_or_else(|_| {
+                Err(Failure::Unknown(
+                    "it did not create the stream, queue or key space for the commands".into(),
+                ))
+            }) {
                 Err(failure @ Failure::Refused(_)) => return Err(failure),
                 outcome => prepared = prepared.and(outcome),
             }

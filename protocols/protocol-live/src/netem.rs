@@ -165,7 +165,7 @@ fn device_to(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
     devices.dedup();
     match &devices[..] {
         [device] => Ok(device.clone()),
-        _ => Err(io::Error::other("its peers are behind several devices")),
+        _ => Err(io::Error::other("its peers are reached through more than one network device")),
     }
 }
 

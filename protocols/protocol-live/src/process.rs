@@ -48,7 +48,7 @@ impl Processes {
         let task: Task = Box::new(move |children| {
             answer.send(task(children)).ok();
         });
-        let gone = || io::Error::other("the thread that looks after the servers has ended");
+        let gone = || io::Error::other("the thread that supervises the servers has ended");
         self.tasks.as_ref().ok_or_else(gone)?.send(task).map_err(|_| gone())?;
         done.recv().map_err(|_| gone())
     }

@@ -86,7 +86,7 @@ impl Access {
         let identity = match (file(CERTIFICATE)?, file(KEY)?) {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             (None, None) => None,
-            _ => return Err(format!("{CERTIFICATE} and {KEY} need each other")),
+            _ => return Err(format!("{CERTIFICATE} and {KEY} must be set together")),
         };
         let tls = match (file(AUTHORITY)?, identity) {
             (Some(authority), identity) => Some(Tls { authority, identity }),
@@ -103,7 +103,7 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
         let address = one.split_once("://").map_or(one, |(_, address)| address).trim_end_matches('/');
         if address.contains('@') {
-            return Err(format!("credentials belong into {USER} and {PASSWORD_FILE}, not into an endpoint"));
+            return Err(format!("credentials belong in {USER} and {PASSWORD_FILE}, not in an endpoint"));
         }
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let Some((host, port)) = parts.filter(|(host, _)| !host.is_empty()) else {

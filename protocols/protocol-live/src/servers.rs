@@ -143,7 +143,7 @@ impl Servers {
     /// Starts the server of a node that has ended.
     pub(crate) fn start_again(&self, id: ReplicaId) -> io::Result<()> {
         let node = self.nodes.iter().find(|node| node.id == id);
-        let node = node.ok_or_else(|| io::Error::other(format!("node {id} is not here")))?;
+        let node = node.ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))?;
         let mut commands = self.service.processes(node)?;
         // Companions of the server, such as those who watch it, have not ended.
         commands.truncate(1);
@@ -158,7 +158,7 @@ impl Servers {
                 proxy.degrade(from, to, Degradation { extra_delay, loss });
             }
             Fault::Heal => proxy.heal(),
-            _ => return Err(io::Error::other("that is not a fault of links")),
+            _ => return Err(io::Error::other("that is not a network fault")),
         }
         Ok(())
     }
@@ -167,11 +167,12 @@ impl Servers {
     pub(crate) fn traceable(&self, id: ReplicaId) -> io::Result<&Path> {
         if !self.flushes.is_empty() {
             return Err(io::Error::other(
-                "its flushes are counted, and a process has one tracer: set count_flushes_flag to 0",
+                "its flushes are counted, and a process can have only one tracer: set count_flushes_flag to 0",
             ));
         }
         let node = self.nodes.iter().find(|node| node.id == id);
-        node.map(|node| &*node.folder).ok_or_else(|| io::Error::other(format!("node {id} is not here")))
+        node.map(|node| &*node.folder)
+            .ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))
     }
 
     /// A connection from a server of this host to another node that does not come through the proxy.

@@ -194,7 +194,9 @@ fn launch(plan: &Plan, installed: &Installed) -> io::Result<(Started, Vec<Node>)
 /// Where no proxy can be between nodes that have a host each, the kernels of these can do the same.
 fn links_by_kernel(plan: &Plan, fleet: &Fleet, nodes: &[Listens]) -> Links {
     if plan.service.product().wiring != Wiring::Direct || !plan.is_proxied {
-        return Links::Nothing("without the proxy nothing is between the nodes; set proxy_flag to 1".into());
+        return Links::Nothing(
+            "without the proxy the links between nodes can't be controlled; set proxy_flag to 1".into(),
+        );
     }
     let no_proxy = "its nodes talk over UDP, which the proxy does not carry";
     if plan.hosts.len() < nodes.len() || nodes.len() < 2 {
@@ -230,7 +232,7 @@ fn check_hosts(hosts: &[HostSpec], plan: &Plan) -> io::Result<()> {
         let address: IpAddr = one.address;
         let other = hosts[..index].iter().find(|other| other.address == address)?;
         Some(format!(
-            "{} and {} are one machine, {address}; name it once, and it runs several nodes",
+            "{} and {} are the same machine, {address}; name it once to run several nodes on it",
             other.name, one.name
         ))
     };

@@ -131,7 +131,8 @@ fn end(tracers: &Processes, id: ReplicaId, failing: Option<&Path>) -> io::Result
     }
     tracers.signal(name(id), Signal::KILL).ok();
     if stopped == Some(false) {
-        let why = "was ended during a flush, which may have failed with ENOSYS instead of EIO; run it again";
+        let why =
+            "was terminated during a flush, which may have failed with ENOSYS instead of EIO; run it again";
         return Err(io::Error::other(format!("{TRACER} {why}")));
     }
     Ok(())

@@ -12,13 +12,13 @@ pub const PROXY: Tunable = Tunable::flag("proxy_flag", true)
     .trades("faults of links, which need the proxy");
 /// Whether flushes to storage are counted.
 pub const COUNT_FLUSHES: Tunable = Tunable::flag("count_flushes_flag", false)
-    .about("1: flushes of the servers are counted by strace, which slows them; 0: not")
-    .trades("speed, for a count");
+    .about("1: flushes of the servers are counted by strace, which slows them; 0: flushes are not counted")
+    .trades("speed, which counting reduces");
 
 /// How servers end in a crash.
 pub const ENDS_IN_ORDER: Tunable = Tunable::flag("orderly_end_flag", false)
     .about("1: a crash asks the server to end (SIGTERM), as an upgrade does; 0: it is killed")
-    .trades("what the crash is to show");
+    .trades("whether a crash models a failure or a graceful shutdown");
 
 /// How large commands are.
 pub(crate) const SIZES: Tunable = Tunable::flag("payload_sizes_flag", false)
@@ -27,8 +27,8 @@ pub(crate) const SIZES: Tunable = Tunable::flag("payload_sizes_flag", false)
 
 /// What a cluster that others run may be asked.
 pub(crate) const LIMIT: Tunable = Tunable::logarithmic("limit_per_s", (1.0, 10_000_000.0), 1_000.0)
-    .about("requests per second that a running cluster gets, at most; further ones fail without being sent")
-    .trades("what the cluster has left for others");
+    .about("maximum requests per second sent to an externally managed cluster; further ones fail without being sent")
+    .trades("capacity that the cluster has left for other clients");
 
 /// How much it may have to keep.
 pub(crate) const LIMIT_MB: Tunable = Tunable::logarithmic("limit_mb", (1.0, 1e6), 256.0)

@@ -20,7 +20,9 @@ pub const MANNERS_FIT: Constraint = Constraint {
     broken: |Situation { settings, .. }| {
         let sum: f64 = MANNERS.iter().map(|share| settings.get(share)).sum();
         (sum > 100.0).then(|| {
-            format!("watched_percent, leased_percent and locked_percent are {sum} together, and can't be above 100")
+            format!(
+                "watched_percent, leased_percent and locked_percent add up to {sum}, but must not exceed 100"
+            )
         })
     },
 };

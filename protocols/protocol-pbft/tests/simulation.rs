@@ -352,9 +352,9 @@ fn what_can_not_be_launched_says_so() {
         Ok(_) => panic!("{replicas} replicas were launched"),
         Err(error) => error.to_string(),
     };
-    assert!(refused(3).contains("it takes 4 to 103"));
-    assert!(refused(5).contains("nearest to it: 4 and 7"), "{}", refused(5));
-    assert!(refused(9).contains("nearest to it: 7 and 10"), "{}", refused(9));
+    assert!(refused(3).contains("it supports 4 to 103"));
+    assert!(refused(5).contains("nearest valid size: 4 and 7"), "{}", refused(5));
+    assert!(refused(9).contains("nearest valid size: 7 and 10"), "{}", refused(9));
     let mut spec = uniform(4, 1, 1);
     set(&mut spec, Pbft::MAC, &[("log_window_batches", 16.0)]);
     let error = Pbft::MAC.simulate(&spec).err().unwrap().to_string();

@@ -112,7 +112,11 @@ impl Service for Redis {
     }
 
     fn attach(&self, access: &Access) -> Result<(), String> {
-        if access.tls.is_some() { Err("its client here has no encryption".into()) } else { Ok(()) }
+        if access.tls.is_some() {
+            Err("the benchmark's client for it does not support TLS".into())
+        } else {
+            Ok(())
+        }
     }
 
     fn listener(&self) -> Option<Box<dyn Listener>> {
@@ -240,7 +244,7 @@ impl Client for Connection {
         let state: String = self.ask(redis::cmd("INFO").arg("replication")).await?;
         let says = |line: String| state.lines().any(|said| said == line);
         if !says("master_link_status:up".into()) && !says(format!("connected_slaves:{others}")) {
-            return Err(Failure::Refused("its replicas have yet to follow".into()));
+            return Err(Failure::Refused("its replicas are not replicating yet".into()));
         }
         let known = self.master().await?;
         if known.is_empty() {
@@ -255,7 +259,7 @@ impl Client for Connection {
         if knows("num-slaves") && knows("num-other-sentinels") {
             return Ok(());
         }
-        Err(Failure::Unknown("the sentinels have yet to find each other".into()))
+        Err(Failure::Unknown("the sentinels have not discovered each other yet".into()))
     }
 
     fn is_open(&self) -> bool {

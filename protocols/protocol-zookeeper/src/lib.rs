@@ -147,7 +147,11 @@ impl Service for ZooKeeper {
     }
 
     fn attach(&self, access: &Access) -> Result<(), String> {
-        if access.tls.is_some() { Err("its client here has no encryption".into()) } else { Ok(()) }
+        if access.tls.is_some() {
+            Err("the benchmark's client for it does not support TLS".into())
+        } else {
+            Ok(())
+        }
     }
 
     fn listener(&self) -> Option<Box<dyn Listener>> {
@@ -198,7 +202,7 @@ fn explained(failure: Failure, bytes: usize) -> Failure {
     }
     let why = failure.why();
     Failure::Unknown(format!(
-        "{why}: {bytes} bytes are too large for a server that takes requests of {LARGEST_REQUEST}, as by default \
+        "{why}: {bytes} bytes are too large for a server with the default request limit of {LARGEST_REQUEST} \
          (`jute.maxbuffer`)"
     ))
 }

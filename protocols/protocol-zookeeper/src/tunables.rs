@@ -6,7 +6,7 @@ use protocol_core::{Role, Settings, Timing, Tunable};
 use protocol_live::set_by_name;
 
 const TICK: Tunable = Tunable::logarithmic("tick_time_ms", (50.0, 10_000.0), 500.0)
-    .about("the server's unit of time; the leader is heard from twice in it")
+    .about("the server's unit of time; the leader sends two heartbeats per tick")
     .role(Role::Heartbeat)
     .trades("time to detect a failed leader, and rate of false suspicions");
 const SYNC_LIMIT: Tunable = Tunable::logarithmic("sync_limit_ticks", (1.0, 100.0), 5.0)
@@ -17,7 +17,7 @@ const SNAP_COUNT: Tunable = Tunable::logarithmic("snap_count_transactions", (10.
     .role(Role::SnapshotInterval)
     .trades("disk, and how soon a restarted node catches up");
 const PRE_ALLOCATED: Tunable = Tunable::logarithmic("pre_alloc_size_kb", (64.0, 1_048_576.0), 65_536.0)
-    .about("by how much the file of the log grows at once");
+    .about("preallocation step of the log file");
 
 pub(crate) const ALL: [Tunable; 4] = [TICK, SYNC_LIMIT, SNAP_COUNT, PRE_ALLOCATED];
 

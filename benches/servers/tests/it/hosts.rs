@@ -77,5 +77,5 @@ fn servers_on_a_host_are_loaded_killed_cut_off_and_read_back() {
 
     let said = |arguments: &str| String::from_utf8_lossy(&run(arguments).stderr).into_owned();
     let twice = said("--hosts a=127.0.0.2,b=127.0.0.2");
-    assert!(twice.contains("a and b are one machine, 127.0.0.2"), "{twice}");
+    assert!(twice.contains("a and b are the same machine, 127.0.0.2"), "{twice}");
 }

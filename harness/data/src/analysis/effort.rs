@@ -31,11 +31,13 @@ impl Effort {
     pub(super) fn beside(self, other: Effort) -> Option<String> {
         let clients = (self.clients_sign != other.clients_sign).then(|| {
             let (own, others) = if self.clients_sign { ("sign", "do not") } else { ("do not sign", "do") };
-            format!("its clients {own} their commands, and those of the ranked rows {others}")
+            format!("its clients {own} their commands, whereas clients of the ranked rows {others}")
         });
         let differing = self.compaction_mib.zip(other.compaction_mib).filter(|(own, others)| own != others);
         let compaction = differing.map(|(own, others)| {
-            format!("its log is compacted every {own} MiB, and those of the ranked rows every {others} MiB")
+            format!(
+                "its log is compacted every {own} MiB, but the logs of the ranked rows every {others} MiB"
+            )
         });
         let all: Vec<String> = clients.into_iter().chain(compaction).collect();
         (!all.is_empty()).then(|| all.join("; "))

@@ -84,7 +84,7 @@ fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     };
     let knee = row.throughput.as_ref().map(|throughput| throughput.knee).filter(|_| name == SUSTAINABLE);
     if knee.is_some_and(|knee| knee.sustainable_per_s.is_none()) {
-        return Err("no rate held the target".into());
+        return Err("no rate met the target".into());
     }
     let number = row.number(name).ok_or_else(missing)?;
     if let Some(doubt) = number.doubt() {
@@ -105,7 +105,7 @@ fn keep_equal_time_outs(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked
     let timings = Vec::from_iter(entries.iter().map(|entry| entry.row.timing));
     let usual = timings.iter().rev().max_by_key(|one| timings.iter().filter(|other| other == one).count());
     for other in entries.extract_if(.., |entry| Some(&entry.row.timing) != usual) {
-        let reason = "its election time-outs differ from those of the others".into();
+        let reason = "its election time-outs differ from the other rows".into();
         not_ranked.push(NotRanked { protocol: other.row.row_name(), reason });
     }
 }

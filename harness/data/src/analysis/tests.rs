@@ -275,7 +275,7 @@ fn what_stands_against_the_order_is_noted() {
     b.timing.election_min_ms = 1.0;
     let found = ranking(&[b, a, of("c", 30.0)]);
     assert_eq!(order(&found), [("a", 1, false), ("c", 2, false)]);
-    assert_eq!(found.not_ranked[0].reason, "its election time-outs differ from those of the others");
+    assert_eq!(found.not_ranked[0].reason, "its election time-outs differ from the other rows");
 }
 
 #[test]
@@ -316,13 +316,13 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     let (a, b) = (of("a", "codes", &[]), of("b", "Ed25519", &[("client_signatures_flag", 0.0)]));
     let (c, d) = (of("c", "Ed25519", &[]), of("d", "codes", &[("client_signatures_flag", 1.0)]));
     assert_eq!(ranked(&[a.clone(), c.clone(), b.clone(), d]), [["a", "b"], ["c", "d"]]);
-    let signs = "c: its clients sign their commands, and those of the ranked rows do not";
+    let signs = "c: its clients sign their commands, whereas clients of the ranked rows do not";
     assert_eq!(ranked(&[c.clone(), a.clone(), b]), [["a", "b", signs]]);
     assert_eq!(ranked(&[a.clone(), c]), [["a", signs]]);
 
     let (same, rare) =
         (of("e", "codes", &[("compaction_mib", 64.0)]), of("f", "codes", &[("compaction_mib", 128.0)]));
-    let compacts = "f: its log is compacted every 128 MiB, and those of the ranked rows every 64 MiB";
+    let compacts = "f: its log is compacted every 128 MiB, but the logs of the ranked rows every 64 MiB";
     let mut rows = [a, same, rare];
     assert_eq!(ranked(&rows), [["a", "e", compacts]]);
     rows.iter_mut().for_each(|row| row.scenario.storage = crate::scenario::StorageConfig::Memory);
@@ -376,7 +376,7 @@ fn sustainable_rates_are_distinguished_by_their_brackets() {
     assert_eq!((found.metric.as_str(), found.basis), ("sustainable_per_s", Basis::Intervals));
     assert_eq!(order(&found), [("b", 1, false), ("c", 1, true), ("a", 1, true)]);
     assert_eq!((found.places[0].lower, found.places[0].upper), (Some(105.0), Some(110.0)));
-    assert_eq!(found.not_ranked[0].reason, "no rate held the target");
+    assert_eq!(found.not_ranked[0].reason, "no rate met the target");
 
     // Nobody knows where the generator's limit hides it.
     let found = ranking(&[

@@ -106,7 +106,7 @@ impl Comparison {
         if any(|one| one.finding == Finding::Differs) {
             Finding::Differs
         } else if any(|one| matches!(one.finding, Finding::Undecided(_))) {
-            Finding::Undecided("nothing is shown to differ, but not all numbers are shown to agree")
+            Finding::Undecided("no difference was found, but some numbers are inconclusive")
         } else if any(Compared::is_evidence) {
             Finding::Agrees
         } else {
@@ -207,7 +207,11 @@ fn comparable(
         (_, None, _) => Err(Finding::Undecided("not in the receipt")),
         (_, Some(claimed), Some(found)) if claimed.kind != found.kind => {
             let is_false_count = found.kind == Kind::Count && claimed.value != found.value;
-            Err(if is_false_count { Finding::Differs } else { Finding::Undecided("of another kind there") })
+            Err(if is_false_count {
+                Finding::Differs
+            } else {
+                Finding::Undecided("a different kind of number in the receipt")
+            })
         }
         (_, Some(claimed), Some(found)) if claimed.is_disturbed || found.is_disturbed => {
             Err(Finding::Undecided("a run was disturbed"))
@@ -223,7 +227,7 @@ fn judge(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
         }
         (Kind::Time, [Value::Bounded(Bounded(claimed, ..)), Value::Bounded(Bounded(found, ..))]) => {
             if claimed.max(found) > MACHINE_MARGIN * claimed.min(found) {
-                Finding::Undecided("further apart than machines are")
+                Finding::Undecided("differs by more than machines do")
             } else {
                 Finding::NotChecked
             }

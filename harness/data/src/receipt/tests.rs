@@ -90,7 +90,7 @@ fn the_new_run_decides_what_is_compared() {
     let of_count = |claimed: &Receipt| finding(claimed, &new, "messages_per_read", false);
     assert_eq!(new.compare(&new).finding(), Finding::Agrees);
     assert_eq!(moved(0.04).compare(&new).finding(), Finding::Differs);
-    assert_eq!(of_count(&moved(4.0)), Finding::Undecided("of another kind there"));
+    assert_eq!(of_count(&moved(4.0)), Finding::Undecided("a different kind of number in the receipt"));
     let without_counts = altered(&|row| row.equal.clear());
     assert_eq!(of_count(&without_counts), Finding::Undecided("not in the receipt"));
     assert_eq!(new.compare(&without_counts).finding(), Finding::Differs);
@@ -108,7 +108,7 @@ fn times_may_differ_as_machines_do_and_alone_reproduce_nothing() {
     assert_eq!(receipt(10_000.0, 30_000.0, 4.0).compare(&new).finding(), Finding::Agrees);
     assert_eq!(
         finding(&receipt(100.0, 300.0, 4.0), &new, "response_ns_p50", false),
-        Finding::Undecided("further apart than machines are")
+        Finding::Undecided("differs by more than machines do")
     );
     assert!(new.compare(&new).unchecked_rows.is_empty());
     new.rows.pop();

@@ -268,7 +268,7 @@ impl ScenarioResult {
         let reason = match (metric.name.as_str(), knee) {
             ("sustainable_per_s", Some(knee)) => match knee.limit {
                 KneeLimit::Generator => "the generator could not send faster",
-                KneeLimit::HighestRate => "the search was not allowed to go higher",
+                KneeLimit::HighestRate => "the search reached its upper limit",
                 KneeLimit::Target => {
                     if metric.lower.is_none() {
                         (number.metric.lower, number.metric.upper) =
@@ -278,7 +278,7 @@ impl ScenarioResult {
                 }
             },
             ("throughput_per_s" | "maximum_per_s" | "optimal_per_s", _) if self.kept_up(success()) => {
-                "the cluster committed all that it was offered"
+                "the cluster committed the entire offered load"
             }
             _ => return number,
         };

@@ -166,10 +166,10 @@ impl Checker<'_> {
         let allowed = "2000000 clients times replicas, which fit in memory";
         self.require(most * replicas <= MOST_COPIES, key, given, allowed)?;
         let given = format!("{most} with payload_bytes = {}", scenario.payload_bytes);
-        let allowed = "1 GiB of payloads under way, which fits in memory";
+        let allowed = "1 GiB of payloads in flight, which fits in memory";
         self.require(most * scenario.payload_bytes <= MOST_PAYLOAD_BYTES, key, given, allowed)?;
         let at_once = if plan.rates_per_s.is_empty() { 0.0 } else { plan.commits as f64 };
-        let allowed = "1 to 10000000 with `rates_per_s`, whose requests are all given at once";
+        let allowed = "1 to 10000000 with `rates_per_s`, because all requests are submitted at once";
         self.require(at_once <= Self::MOST_VIRTUAL_REQUESTS, "measure.commits", plan.commits, allowed)
     }
 

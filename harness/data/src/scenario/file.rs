@@ -117,7 +117,7 @@ pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
 pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
     let (scenarios, at) = read_with_place(path)?;
     if at != Where::default() {
-        eprintln!("{}: `place`, `hosts` and `generators` hold for `run --file` only", path.display());
+        eprintln!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display());
     }
     Ok(scenarios)
 }

@@ -293,7 +293,7 @@ mod tests {
                 on_timeline("{ kind = 'cut', target = 'leader', at_s = nan }"),
                 "at_s = NaN; expected 0 to 3600",
             ),
-            (on_timeline("{ kind = 'cut', target = 'leader', replicas = 5 }"), "share the scenario's"),
+            (on_timeline("{ kind = 'cut', target = 'leader', replicas = 5 }"), "use the scenario's value"),
             (on_timeline("{ kind = 'join', state_mb = 1 }, { kind = 'return' }"), "a cluster has one state"),
             (
                 on_timeline("{ kind = 'remove_leader' }, { kind = 'remove_follower' }"),

@@ -76,8 +76,8 @@ pub enum StoreError {
     Folder { doing: &'static str, path: PathBuf, source: std::io::Error },
     /// Not a name for a baseline.
     #[error(
-        "`{name}` is not a valid baseline name: use letters, digits, `.`, `_` and `-`, not `.` first, \
-         and neither `latest` nor `exact`"
+        "`{name}` is not a valid baseline name: use letters, digits, `.`, `_` and `-`, do not start with `.`, and \
+         avoid the reserved names `latest` and `exact`"
     )]
     BadName { name: String },
     #[error("no baseline `{name}`; {known}")]
@@ -102,7 +102,7 @@ pub enum StoreError {
         home: PathBuf,
     },
     /// A file of a baseline holds none or several results.
-    #[error("{}: a baseline's file holds one result, this one holds {found}; save it again", path.display())]
+    #[error("{}: a baseline's file must contain one result, but this one contains {found}; save it again", path.display())]
     NotOneResult { path: PathBuf, found: usize },
     /// A row that was measured elsewhere, or before this machine's kernel or compiler changed.
     #[error(

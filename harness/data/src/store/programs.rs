@@ -85,7 +85,7 @@ pub enum ProgramError {
     #[error("its program was removed ({}); save it again", path.display())]
     Gone { path: PathBuf },
     /// Its content is not what it was.
-    #[error("its program was changed since it was kept ({}); save it again", path.display())]
+    #[error("its program has changed since it was saved ({}); save it again", path.display())]
     Changed { path: PathBuf },
     /// A run, not a baseline, of which only the place of its program is known.
     #[error("its program has since been rebuilt or removed ({}); `run --save-baseline NAME` keeps one", path.display())]

@@ -251,13 +251,16 @@ fn a_path_is_loaded_as_it_stands_and_damage_is_reported() {
         assert_eq!(store.load(reference.to_str().unwrap()).unwrap().runs, [run()]);
     }
     fs::write(&file, &files::SAMPLE[..500]).unwrap();
-    assert!(store.load(file.to_str().unwrap()).unwrap_err().to_string().contains("cut off"));
+    assert!(store.load(file.to_str().unwrap()).unwrap_err().to_string().contains("truncated"));
 
     store.save_baseline("main", &run()).unwrap();
     let row = store.home.join("baselines/main/extra.json");
     fs::write(&row, files::SAMPLE).unwrap();
     let error = store.load_baseline("main").unwrap_err().to_string();
-    assert!(error.contains("extra.json: a baseline's file holds one result, this one holds 2"), "{error}");
+    assert!(
+        error.contains("extra.json: a baseline's file must contain one result, but this one contains 2"),
+        "{error}"
+    );
 }
 
 proptest! {
@@ -288,7 +291,7 @@ fn counts_of_instructions_are_kept_by_machine_and_are_not_a_baseline_of_rows() {
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, &text[..text.len() / 2]).unwrap();
     let error = store.instructions_baseline().unwrap_err().to_string();
-    assert!(error.contains("instructions.json: cut off (EOF"), "{error}");
+    assert!(error.contains("instructions.json: truncated (EOF"), "{error}");
     // Outside a workspace they are kept beside the runs.
     let nowhere = Store { committed: None, ..store };
     assert_eq!(nowhere.instructions_baseline().unwrap(), None);

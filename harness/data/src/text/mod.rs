@@ -55,7 +55,7 @@ pub(crate) fn in_utf_8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     let decoded = char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect::<Result<String, _>>();
     match decoded {
         Ok(text) if odd.is_empty() => Ok(text.into_bytes().into()),
-        _ => Err("its UTF-16 is damaged or cut off: save the file as UTF-8".into()),
+        _ => Err("its UTF-16 is damaged or truncated: save the file as UTF-8".into()),
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
             error(b"a = 1\nb = \"Z\xFCrich\"\n"),
             "line 2 is not in UTF-8 (byte 0xfc): save the file as UTF-8"
         );
-        let damaged = "its UTF-16 is damaged or cut off: save the file as UTF-8";
+        let damaged = "its UTF-16 is damaged or truncated: save the file as UTF-8";
         assert_eq!(error(b"\xFF\xFEa\0b"), damaged);
         assert_eq!(error(b"a\0\x00\xD8b\0"), damaged);
     }

@@ -58,7 +58,7 @@ pub enum GateError {
     #[error("{BASE}: {0}")]
     InstructionsOfBase(InstructionsError),
     /// The base can't count.
-    #[error("the base's binary can't count: {0}")]
+    #[error("the base's program can't produce counts: {0}")]
     BaseCounts(String),
     /// There is nothing to compare with.
     #[error("{0}")]

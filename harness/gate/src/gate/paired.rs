@@ -33,7 +33,7 @@ const BUILD_ID_BYTES: usize = 20;
 /// Where the sides are built, as programs know it.
 const FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
 /// Why there are fewer rounds than the policy asks for.
-const NO_TIME: &str = "there was no time for more (`minutes` in [budget] of the policy)";
+const NO_TIME: &str = "the time budget ran out (`minutes` in [budget] of the policy)";
 /// Clients of the closed loop.
 pub const CLIENTS: usize = 64;
 
@@ -145,7 +145,7 @@ impl Gate<'_> {
             };
             missing.map(finding).collect()
         };
-        findings.extend(only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark is gone"));
+        findings.extend(only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists"));
         findings.extend(only(&of_head, &of_base, FindingVerdict::New, "the base has no such protocol"));
         findings.retain(|finding| finding.effect != Effect::Ignore);
         // What the base does not have was not compared with anything.
@@ -213,7 +213,7 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
     for protocol in
         contest.protocols.iter().filter(|name| benches.iter().any(|bench| bench.protocol == **name))
     {
-        progress(&format!("paired/{protocol}: how long a commit takes"));
+        progress(&format!("paired/{protocol}: measuring the time per commit"));
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.block_ms)?;
         specs.push(BlockSpec { protocol: protocol.clone(), clients: CLIENTS, commits, burn: 0 });
     }

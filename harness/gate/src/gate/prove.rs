@@ -72,21 +72,22 @@ pub enum ProveError {
     #[error("the head's program: {0}")]
     Part(#[from] PartError),
     /// It has no virtual time.
-    #[error("{0}: nothing can be proven without schedules of faults, which need virtual time")]
+    #[error("{0}: nothing can be proven without fault schedules, which need virtual time")]
     NotSimulated(LaunchError),
     /// It is not loaded by clients that wait for their answers.
-    #[error("`{0}` spreads commands and answers no client, so it has no CPU time per commit to compare")]
+    #[error(
+        "`{0}` disseminates commands without responding to clients, so it has no CPU time per commit to compare"
+    )]
     NoCommits(String),
     #[error("HEAD is on its base branch: name the commit to compare with, as in `--base HEAD^`")]
     NoBaseBranch,
     #[error("`{0}` is the checked-out commit: check out the change, or name an earlier commit with `--base`")]
     Itself(String),
     /// The change itself.
-    #[error("{side} does not build: {reason}; `cargo build` shows all of it")]
+    #[error("{side} does not build: {reason}; `cargo build` shows the full output")]
     NotBuilt { side: String, reason: String },
     #[error(
-        "the programs of both sides count nothing that could be compared: `cargo consensus-bench run \
-         --scenario cost` shows why"
+        "the two programs have no counts that can be compared: `cargo consensus-bench run --scenario cost` shows why"
     )]
     NothingCounted,
     #[error("the conformance tests do not run with the change: {reason}")]
@@ -288,7 +289,7 @@ fn not_built(error: GateError) -> ProveError {
 fn first_error(printed: &str) -> String {
     let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let begin = lines.iter().position(|line| line.starts_with("error")).unwrap_or(0);
-    let Some(first) = lines.get(begin) else { return "cargo says no reason".into() };
+    let Some(first) = lines.get(begin) else { return "cargo printed no error message".into() };
     let first = first.strip_prefix("error: ").unwrap_or(first);
     let place = lines.get(begin + 1).and_then(|line| line.strip_prefix("--> "));
     let cause = lines.iter().rposition(|line| *line == "Caused by:").and_then(|index| lines.get(index + 1));
@@ -312,6 +313,6 @@ mod tests {
         assert_eq!(first_error(compiler), "error[E0425]: cannot find value `y` (src/a.rs:3:5)");
         let cargo = "error: failed to parse\n\nCaused by:\n  outer\n\nCaused by:\n  no such key\n";
         assert_eq!(first_error(cargo), "failed to parse: no such key");
-        assert_eq!(first_error(""), "cargo says no reason");
+        assert_eq!(first_error(""), "cargo printed no error message");
     }
 }

@@ -82,9 +82,9 @@ impl<'a> Sides<'a> {
         let commit = left.unwrap_or(tip);
         if let Some(into) = repository.merged_into(&head).filter(|into| *into != commit) {
             sides.notes.push(format!(
-                "HEAD is not the change itself but its merge into {}, so what the base branch gained before that is \
-                 judged with it: check out the change (with `ref: ${{{{ github.event.pull_request.head.sha }}}}` in a \
-                 workflow of GitHub), or compare with `--base HEAD^1`",
+                "HEAD is not the change itself but its merge into {}, so earlier commits on the base branch are judged \
+                 as part of the change: check out the change (with `ref: ${{{{ github.event.pull_request.head.sha \
+                 }}}}` in a workflow of GitHub), or compare with `--base HEAD^1`",
                 short(&into)
             ));
         }

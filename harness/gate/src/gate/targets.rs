@@ -28,11 +28,11 @@ impl Gate<'_> {
         let named = &policy.targets.protocols;
         let protocols: Vec<String> = named.iter().filter(|name| self.asks_for(name)).cloned().collect();
         if protocols.is_empty() && !named.is_empty() {
-            return nothing(format!("none of {} was asked for", named.join(", ")));
+            return nothing(format!("none of {} was selected", named.join(", ")));
         }
         let pairs = self.suite.select(&protocols)?.pairs(&scenarios, Limits::default())?;
         if !pairs.iter().any(|pair| policy.has_target(&format!("{}/{}", pair.scenario.name, pair.name))) {
-            return nothing("no rule of the policy sets a target for what it runs".into());
+            return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = tempfile::tempdir().map_err(|source| io("folder for logs", source))?;
         let mut results = Vec::new();
@@ -40,7 +40,7 @@ impl Gate<'_> {
         for pair in pairs {
             if Instant::now() > limit {
                 notes.push(format!(
-                    "{}: there was no time for it (`minutes` in [budget] of the policy)",
+                    "{}: the time budget ran out before it started (`minutes` in [budget] of the policy)",
                     pair.id()
                 ));
                 continue;

@@ -54,7 +54,7 @@ pub fn judge_values(
         }
     };
     for row in old.rows().filter(|row| new.row(row).is_none()) {
-        let reason = Some("this row is gone".to_string());
+        let reason = Some("this row no longer exists".to_string());
         findings.push(Finding { verdict: FindingVerdict::Missing, reason, ..blank(row, "") });
     }
     for row in new.rows() {
@@ -87,7 +87,7 @@ fn unknown(finding: Finding, what: &str, reference: Reference<'_>) -> Finding {
 /// None when there is nothing to report.
 fn judge_value(finding: Finding, reference: Reference<'_>) -> Option<Finding> {
     let Some((old, new)) = finding.base.zip(finding.head) else {
-        let reason = Some("this metric is gone".to_string());
+        let reason = Some("this metric no longer exists".to_string());
         return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
     };
     // Of nothing, anything is too much.

@@ -69,7 +69,7 @@ pub enum PairError {
         reason: String,
     },
     /// The program is of a commit that measures no blocks, or other ones.
-    #[error("{arm}: its program can't measure such a block ({reason}): compare with a later commit")]
+    #[error("{arm}: its program can't measure this kind of block ({reason}): compare with a later commit")]
     NoBlock { arm: String, reason: String },
     #[error("interrupted")]
     Interrupted,
@@ -216,7 +216,7 @@ mod tests {
             let arm = Arm { name: "base".into(), program: program.into(), burn: 0 };
             run_block(&arm, &spec).unwrap_err().to_string()
         };
-        assert!(of("/bin/true").contains("can't measure such a block"), "{}", of("/bin/true"));
+        assert!(of("/bin/true").contains("can't measure this kind of block"), "{}", of("/bin/true"));
         assert!(of("/bin/false").ends_with("it printed nothing"), "{}", of("/bin/false"));
     }
 }

@@ -145,7 +145,7 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
              `--replicas`"
         }
         Subject::Events => {
-            "faults and changes of members in real time are too long for short blocks; compare them in virtual time, \
+            "faults and membership changes in real time are too long for short blocks; compare them in virtual time, \
              as in `virtual_fault_tolerance`"
         }
         Subject::Groups => {

@@ -197,7 +197,7 @@ impl Sides for Itself<'_> {
 
 /// Finds out how many commits a block takes: as many for every arm, so that all do the same work.
 fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
-    progress(&format!("side by side: {}, how long a commit takes", of.name));
+    progress(&format!("side by side: {}, measuring the time per commit", of.name));
     let seconds = plan.block_s(of);
     let mut playing = Playing::new(of, BlockLoad::Open { rate_per_s: 0.0, seconds });
     match of.load {

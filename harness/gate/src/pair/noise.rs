@@ -81,7 +81,8 @@ impl BenchNoise {
         }
         if *windows < FEWEST_WINDOWS || *rounds < FEWEST_ROUNDS {
             return Some(format!(
-                "its noise was measured in {windows} windows of {rounds} rounds, less than {FEWEST_WINDOWS} of {FEWEST_ROUNDS}"
+                "its noise was measured in {windows} windows of {rounds} rounds, but at least {FEWEST_WINDOWS} windows \
+                 of {FEWEST_ROUNDS} rounds are needed"
             ));
         }
         (self.tolerance > tolerance)

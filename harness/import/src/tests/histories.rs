@@ -58,7 +58,7 @@ fn equal_values_are_equal_however_they_are_written() {
     for one in ["1", "\"1\"", "1.0", "1e0"] {
         says(&one_read(&format!(",\"value\":{one}")), Safe("the answers to 2 operations on 1 register"));
     }
-    says(&one_read(",\"value\":\"one\""), Unsafe("returned one, which no one wrote"));
+    says(&one_read(",\"value\":\"one\""), Unsafe("returned one, which was never written"));
     says(
         "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :add 2.5\n0 :ok :add 2.5\n0 :invoke :read nil\n0 :ok :read [1.0 2.50]",
         Safe("1 set"),
@@ -86,13 +86,13 @@ fn json_is_read_in_lines_in_a_list_and_over_several_lines() {
     for text in [&lines, &list, &spread] {
         says(text, Safe("to 2 operations"));
     }
-    says(&list[..list.len() - 1], Refused("line 1 is damaged or cut off: the text ends within a list"));
-    says(&spread[..spread.len() - 3], Refused("line 18 is damaged or cut off"));
+    says(&list[..list.len() - 1], Refused("line 1 is damaged or truncated: the text ends within a list"));
+    says(&spread[..spread.len() - 3], Refused("line 18 is damaged or truncated"));
 }
 
 #[test]
 fn a_verdict_rests_on_what_was_read() {
-    says(&one_read(",\"output\":1"), Unchecked("no answer has a `value`"));
+    says(&one_read(",\"output\":1"), Unchecked("no response has a `value`"));
     says(
         &one_read(",\"value\":1").replacen("\"value\":1", "\"input\":1", 1),
         Unchecked("entry 1 has no `value`"),
@@ -104,11 +104,11 @@ fn a_verdict_rests_on_what_was_read() {
     says("0 :invoke :write 1\n0 :ok :write 1", Unchecked("nothing was read"));
     says(
         "0 :invoke :add 1\n0 :fail :add 1\n1 :invoke :read nil\n1 :ok :read []",
-        Unchecked("nothing was added"),
+        Unchecked("no element was added"),
     );
     says(
         "0 :invoke :txn [[:append x 1]]\n0 :ok :txn [[:append x 1]]",
-        Unchecked("none that succeeded read anything"),
+        Unchecked("no successful transaction read anything"),
     );
     says("{:type :ok, :f :txn, :process 0}", Unchecked("entry 1 has no `value`"));
     says("0 :invoke :cas 5\n0 :ok :cas 5", Unchecked("has to be [old, new], and in entry 1 it is not"));
@@ -117,7 +117,7 @@ fn a_verdict_rests_on_what_was_read() {
 #[test]
 fn an_empty_set_beside_a_full_one_is_not_a_hindrance() {
     let queue = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n1 :invoke :drain nil\n1 :ok :drain []";
-    says(queue, Unchecked("nothing was added"));
+    says(queue, Unchecked("no element was added"));
     let empty = "0 :invoke :add [y 1]\n0 :fail :add [y 1]\n1 :invoke :read [y nil]\n1 :ok :read [y []]";
     let full = "0 :invoke :add [x 1]\n0 :ok :add [x 1]\n1 :invoke :read [x nil]\n1 :ok :read [x [1]]";
     says(&format!("{empty}\n{full}"), Safe("2 sets"));
@@ -133,7 +133,11 @@ fn what_a_register_held_at_first_is_said_or_given() {
     says_with(&with("nil"), late, Unsafe("not linearizable"));
     let unknown = "0 :invoke :read [x nil]\n0 :ok :read [x 77]\n0 :invoke :write [x 1]\n0 :ok :write [x 1]\n";
     says(unknown, Safe("if at first register x held 77"));
-    says_with(&with("0"), unknown, Unsafe("the read asked in entry 1 returned 77, which no one wrote"));
+    says_with(
+        &with("0"),
+        unknown,
+        Unsafe("the read invoked in entry 1 returned 77, which was never written"),
+    );
     says("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the operations read"));
 }
 
@@ -144,7 +148,7 @@ fn a_lock_may_be_held_at_first() {
     says(&format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2), Safe("the lock was held"));
     says(
         &format!("{entries}0 :invoke :acquire nil\n0 :ok :acquire nil"),
-        Unsafe("`release`, asked in entry 1"),
+        Unsafe("`release`, invoked in entry 1"),
     );
 }
 
@@ -152,11 +156,11 @@ fn a_lock_may_be_held_at_first() {
 fn sets_and_queues_may_hold_something_at_first() {
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
     let set = "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :read nil\n0 :ok :read [1 5]";
-    says(set, Unsafe("the set has what no one added, in the read of entry 3: 5"));
+    says(set, Unsafe("the set contains elements that were never added, in the read in entry 3: 5"));
     says_with(&with("[5]"), set, Safe("1 set"));
     says_with(&with("[5 6]"), set, Unsafe("the set lost 6: acknowledged"));
     let queue = "0 :invoke :enqueue 1\n0 :ok :enqueue 1\n0 :invoke :drain nil\n0 :ok :drain [5 1]";
-    says(queue, Unsafe("the queue gave what no one put in: 5 (entry 3)"));
+    says(queue, Unsafe("the queue returned elements that were never enqueued: 5 (entry 3)"));
     says_with(&with("[5]"), queue, Safe("1 queue"));
 }
 
@@ -189,7 +193,7 @@ fn versions_in_front_of_values_are_not_values() {
         says(&of(key, end, 4), Safe("1 register"));
         says(&of(key, end, 3), Unsafe(name));
     }
-    says(&one_read(",\"value\":{\"version\":1,\"value\":1}"), Unchecked("written otherwise"));
+    says(&one_read(",\"value\":{\"version\":1,\"value\":1}"), Unchecked("different notations"));
 }
 
 #[test]
@@ -207,7 +211,7 @@ fn a_compare_and_set_may_name_its_values() {
     says(&of(",\"value\":{\"old\":1,\"new\":2}"), Safe("to 3 operations"));
     says(
         &of(",\"value\":{\"old\":3,\"new\":2}"),
-        Unsafe("no order explains the answer to `cas {old: 3, new: 2}`, asked in entry 3"),
+        Unsafe("no order explains the answer to `cas {old: 3, new: 2}`, invoked in entry 3"),
     );
 }
 
@@ -230,20 +234,23 @@ fn at(times: [&str; 6]) -> String {
 fn times_are_dates_or_numbers_and_all_entries_have_one() {
     says(
         &at([""; 6]),
-        Unsafe("1 and 2 each replaced the other, as the operations asked in entries 1, 3, 5 show"),
+        Unsafe("1 and 2 each replaced the other, as the operations invoked in entries 1, 3, 5 show"),
     );
     says(&at(["100", "300", "500", "600", "350", "400"]), Safe(""));
     let date = ["00.1Z", "00.3Z", "00.5Z", "00.6Z", "00.35Z", "00.4Z"]
         .map(|second| format!("\"2026-12-23T18:00:{second}\""));
     says(&at(date.each_ref().map(String::as_str)), Safe(""));
-    says(&at(["100", "300", "500", "600", "350", ""]), Refused("entry 6 has no `time`, and others have one"));
+    says(
+        &at(["100", "300", "500", "600", "350", ""]),
+        Refused("entry 6 has no `time`, but other entries do"),
+    );
     says(
         &at(["100", "300", "500", "600", "350", "\"late\""]),
         Refused("entry 6: its `time` is neither a number nor a date"),
     );
     says(
         &at(["100", "300", "500", "600", "700", "650"]),
-        Refused("entry 6 answers entry 5, and has an earlier time"),
+        Refused("entry 6 completes entry 5, but has an earlier time"),
     );
     let in_ms = Options { ns_per_time: 1e6, ..options() };
     let epoch = [
@@ -286,7 +293,7 @@ fn times_may_have_other_usual_names() {
 fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
     let named = |times, name: &str| at(times).replace("\"time\"", &format!("\"{name}\""));
     let joined = ["100", "300", "500", "600", "350", "400"];
-    says(&named(joined, "wall"), Unchecked("by `wall` its entries are in another order"));
+    says(&named(joined, "wall"), Unchecked("ordering its entries by `wall` differs"));
     let apart = named(joined, "start");
     let apart = apart
         .lines()
@@ -374,9 +381,9 @@ fn the_text_of_an_error_may_have_several_lines() {
         says(&with(":fail", more), Safe("to 2 operations"));
     }
     for damaged in ["2 :invo", "2", ":ok :read 3"] {
-        says(&with(":info", damaged), Refused("line 5 is damaged or cut off"));
+        says(&with(":info", damaged), Refused("line 5 is damaged or truncated"));
     }
-    says("0 :invoke :write 3\nChannel closed\n0 :ok :write 3", Refused("line 2 is damaged or cut off"));
+    says("0 :invoke :write 3\nChannel closed\n0 :ok :write 3", Refused("line 2 is damaged or truncated"));
 }
 
 #[test]
@@ -393,7 +400,7 @@ fn text_histories_have_faults_errors_and_numbers() {
     );
     says(
         "     1\t0 :invoke :write 1\n     2\t0 :ok :write 1\n     3\t1 :invoke :read nil\n     4\t1 :ok :read 2",
-        Unsafe("asked in entry 3 returned 2, which no one wrote"),
+        Unsafe("invoked in entry 3 returned 2, which was never written"),
     );
     says(
         "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 6\n1 :fail :write 6 :timeout\n2 :invoke :read nil\n2 :ok :read 6",
@@ -401,7 +408,7 @@ fn text_histories_have_faults_errors_and_numbers() {
     );
     says(
         "0 :invoke :write 1\n0\u{a0}:ok :write 1\n0 :invoke :read nil\n0 :o",
-        Refused("line 4 is damaged or cut off"),
+        Refused("line 4 is damaged or truncated"),
     );
 }
 
@@ -423,7 +430,9 @@ fn logs_of_all_versions_have_their_history() {
         says(&log(before, "1\t:ok\t:read\t#{4}"), Safe("1 set"));
         says(
             &log(before, "1\t:ok\t:read\t#{}"),
-            Unsafe("the set lost 4 (entry 1): acknowledged additions that the read of entry 3 lacks"),
+            Unsafe(
+                "the set lost 4 (entry 1): acknowledged additions that are missing from the read in entry 3",
+            ),
         );
     }
 }
@@ -445,12 +454,12 @@ fn transactions_show_lost_updates_and_reads_from_the_future() {
     says(
         "{:type :invoke, :f :txn, :process 0, :value [[:r :x nil] [:append :x 1]]}\n\
           {:type :ok, :f :txn, :process 0, :value [[:r :x [1]] [:append :x 1]]}",
-        Unsafe("the transaction of entry 1 saw in x what it appended only later"),
+        Unsafe("the transaction of entry 1 read an element of x that it appended only later"),
     );
     let answers = "{:type :ok, :value [[:append :x 1] [:r :y [1]]]}\n{:type :ok, :value [[:append :x 2] [:append :y 1]]}\n";
     says(
         &format!("{answers}{{:type :ok, :value [[:r :x [2 1]]]}}"),
-        Safe("safe (serializable; when transactions began is not in the file)"),
+        Safe("safe (serializable; the file does not record when transactions began)"),
     );
     says(&format!("{answers}{{:type :ok, :value [[:r :x [1 2]]]}}"), Unsafe("not read committed"));
 }
@@ -469,6 +478,6 @@ fn what_is_not_a_history_that_is_known_says_so() {
     says("{\"a\": 1}\n{\"b\": 2}", Refused("not a file that can be imported"));
     says(
         &format!("{{:type :ok, :f :read, :process 0, :value {}", "[".repeat(100_000)),
-        Refused("nested more than 50 times"),
+        Refused("nested more than 50 levels deep"),
     );
 }

@@ -80,7 +80,7 @@ fn k6_has_three_forms() {
     assert_eq!(imported.rows[0].per_s, Some(1.5));
     assert!((ns(&imported.rows[0], 50.0) / 2e6 - 1.0).abs() < 0.001);
     let cut = import_text(&points[..points.len() - 30]).unwrap_err();
-    assert!(cut.contains("line 5 is damaged or cut off") && cut.lines().count() == 1, "{cut}");
+    assert!(cut.contains("line 5 is damaged or truncated") && cut.lines().count() == 1, "{cut}");
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn a_stale_read_is_found_in_both_notations() {
         assert_eq!(
             verdict.violations,
             [
-                "the register is not linearizable: 1 and 2 each replaced the other, as the operations asked in entries \
+                "the register is not linearizable: 1 and 2 each replaced the other, as the operations invoked in entries \
                  1, 3, 7 show"
             ]
         );
@@ -255,7 +255,7 @@ fn a_lock_has_one_holder_at_a_time() {
     for verdict in verdicts(&entries) {
         assert_eq!(
             verdict.violations,
-            ["the lock is not linearizable: no order explains the answer to `acquire`, asked in entry 7"]
+            ["the lock is not linearizable: no order explains the answer to `acquire`, invoked in entry 7"]
         );
     }
 }
@@ -355,19 +355,22 @@ fn the_log_of_a_test_has_its_history() {
 fn histories_that_are_not_whole_ones_are_refused() {
     let error = |entries: &[_]| history(entries).map(|text| import_text(&text).unwrap_err());
     for error in error(&[(0, "invoke", "read", "nil"), (3, "ok", "read", "1")]) {
-        assert!(error.contains("entry 2: process 3 has an answer, but asked nothing"), "{error}");
+        assert!(error.contains("entry 2: process 3 completes an operation that it never invoked"), "{error}");
     }
     for error in error(&[(0, "invoke", "read", "nil"), (0, "invoke", "read", "nil")]) {
-        assert!(error.contains("entry 2: process 0 asks again without an answer to entry 1"), "{error}");
+        assert!(
+            error.contains("entry 2: process 0 invokes another operation before entry 1 has completed"),
+            "{error}"
+        );
     }
     for text in history(&[(0, "invoke", "read", "nil"), (0, "ok", "read", "1")]) {
         let error = import_text(&text[..text.len() - 10]).unwrap_err();
-        assert!(error.contains("line 2 is damaged or cut off") && error.lines().count() == 1, "{error}");
+        assert!(error.contains("line 2 is damaged or truncated") && error.lines().count() == 1, "{error}");
     }
     let others = import_text(&history(&[(0, "invoke", "poll", "[]"), (0, "ok", "poll", "[]")])[1]).unwrap();
     assert!(imported_table(&others).contains("safety was not checked for the operations poll"));
     assert!(import_text("").unwrap_err().contains("it is empty"));
-    assert!(import_text("{\"metrics\": {").unwrap_err().contains("damaged or cut off JSON"));
+    assert!(import_text("{\"metrics\": {").unwrap_err().contains("damaged or truncated JSON"));
     assert!(import_text("just some text").unwrap_err().contains("not a file that can be imported"));
 }
 

@@ -78,8 +78,12 @@ fn the_benchmark_of_etcd_has_rates_percentiles_and_errors() {
     let two = import_text(&format!("{text}{errors}{text}")).unwrap();
     assert_eq!((two.rows[0].success, row(&two, "requests, result 2").success), (Some(0.9), Some(1.0)));
     assert!(import_text(errors).unwrap_err().contains("no request succeeded"));
-    assert!(import_text(&text[..text.len() - 9]).unwrap_err().contains("line 19 is damaged or cut off"));
-    assert!(import_text(text.split("Requests/sec").next().unwrap()).unwrap_err().contains("is it cut off?"));
+    assert!(import_text(&text[..text.len() - 9]).unwrap_err().contains("line 19 is damaged or truncated"));
+    assert!(
+        import_text(text.split("Requests/sec").next().unwrap())
+            .unwrap_err()
+            .contains("is the file truncated?")
+    );
 }
 
 #[test]
@@ -105,7 +109,7 @@ fn histogram_logs_may_have_blanks_behind_them_and_say_where_they_are_damaged() {
     let joined = import_text(&format!("{head}{line}\n{line}{line}\n")).unwrap_err();
     assert!(joined.contains("the histogram in line 4 can't be decoded"), "{joined}");
     let cut = import_text(&format!("{head}{line}\n1.0,1.0\n")).unwrap_err();
-    assert!(cut.contains("line 4 is damaged or cut off"), "{cut}");
+    assert!(cut.contains("line 4 is damaged or truncated"), "{cut}");
 }
 
 #[test]
@@ -119,7 +123,7 @@ fn compressed_files_are_read_or_their_program_is_named() {
     std::fs::write(&path, &packed).unwrap();
     assert_eq!(import(&path, &known).unwrap().rows, import_text(YCSB).unwrap().rows);
     std::fs::write(&path, &packed[..packed.len() / 2]).unwrap();
-    assert!(import(&path, &known).unwrap_err().to_string().contains("its gzip is damaged or cut off"));
+    assert!(import(&path, &known).unwrap_err().to_string().contains("its gzip is damaged or truncated"));
     std::fs::write(&path, b"PK\x03\x04 and more").unwrap();
     assert!(import(&path, &known).unwrap_err().to_string().contains("unpack it first, with `unzip`"));
 }

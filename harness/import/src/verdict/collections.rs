@@ -31,13 +31,15 @@ pub(super) fn check_set(judge: &mut Judge, name: &str, operations: &[Operation])
     if !lost.is_empty() {
         let (named, read) = (judge.named(lost), last.entry);
         judge.violation(format!(
-            "{name} lost {named}: acknowledged additions that the read of entry {read} lacks"
+            "{name} lost {named}: acknowledged additions that are missing from the read in entry {read}"
         ));
     }
     let invented: Vec<_> = elements.difference(&tried).map(|element| (*element, None)).collect();
     if !invented.is_empty() {
         let (named, read) = (judge.named(invented), last.entry);
-        judge.violation(format!("{name} has what no one added, in the read of entry {read}: {named}"));
+        judge.violation(format!(
+            "{name} contains elements that were never added, in the read in entry {read}: {named}"
+        ));
     }
 }
 
@@ -86,7 +88,7 @@ pub(super) fn check_queue(judge: &mut Judge, name: &str, operations: &[Operation
         match (operation.action, operation.outcome) {
             (Action::Drain, Outcome::Unknown | Outcome::Done(None)) => {
                 return judge.leave(format!(
-                    "{name}: what the `drain` of entry {} took is not known",
+                    "{name}: the elements removed by the `drain` in entry {} are unknown",
                     operation.entry
                 ));
             }
@@ -115,10 +117,12 @@ pub(super) fn check_queue(judge: &mut Judge, name: &str, operations: &[Operation
     let invented: Vec<_> = invented.map(|(element, entry)| (*element, Some(*entry))).collect();
     if !invented.is_empty() {
         let named = judge.named(invented);
-        judge.violation(format!("{name} gave what no one put in: {named}"));
+        judge.violation(format!("{name} returned elements that were never enqueued: {named}"));
     }
     let Some(emptied) = emptied else {
-        return judge.leave(format!("{name}: no `drain` shows what was left in it, and so what was lost"));
+        return judge.leave(format!(
+            "{name}: without a `drain`, lost elements can't be distinguished from remaining ones"
+        ));
     };
     judge.has_compared |= !came_out.is_empty() || puts().any(|put| is_done_before(put, emptied));
     let lost: BTreeMap<Value, Option<usize>> = puts()
@@ -132,6 +136,8 @@ pub(super) fn check_queue(judge: &mut Judge, name: &str, operations: &[Operation
         let at_least =
             if unknown > 0 { format!(" at least {} of", lost.len() - unknown) } else { String::new() };
         let named = judge.named(lost.into_iter().collect());
-        judge.violation(format!("{name} lost{at_least} {named}: acknowledged additions that never came out"));
+        judge.violation(format!(
+            "{name} lost{at_least} {named}: acknowledged additions that were never dequeued"
+        ));
     }
 }

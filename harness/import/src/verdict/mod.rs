@@ -77,7 +77,7 @@ struct Judge {
 }
 
 /// Why nothing is compared if nothing that was read was ever written.
-const OTHERWISE: &str = "what was read is written otherwise than what was put there";
+const OTHERWISE: &str = "reads and writes use different notations for their values";
 
 /// Objects of which it is said what they are supposed to have held.
 const MOST_SUPPOSED: usize = 3;
@@ -118,7 +118,7 @@ impl Judge {
             let names: BTreeSet<String> =
                 operations.iter().map(|operation| self.values.name(operation.what)).collect();
             return self.leave(format!(
-                "the operations {}: only those of registers, locks, sets, queues, and transactions that append to lists are",
+                "the operations {}: the checker supports only operations on registers, locks, sets, queues, and transactions that append to lists",
                 names.into_iter().collect::<Vec<_>>().join(", ")
             ));
         };
@@ -136,7 +136,7 @@ impl Judge {
             (object.check)(self, &name, operations);
         }
         if !self.has_compared && self.verdict.undecided.is_empty() {
-            self.leave(format!("the {}: nothing was added, and nothing was there", object.name));
+            self.leave(format!("the {}: no element was added or read", object.name));
         }
         if !self.supposed.is_empty() {
             let more = self.supposed.len().saturating_sub(MOST_SUPPOSED);
@@ -154,15 +154,15 @@ fn not_told(operations: &[Operation]) -> Option<String> {
     if let Some(first) = shown().next().filter(|_| shown().all(|operation| operation.answer().is_none())) {
         let entry = first.entry;
         return Some(format!(
-            "no answer has a `value`, which says what was read (the question is entry {entry})"
+            "no response has a `value` with the result of the read (invoked in entry {entry})"
         ));
     }
     let without = |operation: &&Operation| operation.action.has_arguments() && operation.asked.is_none();
     if let Some(Operation { entry, .. }) = operations.iter().find(without) {
-        return Some(format!("entry {entry} has no `value`, which says what is written"));
+        return Some(format!("entry {entry} has no `value` to write"));
     }
     let compares = |operation: &Operation| {
         operation.is_done() && !matches!(operation.action, Action::Write | Action::Add | Action::Enqueue)
     };
-    (!operations.iter().any(compares)).then(|| "nothing was read, and so nothing compared".into())
+    (!operations.iter().any(compares)).then(|| "nothing was read, so nothing could be checked".into())
 }

@@ -13,7 +13,9 @@ impl Judge {
         match finding {
             Finding::Explained => {}
             Finding::Undecided => {
-                self.leave(format!("{name}: too many operations are open at once to try their orders"));
+                self.leave(format!(
+                    "{name}: there are too many concurrent operations to search all their orders"
+                ));
             }
             Finding::Broken(why) => {
                 self.verdict.violations.push(format!("{name} is not linearizable: {why}"));
@@ -48,7 +50,7 @@ pub(super) fn check_register(judge: &mut Judge, name: &str, operations: &[Operat
         touches.retain(|(operation, _)| is_told(operation));
         if matches!(explain(touches).0, Finding::Explained) {
             return judge.leave(format!(
-                "{name}: the answer to entry {entry} has no `value`, and is wrong if that stands for nothing"
+                "{name}: the answer to entry {entry} has no `value`, and is wrong if that means an empty register"
             ));
         }
     }

@@ -74,7 +74,7 @@ impl<'a, T: Copy> Timeline<'a, T> {
                 let shown = shown.filter(|value| *value != NIL || operation.action == Action::Read);
                 let shown = shown.map(|value| format!(" {}", values.name(value))).unwrap_or_default();
                 Finding::Broken(format!(
-                    "no order explains the answer to `{}{shown}`, asked in entry {}",
+                    "no order explains the answer to `{}{shown}`, invoked in entry {}",
                     values.name(operation.what),
                     operation.entry
                 ))
@@ -113,7 +113,7 @@ impl Timeline<'_, Touch> {
                     both.iter().flat_map(|one| self.ends(&effects, *one)).flatten().collect();
                 let entries: Vec<String> = entries.iter().map(usize::to_string).collect();
                 Finding::Broken(format!(
-                    "{what}, as the operations asked in entries {} show",
+                    "{what}, as the operations invoked in entries {} show",
                     entries.join(", ")
                 ))
             }
@@ -168,16 +168,16 @@ impl Timeline<'_, Touch> {
     fn unwritten(&self, effects: &[Effect], value: u64, refused: &Refused, values: &Values) -> String {
         let reads = self.of(effects, value).filter(|(_, touch)| touch.seen().is_some());
         let Some((read, touch)) = reads.min_by_key(|(operation, _)| operation.ended) else {
-            return "a read returned what no one wrote".into();
+            return "a read returned a value that was never written".into();
         };
         let value = touch.seen().unwrap_or(NIL);
         let is_written = self.operations.iter().any(|(_, touch)| touch.written() == Some(value));
         let why = match refused.get(&value) {
             _ if is_written => "which was not yet written".into(),
             Some(write) => format!("whose write was refused (entry {})", write.entry),
-            None => "which no one wrote".into(),
+            None => "which was never written".into(),
         };
-        format!("the read asked in entry {} returned {}, {why}", read.entry, values.name(value))
+        format!("the read invoked in entry {} returned {}, {why}", read.entry, values.name(value))
     }
 }
 

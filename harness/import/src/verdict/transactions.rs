@@ -14,7 +14,7 @@ pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promis
     let knows_times = operations.iter().any(|operation| operation.ended.is_some());
     let (promise, because) = match promise {
         Promise::StrictlySerializable if !knows_times => {
-            (Promise::Serializable, "; when transactions began is not in the file")
+            (Promise::Serializable, "; the file does not record when transactions began")
         }
         _ => (promise, ""),
     };
@@ -30,7 +30,7 @@ pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promis
     judge.verdict.keys = steps().map(Step::key).collect::<BTreeSet<_>>().len() as u64;
     let committed = transactions.iter().filter(|transaction| transaction.fate == Fate::Committed);
     if !committed.flat_map(|transaction| &transaction.steps).any(|step| matches!(step, Step::Read(..))) {
-        return leave(judge, "none that succeeded read anything, and so nothing is compared".into());
+        return leave(judge, "no successful transaction read anything, so nothing could be checked".into());
     }
     let told = |anomaly| told(anomaly, operations, &judge.values);
     match check_all(&transactions) {
@@ -58,7 +58,10 @@ fn transaction(operation: &Operation, values: &Values) -> Result<Transaction, St
     };
     let steps = steps.and_then(|steps| values.list(steps));
     let steps = steps.ok_or_else(|| {
-        format!("the one asked in entry {} has no `value` that lists what it does", operation.entry)
+        format!(
+            "the transaction invoked in entry {} has no `value` that lists its operations",
+            operation.entry
+        )
     })?;
     let step = |step: &Value| {
         let understood = values.list(*step).and_then(|words| step_of(words, values));
@@ -102,7 +105,7 @@ fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String 
     let value = |number: &u64| values.name(Value::of_number(*number));
     match anomaly {
         Anomaly::NeverAppended { reader, key, element } => format!(
-            "the transaction of entry {} read {} in {}, which no transaction that happened had appended",
+            "the transaction of entry {} read {} in {}, which no committed transaction had appended",
             entry(reader),
             value(element),
             value(key)
@@ -114,7 +117,7 @@ fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String 
             value(key)
         ),
         Anomaly::Half { reader, key, writer } => format!(
-            "the transaction of entry {} saw {} in the middle of that of entry {}",
+            "the transaction of entry {} read an intermediate state of {} from the transaction of entry {}",
             entry(reader),
             value(key),
             entry(writer)
@@ -132,7 +135,7 @@ fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String 
         ),
         Anomaly::Cycle { links, breaks } => match &links[..] {
             [Link { from, to, why: Why::SeenBy(key) }] if from == to => format!(
-                "the transaction of entry {} saw in {} what it appended only later",
+                "the transaction of entry {} read an element of {} that it appended only later",
                 entry(from),
                 value(key)
             ),

@@ -122,7 +122,7 @@ fn a_line_names_the_first_place_or_how_to_find_it() {
     let files = ProfileFiles::write(&folder, &samples, &profile()).unwrap();
     let with = |share| Places { functions: vec![place("step", share, &[])], ..Places::default() };
     files.write_places(&with(0.04)).unwrap();
-    assert_eq!(told(None), "code: no function takes 5 % of the CPU time, by its profile");
+    assert_eq!(told(None), "code: no function takes 5 % of the CPU time in its profile");
     files.write_places(&with(0.3)).unwrap();
     assert!(
         told(None).starts_with("code: 30 % of raft-rs's CPU time is spent in raft/src/raft.rs:812 (step);"),

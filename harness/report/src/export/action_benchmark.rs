@@ -34,7 +34,7 @@ pub(super) fn files(
         }
     }
     let neither = numbers.iter().filter(|number| number.metric.better == Better::Neither);
-    let left_out = neither.map(|number| number.without("neither more nor less of it is better")).collect();
+    let left_out = neither.map(|number| number.without("neither higher nor lower is better")).collect();
     Ok((files, left_out))
 }
 

@@ -48,8 +48,8 @@ pub(super) fn files(
 
 fn check(name: &str, longest: usize) -> Result<(), String> {
     match name.chars().count() {
-        0 => Err("Bencher wants a name".into()),
-        length if length > longest => Err(format!("Bencher has no names of more than {longest} characters")),
+        0 => Err("Bencher requires a name".into()),
+        length if length > longest => Err(format!("Bencher limits names to {longest} characters")),
         _ => Ok(()),
     }
 }

@@ -109,7 +109,7 @@ fn time(number: &Number<'_>) -> Result<Time, &'static str> {
     };
     let is_measure = metric.value > 0.0 && lower > 0.0;
     match metric.unit.as_str() {
-        "ns" | "1/s" if !is_measure => Err("critcmp compares ratios, and zero has none"),
+        "ns" | "1/s" if !is_measure => Err("critcmp compares ratios, which are undefined for zero"),
         "ns" => Ok(Time { value: metric.value, interval: (lower, upper), throughput: None }),
         "1/s" => Ok(Time {
             value: NANOS_PER_S / metric.value,

@@ -163,5 +163,5 @@ fn advice_is_kept_with_its_version() {
     std::fs::write(&path, text.replace("\"schema_version\": 1", "\"schema_version\": 9")).unwrap();
     assert!(read(folder.path()).unwrap_err().to_string().contains("written by a later version"));
     std::fs::write(&path, "{").unwrap();
-    assert!(read(folder.path()).unwrap_err().to_string().contains("advice.json: cut off"));
+    assert!(read(folder.path()).unwrap_err().to_string().contains("advice.json: truncated"));
 }

@@ -129,7 +129,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
     };
     match &first.scenario.measure {
         Measure::Load if first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress) => (
-            "a steady load, a rising one until the target breaks, and the steady one again".into(),
+            "a steady load, a rising one until the target is missed, and the steady one again".into(),
             vec![
                 offered("steady load"),
                 metric("steady p99", "response_ns_p99"),
@@ -160,7 +160,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             metrics(&["response_ns_p50", "response_ns_p99", "success_ratio", "cpu_ns_per_commit"]),
         ),
         Measure::Throughput(_) => (
-            "the highest rate that holds the target, and response times at that rate".into(),
+            "the highest rate that meets the target, and response times at that rate".into(),
             vec![
                 metric("highest rate", "sustainable_per_s"),
                 at_highest_rate("p50", |probe| probe.p50_ns),
@@ -179,7 +179,7 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
         ),
         Measure::Scalability(sweep) => {
             let peak = sweep.replicas.iter().copied().map(peak_of_size);
-            ("most commits per second by size, in a closed loop".into(), peak.collect())
+            ("peak commits per second by cluster size, in a closed loop".into(), peak.collect())
         }
         _ if has_usual_disks(rows) => {
             ("outage by disk fault, and what the replica did".into(), DISKS.map(disk).into())
@@ -365,7 +365,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     }
     let at_least = |result: &ScenarioResult| {
         let (why, name) = (search_ended_by(result)?, &result.protocol);
-        Some(format!("≥ {name}: it may hold more: {why}"))
+        Some(format!("≥ {name}: it may sustain more: {why}"))
     };
     notes.extend(rows.shown().filter_map(at_least));
     notes.extend(rows.shown().flat_map(faults_not_measured));

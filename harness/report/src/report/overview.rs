@@ -99,7 +99,7 @@ pub(super) fn glance(story: &Story, looks: &Looks) -> Markup {
     html! {
         div.answers {
             (answer("Which protocol sustains the most load?", story.capacity.as_slice(), looks,
-                "throughput", "searches for the highest rate that holds the target"))
+                "throughput", "searches for the highest rate that meets the target"))
             (cost_answer(story, looks))
             (answer("What happened when the leader crashed?", &story.leader, looks,
                 "fault_tolerance", "crashes leaders under load"))
@@ -124,7 +124,7 @@ fn warnings(material: &Material, story: &Story) -> Vec<String> {
     }
     if disturbed > 0 {
         warnings.push(format!(
-            "* {} disturbed: differences may come from what the protocols' table names.",
+            "* {} disturbed: the table of protocols lists the causes, which may explain differences.",
             if disturbed == 1 { "1 result was".into() } else { format!("{disturbed} results were") }
         ));
     }
@@ -143,7 +143,7 @@ fn warnings(material: &Material, story: &Story) -> Vec<String> {
     }
     if failed > 0 {
         warnings.push(format!(
-            "✗ {} failed: the protocols' table says why.",
+            "✗ {} failed: the table of protocols gives the reason.",
             quantity::counted(failed, "result")
         ));
     }
@@ -300,9 +300,8 @@ pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     }
     html! {
         p.about {
-            "One number for each: [a, b] is its 95 % interval, (a to b) the range of its repetitions, and ≥ or < a limit \
-             of the benchmark. Places are among protocols with the same \
-             guarantee. "
+            "One number for each: [a, b] is its 95 % interval, (a to b) the range of its repetitions, and ≥ or < a \
+             limit of the benchmark. Ranks are among protocols with the same guarantee. "
             "= no significant difference from the one before or beside it; * was disturbed; † was interrupted; \
              ✗ violated safety, or failed."
         }

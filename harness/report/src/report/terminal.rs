@@ -288,7 +288,7 @@ fn next(material: &Material, paint: &Paint) -> Vec<String> {
             one.reason
         ),
         Some((advice, None)) if !advice.withheld.is_empty() => format!(
-            "Try next: nothing for certain: no basis for advice in {}; `cargo consensus-bench recommend` says why",
+            "Try next: no reliable basis for advice in {}; `cargo consensus-bench recommend` says why",
             quantity::counted(advice.withheld.len(), "result")
         ),
         Some((_, None)) => {

@@ -85,7 +85,7 @@ pub fn parse(path: &Path, text: &str) -> Result<Calibration, CalibrationError> {
 /// the system or this version can't read what others can.
 pub fn reason_to_replace(error: &FileError) -> Option<String> {
     match error {
-        FileError::CutOff { .. } => Some("it is cut off".into()),
+        FileError::CutOff { .. } => Some("it is truncated".into()),
         FileError::NotJson { .. } => Some("it is not JSON".into()),
         FileError::WrongShape { reason, .. } => {
             Some(format!("it is broken or of an earlier version ({reason})"))
@@ -298,7 +298,7 @@ mod tests {
         let negative = good.replace("812.25", "-3.0");
         let odd = good.replacen("[0.05,10.0]", "[0.05,99.0]", 1);
         for (text, expected) in [
-            (good[..good.len() / 2].to_string(), "costs.json: cut off (EOF"),
+            (good[..good.len() / 2].to_string(), "costs.json: truncated (EOF"),
             ("[]".into(), "costs.json: invalid costs: "),
             (later, "written by a later version (schema 9, this one reads up to 3)"),
             (negative, "raft-rs: wake_up_ns = -3 is below 0"),

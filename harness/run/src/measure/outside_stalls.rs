@@ -65,22 +65,21 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
     let stalled = found(STALLED_SHARE).filter(|stalled| stalled.value > 0.0);
     if let Some(stalled) = stalled.filter(|_| left_out(metrics).is_none()) {
         let (share, all) = (quantity::share(stalled.value), stalled.n);
-        let why =
-            if may_leave_out(stalled.value) { "too few to leave any out" } else { "too many to leave out" };
+        let why = if may_leave_out(stalled.value) { "too few to exclude any" } else { "too many to exclude" };
         reasons.push(format!(
-            "the machine held up {share} of the {all} requests, {why}: at least as fast as shown"
+            "machine stalls delayed {share} of the {all} requests, {why}: at least as fast as shown"
         ));
     }
     // The generator has the same quota as the system that it loads.
     let because =
-        if found(THROTTLED_SHARE).is_some() { ": the CPU quota held the generator back" } else { "" };
+        if found(THROTTLED_SHARE).is_some() { ": the CPU quota throttled the generator" } else { "" };
     if let Some(achieved) = value("achieved_over_offered").filter(|&achieved| achieved < ACHIEVED_AT_LEAST) {
         reasons.push(format!("the generator reached {:.1} % of the offered load{because}", achieved * 100.0));
     }
     let late = record.lateness.value_at_quantile(0.5) as f64;
     if let Some(usual) = value("wake_up_delay_ns_p50").filter(|&usual| late > TIMES_THE_USUAL * usual) {
         reasons.push(format!(
-            "half of the requests were sent more than {:.0} µs late, where {:.0} µs are usual here{because}",
+            "half of the requests were sent more than {:.0} µs late, compared with the usual {:.0} µs{because}",
             late / 1e3,
             usual / 1e3
         ));
@@ -152,13 +151,13 @@ mod tests {
     #[test]
     fn the_fastest_few_never_stand_for_all() {
         for (remaining, others, reason) in [
-            (3, 1_451, "99.79 % of the 1454 requests, too many to leave out: at least as fast as shown"),
-            (60, 50, "45.45 % of the 110 requests, too few to leave any out: at least as fast as shown"),
+            (3, 1_451, "99.79 % of the 1454 requests, too many to exclude: at least as fast as shown"),
+            (60, 50, "45.45 % of the 110 requests, too few to exclude any: at least as fast as shown"),
         ] {
             let (median, metrics, reasons) = phase(remaining, others, NEVER);
             let of_all = metrics.iter().find(|metric| metric.name == "response_ns_p50").unwrap();
             assert_eq!((median * MS, left_out(&metrics)), (of_all.value, None));
-            assert_eq!(reasons, [format!("the machine held up {reason}")]);
+            assert_eq!(reasons, [format!("machine stalls delayed {reason}")]);
         }
     }
 

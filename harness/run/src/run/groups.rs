@@ -45,7 +45,7 @@ pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
     if pair.protocol.descriptor().order == Order::Set {
         return Some("gossip is not run in groups");
     }
-    let why = "groups are those of a library in this process, with channels and logs in memory: leave out network, storage and place";
+    let why = "groups need a library that runs in this process, with channels and in-memory logs: remove network, storage and place";
     (is_server(&*pair.protocol) || !is_plain).then_some(why)
 }
 
@@ -189,19 +189,21 @@ impl<'a> Groups<'a> {
         let mut misfit = None;
         if memory_bytes > room {
             let [needed, room] = [memory_bytes, room].map(|bytes| in_unit(bytes, "bytes"));
-            misfit =
-                Some(format!("{count} groups need {needed} of memory, and may take {room} here: take fewer"));
+            misfit = Some(format!(
+                "{count} groups need {needed} of memory, but only {room} is available: use fewer groups"
+            ));
         } else if reserved > reservable {
             let [needed, room] = [reserved, reservable].map(|bytes| in_unit(bytes, "bytes"));
             misfit = Some(format!(
-                "{count} groups need {needed} of address space, and may take {room} here: take fewer, or raise `ulimit -v` and `-d`"
+                "{count} groups need {needed} of address space, but only {room} is available: use fewer groups, or \
+                 raise `ulimit -v` and `-d`"
             ));
         } else if count > STEP {
             self.grow_to(STEP)?;
             let idle = self.idle_time_of_each();
             let cores = idle.as_ref().map_or(0.0, |each| each.value * count as f64 / 1e9);
             misfit = (cores > MOST_OF_THREAD).then(|| {
-                format!("{count} idle groups need {cores:.1} cores, and share one thread: take fewer, or a longer `heartbeat_ms`")
+                format!("{count} idle groups need {cores:.1} cores, but share one thread: use fewer groups, or a longer `heartbeat_ms`")
             });
             metrics.extend(idle);
         }

@@ -73,7 +73,7 @@ impl Job {
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match protocol.simulate(&smallest) {
                 Err(_) if self.placement.place.is_some() && !is_server(protocol) => {
-                    return Ok(Some("virtual time runs in this process: leave out the place".into()));
+                    return Ok(Some("virtual time runs in this process: remove `place` or `--place`".into()));
                 }
                 Err(error @ LaunchError::NotSimulated { .. }) => return Err(error.into()),
                 _ => {}
@@ -103,7 +103,7 @@ impl Job {
             // Only the load of phases has generators.
             None
         } else {
-            let why = "several generators can't send reads, whose check needs one clock: leave them out";
+            let why = "several generators can't send reads, because checking reads needs a single clock: remove the reads";
             self.pair.registers()?.map(|_| why)
         })
     }
@@ -116,7 +116,9 @@ impl Job {
             let size = check_size(&self.pair.protocol.descriptor(), episode.replicas());
             if let (None, Err(error)) = (&why, size) {
                 let (name, members) = (&episode.name, episode.members);
-                return Ok(Some(format!("{name} takes replicas beside the {members} members: {error}")));
+                return Ok(Some(format!(
+                    "{name} needs replicas in addition to the {members} members: {error}"
+                )));
             }
             runs |= why.is_none();
             first = first.or(why);

@@ -101,7 +101,7 @@ pub enum RunError {
     #[error("SAFETY VIOLATION: {0}")]
     Unsafe(String),
     /// There is nothing that costs could be fitted to.
-    #[error("no costs fit what was measured: the closed loops took no CPU time")]
+    #[error("no costs can be fitted to the measurements: the closed loops took no CPU time")]
     NotFitted,
     /// The system refused a file or a thread.
     #[error("{what} {}: {source}", path.display())]

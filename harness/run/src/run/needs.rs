@@ -131,7 +131,7 @@ fn fits(what: &str, needed: f64, free: Option<u64>) -> Result<(), String> {
     let Some(free) = free.filter(|&free| (free as f64) < needed) else { return Ok(()) };
     let [needed, free] = [needed, free as f64].map(|bytes| in_unit(bytes, "bytes"));
     Err(format!(
-        "it needs {needed} of {what}, and this process can have {free}: take a smaller size, payload or rate"
+        "it needs {needed} of {what}, but only {free} is available to this process: use a smaller size, payload or rate"
     ))
 }
 
@@ -143,7 +143,10 @@ mod tests {
     fn what_does_not_fit_is_refused() {
         assert!(fits("disk", 5.0, Some(5)).is_ok() && fits("disk", 5.0, None).is_ok());
         let refused = fits("disk", 8e9, Some(2_000_000_000)).unwrap_err();
-        assert!(refused.contains("8.00 GB of disk, and this process can have 2.00 GB"), "{refused}");
+        assert!(
+            refused.contains("8.00 GB of disk, but only 2.00 GB is available to this process"),
+            "{refused}"
+        );
     }
 
     #[test]

@@ -70,7 +70,8 @@ fn committed(store: &Store, all: bool) -> Result<ExactValues, Failure> {
         Err(StoreError::File(FileError::NotJson { path, .. })) if has_conflict(&path) => {
             let path = path.display();
             Err(Failure::baseline(format!(
-                "{path} has an unresolved conflict: take one side, as with `git checkout --theirs {path}`, and count again"
+                "{path} has an unresolved conflict: choose one side, as with `git checkout --theirs {path}`, and count \
+                 again"
             )))
         }
         Err(StoreError::File(_)) if all => Ok(ExactValues::default()),
@@ -219,7 +220,7 @@ mod tests {
         fs::write(&path, text).unwrap();
         for protocols in [vec![], vec!["good".to_string()]] {
             let error = commit_counts(&suite(), &store, &protocols).unwrap_err().to_string();
-            assert!(error.contains("exact.json has an unresolved conflict: take one side"), "{error}");
+            assert!(error.contains("exact.json has an unresolved conflict: choose one side"), "{error}");
             assert_eq!(fs::read_to_string(&path).unwrap(), text);
         }
         fs::write(&path, "cut off").unwrap();

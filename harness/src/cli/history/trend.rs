@@ -173,12 +173,12 @@ fn looked_at(trends: &Trends) -> String {
     if *judged > 0 {
         let by_chance = quantity::count(trends.significance * *judged as f64);
         lines.push(format!(
-            "{changed} of {judged} series with enough runs changed; by chance alone at most {by_chance} would"
+            "{changed} of {judged} series with enough runs changed; by chance alone at most {by_chance} would change"
         ));
     }
     if *too_few > 0 {
         lines.push(format!(
-            "{too_few} series with less than the {fewest} runs that are needed; the longest has {most}"
+            "{too_few} series with fewer than the {fewest} runs that are needed; the longest has {most}"
         ));
     }
     if judged + too_few == 0 {

@@ -33,8 +33,8 @@ impl Source {
             None => match commit_of(BUILT_IN) {
                 Some(commit) => written_down(commit).ok_or_else(|| {
                     Failure::usage(
-                        "this program does not know from which git repository it was built; say it: --source ADDRESS#COMMIT, or \
-                         --source FOLDER with a clone",
+                        "this program does not know from which git repository it was built; specify it with --source \
+                         ADDRESS#COMMIT, or --source FOLDER with a clone",
                     )
                 }),
                 None => Self::folder(Path::new(BUILT_IN).parent().unwrap_or(Path::new("/"))),
@@ -62,8 +62,8 @@ impl Source {
     fn folder(folder: &Path) -> Result<Source, Failure> {
         let absent = || {
             Failure::usage(format!(
-                "consensus-bench is not at {}; say where it is: --source FOLDER with a clone, or --source ADDRESS#COMMIT of its \
-                 git repository",
+                "consensus-bench is not at {}; specify its location with --source FOLDER with a clone, or --source \
+                 ADDRESS#COMMIT of its git repository",
                 folder.display()
             ))
         };

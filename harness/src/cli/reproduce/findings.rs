@@ -51,7 +51,7 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
     for row in &comparison.unchecked_rows {
         // The name of a scenario is a stranger's text.
         let is_plain = row.chars().all(|c| c.is_alphanumeric() || "-_.:@+/".contains(c));
-        say!("only safety is checked of {}", if is_plain { row.clone() } else { quoted(row) });
+        say!("only safety is checked for {}", if is_plain { row.clone() } else { quoted(row) });
     }
 }
 
@@ -61,7 +61,7 @@ fn noticed(kind: Kind) -> Option<String> {
         Kind::Ratio => Some(format!(
             "where they agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes"
         )),
-        Kind::Verdict => Some("another answer in half of the cycles".into()),
+        Kind::Verdict => Some("a different outcome in half of the cycles".into()),
         Kind::Time => Some(format!(
             "only a factor of {MACHINE_MARGIN} in CPU time per commit or in an undisturbed median response time"
         )),

@@ -62,7 +62,7 @@ impl Ran {
 
 /// What stands for a run that was cut off where a type can't say "no verdict".
 pub(super) fn no_end() -> Violation {
-    let what = format!("{MOST_EVENTS} events without an end: possible message storm");
+    let what = format!("{MOST_EVENTS} events without finishing: possible message storm");
     Violation { promise: Promise::Liveness, what }
 }
 
@@ -432,7 +432,7 @@ impl Run {
                     "{RECOVERY:?} after all faults ended {missing} of {} new commands were not \
                      answered, and replicas applied {counts:?} commands{}",
                     probes.end - probes.start,
-                    if are_members { "" } else { "; not all are members again" }
+                    if are_members { "" } else { "; not all replicas have rejoined" }
                 );
                 self.break_promise(Promise::Liveness, what);
                 return Ok(true);

@@ -153,7 +153,8 @@ impl fmt::Display for Timeline {
             if *doubts_answers {
                 writeln!(
                     f,
-                    "when a write is acknowledged that too few disks hold: crash all, and restart those last"
+                    "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that \
+                     have it last"
                 )?;
             }
         }

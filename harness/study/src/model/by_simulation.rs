@@ -198,12 +198,12 @@ impl<'a> Simulator<'a> {
     /// perfect links of real time.
     pub fn cost_per_commit(&self, setting: Setting) -> Result<CommitCost, RunError> {
         if self.costs.costs == Costs::default() {
-            return Ok(CommitCost::unknown("work is free in this place"));
+            return Ok(CommitCost::unknown("computation takes no time in this set-up"));
         }
         let work = self.run(setting)?.work;
         let Some(calibrated) = &self.calibrated else {
             let value = work.cost_ns(&WorkCosts::from(self.costs.costs));
-            let note = Some("by the scenario's own costs, which have no interval".into());
+            let note = Some("based on the scenario's own costs, which have no interval".into());
             return Ok(CommitCost { cpu_ns: Some(Estimate { value, lower: None, upper: None }), note });
         };
         let place = &self.surroundings;
@@ -216,7 +216,7 @@ impl<'a> Simulator<'a> {
         if !is_as_fitted {
             cpu_ns = Estimate { lower: None, upper: None, ..cpu_ns };
             notes.push(
-                "no interval: costs are fitted to closed loops in memory over perfect links of real time"
+                "no interval: costs are fitted to closed loops in memory over perfect links in real time"
                     .into(),
             );
         }
@@ -297,8 +297,8 @@ pub fn predict(
 /// Why nothing is said of an open loop that even the longest run was too short for.
 fn too_short(load: Load) -> RunError {
     RunError::Failed(format!(
-        "{} requests/s: {MOST_REQUESTS} requests are over before their response times come to an \
-         equilibrium, so it is unclear whether the cluster keeps up; predict a lower rate",
+        "{} requests/s: {MOST_REQUESTS} requests finish before response times reach a steady state, so it is unclear \
+         whether the cluster keeps up; predict a lower rate",
         load.size()
     ))
 }

@@ -124,7 +124,7 @@ impl CommitCost {
 #[allow(missing_docs)]
 pub enum FitError {
     /// Times of different machines have no mean.
-    #[error("times of {protocol} from several machines ({}): give runs of one machine alone", machines.join(", "))]
+    #[error("times of {protocol} from several machines ({}): give runs from a single machine", machines.join(", "))]
     SeveralMachines { protocol: String, machines: Vec<String> },
 }
 
@@ -303,7 +303,7 @@ impl PlaceModel {
         if let (Some(first), Some(last)) = (sizes.first(), sizes.last())
             && !(first..=last).contains(&&setting.replicas)
         {
-            beyond.push(format!("{} replicas, where {first} to {last} were measured", setting.replicas));
+            beyond.push(format!("{} replicas, but only {first} to {last} were measured", setting.replicas));
         }
         let loads = || cells.iter().filter(|cell| !cell.saturated).map(|cell| cell.load.size());
         let (least, most) = (loads().fold(f64::INFINITY, f64::min), loads().fold(0.0, f64::max));
@@ -311,7 +311,7 @@ impl PlaceModel {
         let unit = if matches!(setting.load, Load::Rate(_)) { "requests/s" } else { "clients" };
         if load < least || load > most {
             let [load, least, most] = [load, least, most].map(quantity::count);
-            beyond.push(format!("{load} {unit}, where {least} to {most} were measured"));
+            beyond.push(format!("{load} {unit}, but only {least} to {most} were measured"));
         }
         (!sizes.contains(&setting.replicas), beyond)
     }

@@ -42,13 +42,13 @@ pub(super) const SHAPES: [Shape; 7] = [
 impl Shape {
     pub(super) fn name(self) -> String {
         match self {
-            Shape::Mm1 => "M/M/1 beside a fixed time".into(),
-            Shape::Md1 => "M/D/1 beside a fixed time and wake-ups".into(),
+            Shape::Mm1 => "M/M/1 plus a fixed time".into(),
+            Shape::Md1 => "M/D/1 plus a fixed time and wake-ups".into(),
             Shape::Batching { sharpness } => {
-                format!("batching queue, ρ^{sharpness}/(1 − ρ), beside the same")
+                format!("batching queue, ρ^{sharpness}/(1 − ρ), plus a fixed time and wake-ups")
             }
-            Shape::ClosedLoop => "the closed loop of equal throughput, beside the same".into(),
-            Shape::BatchesOfFew => "batches of few commands, √ρ, beside ρ/(1 − ρ)".into(),
+            Shape::ClosedLoop => "the closed loop of equal throughput, plus a fixed time and wake-ups".into(),
+            Shape::BatchesOfFew => "batches of few commands, √ρ, plus ρ/(1 − ρ)".into(),
         }
     }
 

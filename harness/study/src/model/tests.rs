@@ -79,7 +79,7 @@ fn times_of_several_machines_are_refused_and_those_of_several_commits_told_of() 
     let error = fit(&other).unwrap_err().to_string();
     assert_eq!(
         error,
-        "times of raft-rs from several machines (0f3a9c21d4e7, another): give runs of one machine alone"
+        "times of raft-rs from several machines (0f3a9c21d4e7, another): give runs from a single machine"
     );
     // A run without such times is of any machine.
     other.results.retain(|result| result.protocol != "raft-rs");
@@ -110,7 +110,7 @@ fn what_is_beyond_is_said_and_what_saturates_has_no_latency() {
     let far = predict(place, 9, Load::Clients(5_000));
     assert_eq!(
         far.beyond,
-        ["9 replicas, where 3 to 7 were measured", "5.00k clients, where 1.00 to 1.02k were measured"]
+        ["9 replicas, but only 3 to 7 were measured", "5.00k clients, but only 1.00 to 1.02k were measured"]
     );
     let over = predict(place, 3, Load::Rate(5e5));
     assert!(over.saturated && over.p99_ns.is_none(), "{over:?}");
@@ -155,7 +155,7 @@ fn a_model_reads_back_as_it_was_written() {
         (good.replacen("\"schema_version\":1", "\"schema_version\":9", 1), "written by a later version"),
         (good.replacen("\"weights\":[", "\"weights\":[-1.0,", 1), "a law with impossible weights"),
         (good.replacen("\"protocol\"", "\"protocoll\"", 1), "invalid performance model"),
-        (good[..good.len() / 2].to_string(), "cut off"),
+        (good[..good.len() / 2].to_string(), "truncated"),
     ] {
         let error = file::parse(Path::new("model.json"), text.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(expected) && error.lines().count() == 1, "{error}");
@@ -174,6 +174,6 @@ fn the_text_says_what_was_fitted_how_wrong_it_is_and_what_is_predicted() {
         cpu_ns: Some(Estimate { value: 9e3, lower: Some(8e3), upper: Some(1.1e4) }),
         note: None,
     });
-    found[1].1.cost = Some(CommitCost::unknown("work is free in this place"));
+    found[1].1.cost = Some(CommitCost::unknown("computation takes no time in this set-up"));
     insta::assert_snapshot!(format!("{}\n\n{}", text(&model), predictions(&found)));
 }

@@ -109,7 +109,7 @@ pub fn predictions(found: &[(String, Prediction)]) -> String {
             ));
         } else if prediction.p99_ns.is_none() {
             lines.push(format!(
-                "{place}: closed loops of real time have no latencies (coordinated omission); predict a rate"
+                "{place}: closed loops in real time have no latencies (coordinated omission); predict a rate"
             ));
         }
     }

@@ -40,7 +40,7 @@ pub struct Wishes {
 #[allow(missing_docs)]
 pub enum QuorumError {
     /// The protocol's quorums are what they are.
-    #[error("{protocol}: its quorums can't be set; those of omnipaxos, abd and dynamo can")]
+    #[error("{protocol}: its quorums can't be set; only omnipaxos, abd and dynamo have configurable quorums")]
     Fixed { protocol: String },
     /// No pair survives this many failures.
     #[error("no quorums of {replicas} replicas tolerate {tolerate} failures; at most {most} is possible")]
@@ -51,7 +51,7 @@ pub enum QuorumError {
         most: usize,
     },
     /// There is no such replica.
-    #[error("--leader {leader} of {replicas} replicas: they count from 0 to {}", replicas - 1)]
+    #[error("--leader {leader} of {replicas} replicas: replicas are numbered from 0 to {}", replicas - 1)]
     NoSuchLeader { leader: usize, replicas: usize },
     #[error(
         "--leader {leader}: {protocol} has no leader, every replica coordinates its own clients' requests; leave it out"

@@ -99,11 +99,14 @@ fn price(ranked: &Ranked) -> Vec<String> {
     }
     let survives = |choice: &Choice| match ranked.is_log {
         true => format!(
-            "commits go on with {} of the others down, a new leader can be elected with {} down",
+            "commits continue with {} of the others down, a new leader can be elected with {} down",
             choice.writes_survive, choice.reads_survive
         ),
         false => {
-            format!("reads go on with {} down, writes with {}", choice.reads_survive, choice.writes_survive)
+            format!(
+                "reads continue with {} down, writes with {}",
+                choice.reads_survive, choice.writes_survive
+            )
         }
     };
     lines.push(format!("Price, in replicas: {}.", survives(best)));

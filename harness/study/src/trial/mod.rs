@@ -88,7 +88,7 @@ pub enum TrialError {
     #[error(transparent)]
     Run(#[from] RunError),
     /// No place for logs.
-    #[error("a folder for the trial's logs: {0}")]
+    #[error("the folder for the trial's logs can't be created: {0}")]
     Folder(std::io::Error),
     /// Someone stopped it.
     #[error("interrupted")]
@@ -177,7 +177,7 @@ impl Trial {
         let closed = matches!(self.load, LoadKind::Closed { .. });
         match self.load {
             LoadKind::Closed { clients: 0 } => {
-                return unsuitable("0 clients ask for nothing; take at least 1");
+                return unsuitable("0 clients send no requests; use at least 1");
             }
             LoadKind::Open { rate_per_s } if !(rate_per_s > 0.0 && rate_per_s.is_finite()) => {
                 return unsuitable(&format!("{rate_per_s} requests/s are not a load; offer more than 0"));

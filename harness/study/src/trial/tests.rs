@@ -79,9 +79,9 @@ fn a_plan_of_several_places_or_sizes_is_refused_and_one_is_told() {
     };
     let refused = |topologies, replicas| planned(topologies, replicas).check().unwrap_err().to_string();
     let error = refused(&["lan", "wan5"], &[5]);
-    assert!(error.ends_with("one topology; name one with `--topology`, of: lan, wan5"), "{error}");
+    assert!(error.ends_with("one topology; name one with `--topology`; available: lan, wan5"), "{error}");
     let error = refused(&["wan5"], &[5, 13]);
-    assert!(error.ends_with("one size; name one with `--replicas`, of: 5, 13"), "{error}");
+    assert!(error.ends_with("one size; name one with `--replicas`; available: 5, 13"), "{error}");
     let one = planned(&["wan5"], &[13]);
     assert!(one.check().is_ok());
     assert_eq!((one.place().as_str(), one.replicas()), ("wan5, 13 replicas", 13));
@@ -126,7 +126,7 @@ fn a_load_that_asks_for_nothing_is_refused() {
         let error = refused(LoadKind::Open { rate_per_s });
         assert!(error.ends_with("requests/s are not a load; offer more than 0"), "{error}");
     }
-    assert!(refused(LoadKind::Closed { clients: 0 }).ends_with("0 clients ask for nothing; take at least 1"));
+    assert!(refused(LoadKind::Closed { clients: 0 }).ends_with("0 clients send no requests; use at least 1"));
 }
 
 #[test]

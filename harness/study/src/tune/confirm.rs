@@ -43,9 +43,9 @@ pub(super) fn confirm(
     if gain <= 0.0 {
         tuning.stands = Some(match (trial.target, tuning.now_p99_ns) {
             (Some(target), Some(_)) => {
-                format!("none of the best few meets {target} either in a side-by-side run")
+                format!("none of the best candidates meets {target} either in a side-by-side run")
             }
-            _ => "none of the best few did better than the current settings side by side".into(),
+            _ => "none of the best candidates did better than the current settings side by side".into(),
         });
         return Ok(());
     }
@@ -71,7 +71,7 @@ pub(super) fn confirm(
                     effect.ratio, effect.lower, effect.upper
                 )
             });
-            tuning.stands = Some(format!("fresh blocks do not confirm what the search found{effect}"));
+            tuning.stands = Some(format!("fresh blocks do not confirm the search result{effect}"));
         }
     }
     Ok(())

@@ -287,7 +287,7 @@ pub fn simulated(trial: &Trial, options: &TuneOptions, calibration: Option<&Cali
 fn nothing_better(simulated: bool) -> String {
     let found = "the search found nothing better than the current settings";
     if simulated {
-        format!("{found}, in virtual time; `--search own` looks for it in the scenario's own clock")
+        format!("{found}, in virtual time; `--search own` searches with the scenario's own clock")
     } else {
         found.into()
     }

@@ -46,7 +46,7 @@ pub enum SpaceError {
     #[error("{protocol} has no tunable `{name}`; it has: {known}")]
     Unknown { protocol: String, name: String, known: String },
     /// It can't change while a cluster runs.
-    #[error("{protocol}: `{name}` does not change while a cluster runs; what does: {known}")]
+    #[error("{protocol}: `{name}` can't change while a cluster runs; tunables that can: {known}")]
     NotLive {
         protocol: String,
         name: String,
@@ -54,7 +54,7 @@ pub enum SpaceError {
         known: String,
     },
     /// None whose price a load shows.
-    #[error("{protocol} has no tunable without hidden costs; name some with `--tunable`, of: {known}")]
+    #[error("{protocol} has no tunable without hidden costs; name some with `--tunable`; available: {known}")]
     Nothing { protocol: String, known: String },
 }
 

@@ -53,7 +53,7 @@ fn cells(row: &Comparison) -> Vec<String> {
 fn summary(validation: &Validation) -> Vec<String> {
     let ((met, aimed), (sharp_met, sharp)) = validation.met();
     let mut lines = vec![format!(
-        "{met} of {aimed} aims met; of the {sharp} whose real blocks vary by less than the aim, {sharp_met}. \
+        "{met} of {aimed} aims met; among the {sharp} whose real blocks vary by less than the aim, {sharp_met} met. \
          Real: median of {} blocks of {} s.",
         validation.effort.blocks, validation.effort.block_s
     )];

@@ -59,7 +59,8 @@ impl TcpLinks {
     pub(super) fn of_seat(seat: &Seat, ends: Ends, peers: Arc<Peers>) -> Result<Self, LaunchError> {
         let own = seat.replica();
         let address = seat.addresses()[own.index()];
-        let listener = seat.take_listener().ok_or_else(|| io::Error::other("a seat is for one launch"));
+        let listener =
+            seat.take_listener().ok_or_else(|| io::Error::other("a seat can be used for only one launch"));
         let listener = listener.and_then(|listener| {
             listener.set_nonblocking(true)?;
             TcpListener::from_std(listener)

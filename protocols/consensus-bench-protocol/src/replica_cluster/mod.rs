@@ -183,7 +183,7 @@ impl<R: Replica> ReplicaCluster<R> {
         let wakers = nodes.clone();
         let wake = move |id: ReplicaId| drop(wakers[id.index()].post(Event::Wake));
         let linger = Linger::start(spec.settings.get(&DriverOptions::LINGER), epoch, Arc::new(wake))
-            .map_err(|error| LaunchError::Library(format!("the thread that ends lingering: {error}")))?;
+            .map_err(|error| LaunchError::Library(format!("the linger timer thread: {error}")))?;
         let cluster = ReplicaCluster {
             factory: Box::new(factory),
             options,
@@ -226,11 +226,9 @@ impl<R: Replica> ReplicaCluster<R> {
         let boot = Boot { id, replicas: self.nodes.len(), application: application.clone(), records };
         let mut replica = (self.factory)(boot)?;
         replica.wake_with(node.clone().into());
-        let mut events = node
-            .events
-            .clone()
-            .try_lock_owned()
-            .map_err(|_| LaunchError::Library(format!("replica {id} has not ended its last life")))?;
+        let mut events = node.events.clone().try_lock_owned().map_err(|_| {
+            LaunchError::Library(format!("the previous instance of replica {id} has not stopped yet"))
+        })?;
         *locked(&node.application) = application.clone();
         *locked(&node.failure) = None;
         locked(&node.accusations).forget_suspects();
@@ -460,7 +458,7 @@ impl<R: Replica> Cluster for ReplicaCluster<R> {
             let refused = |error: std::io::Error| LiveError::Refused {
                 name: name.into(),
                 value,
-                why: format!("the thread that ends lingering: {error}"),
+                why: format!("the linger timer thread: {error}"),
             };
             return self.linger.set(value).map_err(refused);
         }

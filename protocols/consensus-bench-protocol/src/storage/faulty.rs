@@ -59,8 +59,8 @@ impl FaultyDisk {
     /// Leaves of a closed log what a power failure does: what was saved, and half of what was written after it.
     pub(super) fn cut_power(&self, log: &Path) -> io::Result<()> {
         let saved = self.state().saved_bytes;
-        let saved =
-            saved.ok_or_else(|| io::Error::other("only a log in one file can be cut at its last flush"))?;
+        let saved = saved
+            .ok_or_else(|| io::Error::other("only a log in one file can be truncated to its last flush"))?;
         let file = OpenOptions::new().write(true).open(log)?;
         let written = file.metadata()?.len();
         if written > saved {

@@ -182,8 +182,10 @@ impl Bench {
         if self.leaderless {
             return ReplicaId(0);
         }
-        self.until("a replica to report that it leads, by `Effects::new_view`", |seen| seen.leader.is_some())
-            .await;
+        self.until("a replica to report that it is the leader, by calling `Effects::new_view`", |seen| {
+            seen.leader.is_some()
+        })
+        .await;
         self.cluster.observe().leader.unwrap()
     }
 
@@ -204,7 +206,7 @@ impl Bench {
         let (logs, acknowledged) = (self.cluster.audit(), self.acknowledged());
         let same = |(id, log): &(ReplicaId, AppliedLog)| {
             let agrees = log.agrees_with(&logs[0].1);
-            assert!(agrees.is_ok(), "replica {id} parts from the first within {agrees:?}");
+            assert!(agrees.is_ok(), "replica {id} diverges from the first replica within {agrees:?}");
             let holds_all = acknowledged.difference(log.ids()).next().is_none();
             agrees == Ok(true) && (holds_all || !log.order().shows_in_logs())
         };
@@ -225,16 +227,23 @@ impl Bench {
             assert_eq!(
                 log.violations(),
                 [] as [String; 0],
-                "rules that the deliveries of replica {id} broke"
+                "rules violated by the deliveries of replica {id}"
             );
-            assert_eq!(log.ids().difference(&submitted).next(), None, "replica {id} invented a command");
+            assert_eq!(
+                log.ids().difference(&submitted).next(),
+                None,
+                "replica {id} delivered a command that no client sent"
+            );
             let distinct = log.ids().len() + log.duplicates();
             assert_eq!(
                 log.delivered(),
                 distinct,
-                "deliveries of replica {id}, and commands with repetitions"
+                "deliveries of replica {id}, compared with the commands sent including retries"
             );
-            assert!(log.duplicates() <= most_duplicates, "replica {id} delivered twice what was sent once");
+            assert!(
+                log.duplicates() <= most_duplicates,
+                "replica {id} delivered a command twice that was sent only once"
+            );
         }
     }
 

@@ -35,7 +35,7 @@ fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
         }
         run_for(simulation, ASK_AGAIN);
     }
-    panic!("no leader among {wanted:?} noted them as the members");
+    panic!("no leader among {wanted:?} reported them as the members");
 }
 
 /// The leader is removed. The others tolerate a crash without it, also after a restart, and it catches up once it is added.
@@ -81,7 +81,7 @@ pub fn a_replica_behind_a_compaction_gets_the_whole_state(protocol: &dyn Protoco
     for id in ReplicaId::all(replicas).filter(|&id| id != behind) {
         simulation.change(id, compact.clone()).unwrap();
         run_for(simulation, 10 * ASK_AGAIN);
-        assert_eq!(simulation.standing(id).compactions, 1, "compactions that replica {id} noted");
+        assert_eq!(simulation.standing(id).compactions, 1, "compactions that replica {id} reported");
     }
     restart(simulation, [behind]);
     agree(protocol, simulation, replicas, 20);

@@ -36,15 +36,15 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
     let committed = bench.commit(COMMANDS).await;
     bench.agree(size(protocol)).await;
     let slots: BTreeSet<_> = committed.iter().map(|(_, one)| one.slot).collect();
-    assert_eq!(slots.len() as u64, COMMANDS, "two commands were told the same place");
+    assert_eq!(slots.len() as u64, COMMANDS, "two commands were acknowledged with the same log position");
     let after = bench.cluster.observe();
     assert!(after.replicas.iter().all(|replica| replica.misbehaviour.is_empty()), "{}", brief(&after));
-    assert_eq!(after.resubmissions, before.resubmissions, "commands sent again, though nothing failed");
+    assert_eq!(after.resubmissions, before.resubmissions, "commands were resent, although nothing failed");
     let (spent, payload) = (after.total() - before.total(), COMMANDS * PAYLOAD_BYTES);
     assert_eq!(
         spent.proposed_commands, COMMANDS,
-        "commands in counted proposals, of those committed: the replica that proposes calls `Effects::proposed` or \
-         `Effects::proposed_batch`"
+        "commands in counted proposals, compared with committed commands: the proposing replica must call \
+         `Effects::proposed` or `Effects::proposed_batch`"
     );
     let proposals = spent.proposals;
     assert!((1..=COMMANDS).contains(&proposals), "{proposals} proposals counted for {COMMANDS} commands");
@@ -54,7 +54,7 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
     let least = carried + sent.messages * FRAME_HEADER_BYTES as u64;
     assert!(
         sent.bytes >= least,
-        "bytes sent between replicas: {} where commands alone take {least}",
+        "bytes sent between replicas: {}, but the commands alone take {least}",
         sent.bytes
     );
     for (before, after) in before.replicas.iter().zip(&after.replicas) {
@@ -95,7 +95,7 @@ pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol
     assert_eq!(
         delays.round(),
         floor,
-        "one-way delays of the fastest commit, which takes {delays:.2}, and `Floors::delays`"
+        "one-way delays of the fastest commit (measured: {delays:.2}), compared with `Floors::delays`"
     );
     for bench in benches {
         bench.stop().await;

@@ -38,17 +38,17 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
         assert_eq!(
             proposed,
             (COMMANDS, COMMANDS),
-            "proposals and the commands in them, one by one: `Effects::proposed` counts them"
+            "proposals and the commands in them, when commands are sent one at a time: `Effects::proposed` must count them"
         );
         at_least("messages", spent.of(MessageKind::Protocol).messages, floors.messages_per_batch);
         at_least("signatures made", spent.signatures, floors.signatures_per_batch);
         at_least("signatures checked", spent.verifications, floors.verifications_per_batch);
-        at_least("authentication codes", spent.macs, floors.macs_per_batch + floors.macs_per_command);
+        at_least("MACs", spent.macs, floors.macs_per_batch + floors.macs_per_command);
         let floor_ns = (floors.delays * one_way.as_nanos() as f64) as u64;
         let least = latencies.iter().copied().min().unwrap_or(0);
         assert!(
             least >= floor_ns,
-            "the fastest commit took {} one-way delays; by `Floors::delays` it takes at least {}",
+            "the fastest commit took {} one-way delays; `Floors::delays` declares at least {}",
             least as f64 / one_way.as_nanos() as f64,
             floors.delays
         );

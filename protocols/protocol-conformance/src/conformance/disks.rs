@@ -47,8 +47,8 @@ pub fn nothing_is_acknowledged_while_too_many_disks_stand_still(protocol: &dyn P
         let answers = simulation.take_answers();
         assert!(
             answers.iter().all(|answer| answer.outcome.is_err()),
-            "seed {seed}: the disks of replicas {hit:?} stood still, and commands were acknowledged that no quorum can \
-             have saved: {answers:?}"
+            "seed {seed}: the disks of replicas {hit:?} were stalled, yet commands were acknowledged that no quorum \
+             can have persisted: {answers:?}"
         );
         hit.iter().for_each(|&id| simulation.break_disk(id, DiskFault::Heal).unwrap());
         all_answered(&mut *simulation, 3..6);

@@ -43,7 +43,7 @@ pub fn updates(
     let one = |id: u64| {
         let now = simulation.now();
         simulation.submit(now, Command::new(CommandId(id), &[7; 128]), Time(now.0 + PATIENCE));
-        assert!(simulation.run_until_answer(Time(now.0 + 2 * PATIENCE)), "update {id} has no end");
+        assert!(simulation.run_until_answer(Time(now.0 + 2 * PATIENCE)), "update {id} never completed");
         let answers = simulation.take_answers();
         simulation.run_until(Time(now.0 + apart_ms * MILLISECOND).max(simulation.now()));
         answers
@@ -63,7 +63,7 @@ pub fn times(answers: &[Answered]) -> Vec<u64> {
 fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
     let (end, mut in_a_row) = (simulation.now().0 + MENDED_AFTER, 0);
     while in_a_row < 5 {
-        assert!(simulation.now().0 < end, "updates {id} before did not reach all");
+        assert!(simulation.now().0 < end, "updates {id} before did not reach all replicas");
         let reached = updates(simulation, [id], 100)[0].outcome.is_ok();
         in_a_row = if reached { in_a_row + 1 } else { 0 };
         id += 1;
@@ -100,7 +100,7 @@ pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
     assert!(!commit(&cluster, 0..20).await.is_empty());
     assert!(cluster.audit()[2].1.delivered() > 0);
     cluster.inject(Fault::Crash(victim)).await.unwrap();
-    assert!(!commit(&cluster, 20..40).await.is_empty(), "the others go on without it");
+    assert!(!commit(&cluster, 20..40).await.is_empty(), "the other replicas must continue without it");
     cluster.inject(Fault::Restart(victim)).await.unwrap();
     let observation = cluster.observe();
     assert_eq!((observation.replicas[2].live, observation.replicas[2].restarts), (true, 1));
@@ -192,7 +192,7 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
     let end = until_fixed(&mut *simulation, 2_000);
     let (_, log) = &simulation.audit()[victim.index()];
     assert!((end - 5..end).all(|id| log.ids().contains(CommandId(id))));
-    assert!(!log.ids().contains(CommandId(0)), "no one keeps what is old");
+    assert!(!log.ids().contains(CommandId(0)), "old updates must not be retained");
     assert_eq!(simulation.observe().replicas[victim.index()].restarts, 1);
     assert_sound(&*simulation);
 }

@@ -62,7 +62,7 @@ impl Drop for Over {
 }
 
 fn tell(running: &Running, panic: &PanicHookInfo) -> String {
-    let cause = panic.payload_as_str().unwrap_or("a panic without words");
+    let cause = panic.payload_as_str().unwrap_or("a panic without a message");
     let shown = cause.char_indices().nth(LONGEST_CAUSE).map_or(cause, |(end, _)| &cause[..end]);
     let cut = if shown.len() < cause.len() { " …" } else { "" };
     let place =

@@ -37,8 +37,11 @@ pub async fn a_paused_leader_is_replaced_and_rejoins(protocol: &dyn Protocol) {
     bench.submit(50);
     bench.another_leader(leader).await;
     bench.progress("commits without the old leader", 200).await;
-    assert_eq!(delivered(), before, "a replica that stands still applies nothing");
-    assert!(bench.cluster.observe().replicas[leader.index()].live, "it is not dead");
+    assert_eq!(delivered(), before, "a paused replica must not apply commands");
+    assert!(
+        bench.cluster.observe().replicas[leader.index()].live,
+        "the replica must not be reported as crashed"
+    );
     bench.inject(Fault::Resume(leader)).await;
     bench.all_answered().await;
     bench.commit(100).await;
@@ -134,7 +137,11 @@ pub async fn without_a_majority_nothing_is_acknowledged(protocol: &dyn Protocol)
         let acknowledged = bench.acknowledged().len();
         let waiting = bench.submit(20);
         bench.outlast_elections().await;
-        assert_eq!(bench.acknowledged().len(), acknowledged, "one replica of three acknowledged");
+        assert_eq!(
+            bench.acknowledged().len(),
+            acknowledged,
+            "a command was acknowledged with only one replica of three"
+        );
         for id in ReplicaId::all(size(protocol)).filter(|&id| id != survivor) {
             bench.inject(Fault::Restart(id)).await;
         }

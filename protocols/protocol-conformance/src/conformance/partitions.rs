@@ -32,7 +32,7 @@ async fn cut_off_the_leader(protocol: &dyn Protocol, steps_down: bool) {
         bench.progress("commits without the old leader", 200).await;
     }
     assert!(!keeps_its_leader(protocol) || bench.leader().await != leader);
-    assert_eq!(delivered(), before, "the old leader is alone");
+    assert_eq!(delivered(), before, "the old leader is isolated");
     heal_and_agree(bench, size(protocol)).await;
 }
 
@@ -121,6 +121,6 @@ pub async fn only_the_hub_can_lead(protocol: &dyn Protocol) {
         bench.inject(Fault::Cut { from, to }).await;
     }
     bench.progress("commits through the hub", 200).await;
-    assert_eq!(bench.leader().await, hub, "who leads, and the only replica that a majority hears");
+    assert_eq!(bench.leader().await, hub, "the leader must be the only replica that can reach a majority");
     heal_and_agree(bench, 5).await;
 }

@@ -26,7 +26,7 @@ async fn commit(bench: &Bench, replicas: usize) -> Vec<Committed> {
             phases.total_ns() <= nanos(*took),
             "phases add up to more than the {took:?} that the command took: {phases:?}"
         );
-        assert!(phases.fsync_ns <= phases.quorum_wait_ns, "the flush is a part of the wait: {phases:?}");
+        assert!(phases.fsync_ns <= phases.quorum_wait_ns, "the flush must be part of the wait: {phases:?}");
     }
     bench.agree(replicas).await;
     committed.into_iter().map(|(_, one)| one).collect()
@@ -81,7 +81,7 @@ pub async fn a_quorum_takes_a_round_trip(protocol: &dyn Protocol) {
         let consensus = one.phases.consensus_ns();
         assert!(
             consensus >= round_trip,
-            "from taken up to committed in {consensus} ns, where a round trip takes {round_trip}: {:?}",
+            "from dequeue to commit took {consensus} ns, but a round trip takes {round_trip}: {:?}",
             one.phases
         );
     }

@@ -36,8 +36,8 @@ pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
     let answers = simulation.take_answers().len();
     assert_eq!(
         answers, 0,
-        "commands acknowledged while {tolerated} of {replicas} replicas are down and the signatures or codes of \
-         replica {forger} don't hold: its votes were counted without a look at them"
+        "commands acknowledged while {tolerated} of {replicas} replicas are down and the signatures or MACs of replica \
+         {forger} are invalid: its votes were counted without being verified"
     );
 }
 
@@ -48,7 +48,11 @@ pub fn forged_commands_are_never_applied(protocol: &dyn Protocol) {
     let spec = spec(protocol);
     let made = protocol.replicas(ClusterSpec::from(&spec)).ok();
     let Some(replicas) = made.and_then(|replicas| replicas.with_forged_commands(is_forged)) else {
-        return not_tried(protocol, "forged_commands_are_never_applied", "its clients seal no commands");
+        return not_tried(
+            protocol,
+            "forged_commands_are_never_applied",
+            "its clients do not authenticate commands",
+        );
     };
     let mut simulation = replicas.simulate(&spec).unwrap();
     for id in 0..COMMANDS {
@@ -58,11 +62,11 @@ pub fn forged_commands_are_never_applied(protocol: &dyn Protocol) {
     run_for(&mut *simulation, 2 * VIEWS);
     for (id, log) in simulation.audit() {
         let forged = (0..COMMANDS).map(CommandId).find(|&id| is_forged(id) && log.ids().contains(id));
-        assert_eq!(forged, None, "a command whose seal does not hold, and that replica {id} applied");
+        assert_eq!(forged, None, "replica {id} applied a command with an invalid signature or MAC");
         assert_eq!(
             log.ids().len(),
             COMMANDS / 2,
-            "commands that replica {id} applied, of those with a valid seal"
+            "commands that replica {id} applied, compared with the correctly authenticated commands"
         );
     }
 }

@@ -79,7 +79,7 @@ impl Readable {
 pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
     for flag in [None, Some(Operation::LOG_READS), Some(Operation::LEASE_READS)] {
         let Some(mut cluster) = Readable::of(protocol, flag.as_ref()) else {
-            not_tried(protocol, "a_read_sees_the_last_write", "its tunables list no such reads");
+            not_tried(protocol, "a_read_sees_the_last_write", "its tunables do not offer this read mode");
             continue;
         };
         assert_eq!(cluster.read(), 0, "nothing was written yet");
@@ -97,7 +97,11 @@ pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
 /// A leader that was cut off, while another one takes writes, answers no read with what it holds.
 pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
     let Some(old) = stale_reads(protocol, None) else {
-        return not_tried(protocol, "a_leader_that_was_replaced_answers_no_read", "its commands don't read");
+        return not_tried(
+            protocol,
+            "a_leader_that_was_replaced_answers_no_read",
+            "it does not support reads",
+        );
     };
     assert_eq!(old, 0, "stale reads");
 }

@@ -49,7 +49,7 @@ fn open(store: &dyn Store, folder: &Path) -> (Wal, Vec<u64>) {
     let (log, held): (Wal, Recovered<Command>) =
         Wal::open_in(store, &FaultyDisk::default(), &folder.join("replica-0.wal")).expect("the log opens");
     let intact = |record: &Command| *record == records(record.id().0..record.id().0 + 1)[0];
-    assert!(held.records.iter().all(intact), "a record came back changed");
+    assert!(held.records.iter().all(intact), "a record was read back with different contents");
     (log, held.records.iter().map(|record| record.id().0).collect())
 }
 
@@ -65,7 +65,7 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     let folder = tempfile::tempdir().unwrap();
     let ids = |range: std::ops::Range<u64>| range.collect::<Vec<u64>>();
     let (log, held_first) = open(store, folder.path());
-    assert_eq!(held_first, ids(0..0), "a new log is empty");
+    assert_eq!(held_first, ids(0..0), "a new log must be empty");
     for first in (0..40).step_by(10) {
         log.append(&records(first..first + 10));
         flush(&log);
@@ -75,7 +75,7 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     let after = after_a_crash(store, folder.path());
     assert!(
         (40..=50).any(|end| after == ids(0..end)),
-        "flushed records, and the first of the others: {after:?}"
+        "expected the flushed records, followed by a prefix of the unflushed ones: {after:?}"
     );
     log.replace(&records(45..50));
     flush(&log);

@@ -13,7 +13,10 @@ fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
     let tolerates = |replicas| (descriptor.tolerates)(replicas, &Default::default());
     let more = size_that_bears_more(protocol, least, tolerates(least));
     if more.is_none() {
-        let why = format!("no cluster tolerates more than {}, which that of {least} does", tolerates(least));
+        let why = format!(
+            "no cluster tolerates more than {}, which a cluster of {least} already tolerates",
+            tolerates(least)
+        );
         not_tried(protocol, "a larger cluster that tolerates more", &why);
     }
     let sizes = [(least, false), (least, true)].into_iter().chain(more.map(|size| (size, true)));

@@ -36,7 +36,7 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
         backgrounds.any(|background| differs(protocol, tunable, tried, &background))
     };
     let hidden = descriptor.tunables.iter().filter(|tunable| !shows(tunable)).map(|tunable| tunable.name);
-    assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that change nothing");
+    assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that have no effect");
 }
 
 /// The times of failure detection are compared with each other and against links, so they stay near those

@@ -124,14 +124,21 @@ pub fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
             "commands that replica {id} applied, and those sent: {}",
             brief(&simulation.observe())
         );
-        assert_eq!(log.agrees_with(&logs[0].1), Ok(true), "replica {id} applied the same as the first");
-        assert_eq!(log.violations(), [] as [String; 0], "rules that the deliveries of replica {id} broke");
+        assert_eq!(
+            log.agrees_with(&logs[0].1),
+            Ok(true),
+            "replica {id} must apply the same commands as the first replica"
+        );
+        assert_eq!(log.violations(), [] as [String; 0], "rules violated by the deliveries of replica {id}");
         assert_eq!(
             log.delivered(),
             commands + log.duplicates(),
-            "deliveries of replica {id}, and commands with repetitions"
+            "deliveries of replica {id}, compared with the commands sent including retries"
         );
-        assert!(log.duplicates() <= resubmissions, "replica {id} delivered twice what was sent once");
+        assert!(
+            log.duplicates() <= resubmissions,
+            "replica {id} delivered a command twice that was sent only once"
+        );
     }
 }
 

@@ -92,7 +92,7 @@ impl Cluster for Guest {
     }
 
     async fn inject(&self, fault: Fault) -> Result<(), FaultError> {
-        let why = "another process launched the cluster, and gives its faults".into();
+        let why = "another process launched the cluster, and only that process can inject faults".into();
         Err(FaultError::Unsupported { fault, why })
     }
 

@@ -73,7 +73,7 @@ impl Machinery {
                 Err(error) => error,
             };
             if let Answer::Ended(Some(how)) = self.fleet.host(id).tell(Order::Ended(id))? {
-                return Err(io::Error::other(format!("replica {id} ended at its start: {how}")));
+                return Err(io::Error::other(format!("replica {id} exited during start-up: {how}")));
             }
             if Instant::now() > deadline {
                 let why =

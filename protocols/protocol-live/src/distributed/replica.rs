@@ -45,7 +45,8 @@ async fn run(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> 
     if launched.iter().enumerate().any(|(id, one)| one.live && id != replica.index()) {
         cluster.stop().await;
         return Err(io::Error::other(
-            "its adapter can't run one replica alone, so they have no place of their own",
+            "its adapter can't run a replica on its own, so replicas can't be placed in separate processes or on other \
+             hosts",
         ));
     }
     let coordinator = tokio::time::timeout(patient(COORDINATOR), next_client(&control, password));

@@ -25,7 +25,10 @@ fn difference(asked: Duration, theirs: Duration, answered: Duration) -> Option<S
     let (behind, ahead) = (asked.saturating_sub(theirs), theirs.saturating_sub(answered));
     let (apart, which) = if ahead > behind { (ahead, "ahead of") } else { (behind, "behind") };
     (apart > MOST_APART).then(|| {
-        format!("its clock is {:.1} s {which} that of this machine; set both by NTP", apart.as_secs_f64())
+        format!(
+            "its clock is {:.1} s {which} this machine's clock; synchronise both with NTP",
+            apart.as_secs_f64()
+        )
     })
 }
 

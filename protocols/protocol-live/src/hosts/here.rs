@@ -64,7 +64,7 @@ impl ThisHost {
         folder
             .as_ref()
             .map(|folder| folder.path().to_owned())
-            .ok_or_else(|| io::Error::other("it was not prepared"))
+            .ok_or_else(|| io::Error::other("this host was not prepared"))
     }
 
     fn start_replica(&self, start: &Start, mut assignment: Assignment) -> io::Result<()> {
@@ -104,7 +104,7 @@ impl ThisHost {
     }
 
     fn with_servers<T>(&self, act: impl FnOnce(&Servers) -> io::Result<T>) -> io::Result<T> {
-        locked(&self.servers).as_ref().map_or_else(|| Err(io::Error::other("it has no servers")), act)
+        locked(&self.servers).as_ref().map_or_else(|| Err(io::Error::other("this host runs no servers")), act)
     }
 }
 
@@ -130,7 +130,9 @@ impl Host for ThisHost {
                 *locked(&self.servers) = Some(servers);
                 Ok(Answer::Done)
             }
-            (Order::Replica(_) | Order::Servers(_), _) => Err(io::Error::other("it runs something else")),
+            (Order::Replica(_) | Order::Servers(_), _) => {
+                Err(io::Error::other("this host is running something else"))
+            }
             (Order::Again(id), _) => self.with_servers(|all| all.start_again(id)).map(|()| Answer::Done),
             (Order::Kill(id), _) => self.signal(id, Signal::KILL),
             (Order::Terminate(id), _) => self.signal(id, Signal::TERM),
@@ -151,7 +153,8 @@ impl Host for ThisHost {
             }
             (Order::BreakDisk(id, fault), _) => {
                 let process = self.processes.all().into_iter().find(|(name, _)| *name == (id.index(), 0));
-                let (_, process) = process.ok_or_else(|| io::Error::other("its process is gone"))?;
+                let (_, process) =
+                    process.ok_or_else(|| io::Error::other("the host's process has exited"))?;
                 self.with_servers(|all| locked(&self.disks).give((id, fault), process, all.traceable(id)?))
                     .map(|()| Answer::Done)
             }

@@ -193,7 +193,7 @@ impl Programs {
     fn difference(&self, ours: &Programs) -> String {
         match (&self.server, &ours.server) {
             (Some(theirs), Some(ours)) if theirs != ours => format!("has {theirs}, and this machine {ours}"),
-            _ => "has another build of this program; copy this one there".into(),
+            _ => "has a different build of this program; copy this one there".into(),
         }
     }
 }
@@ -238,5 +238,5 @@ impl Host for OtherHost {
 
 /// An answer to another question.
 pub(crate) fn misunderstood(answer: &Answer) -> io::Error {
-    io::Error::other(format!("a host gave another answer: {answer:?}"))
+    io::Error::other(format!("a host sent an unexpected response: {answer:?}"))
 }

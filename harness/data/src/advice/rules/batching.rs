@@ -50,14 +50,14 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     }
     let carried = in_a_message.min(limit);
     let reason = format!(
-        "{} lets {limit:.0} {} share a batch while {in_flight:.0} requests are under way",
+        "{} lets {limit:.0} {} share a batch while {in_flight:.0} requests are in flight",
         tightest.name,
         if limit == 1.0 { "command" } else { "commands" }
     );
     let to = enough(tightest, in_flight, facts.payload_bytes);
     let shared = in_flight.min(Knob { value: to, ..tightest.clone() }.commands(facts.payload_bytes));
     // Of what is under way, half to all is at hand when a batch is made.
-    let basis = "half to all of the requests under way share a batch's messages";
+    let basis = "half to all of the requests in flight share a batch's messages";
     let with: BTreeMap<String, f64> = small[1..]
         .iter()
         .map(|knob| (knob.name.clone(), enough(knob, in_flight, facts.payload_bytes)))
@@ -144,7 +144,7 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
         knob.name
     );
     let left = |waited: f64| ((response - waited) / response).max(1e-3);
-    let basis = "the measured wait taken off the response: all of it, or the part that the linger must have";
+    let basis = "the response time minus the measured wait: all of the wait, or the part that the linger must account for";
     let also =
         facts.knobs_of(Role::Linger).filter(|other| other.name != knob.name && other.value > other.default);
     let with: BTreeMap<String, f64> = also.map(|other| (other.name.clone(), other.default)).collect();
@@ -198,15 +198,15 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
     let all = (rate * floor / 1e9).max(WIDE_WINDOW).log2().ceil().exp2();
     let to = if knob.default >= 2.0 * window { knob.default } else { knob.within(all) };
     let reason = format!(
-        "{} of {window:.0} is full: {under_way:.1} proposals are under way over links that take {}, and responses \
-         take {}",
+        "{} of {window:.0} is full: {under_way:.1} proposals are in flight over links that take {}, and responses take \
+         {}",
         knob.name,
         time(floor),
         time(response)
     );
     // A proposal is next after half of what lies between two, on average; in a queue, after more.
     let left = |share: f64| (response - share * waited) / response;
-    let basis = "half to all of what responses take beyond the links' time";
+    let basis = "half to all of the response time in excess of the link delay is saved";
     (to > window).then(|| {
         Finding::new("window-too-small", Resource::Network, Severity::High, reason)
             .impact(waited / response)

@@ -43,7 +43,7 @@ pub(super) fn too_twitchy(facts: &Facts) -> Option<Finding> {
         None => format!("{elections} elections in a run without a fault"),
     };
     let late = if entry > round_trip {
-        format!("an entry alone takes {} over these links, and heartbeats wait behind it", time(entry))
+        format!("a single entry takes {} over these links, and heartbeats wait behind it", time(entry))
     } else {
         format!("a heartbeat takes up to {} over these links", time(needed))
     };

@@ -22,7 +22,7 @@ const THROTTLED: &str = "throttled_share";
 pub(super) fn cluster_thread(facts: &Facts) -> Option<Finding> {
     let cores = facts.cluster_thread_cores.filter(|&cores| cores > CLUSTER_CORES)?;
     let reason = format!(
-        "the one thread that runs all replicas took {:.0} % of a core, and can use no other",
+        "the single thread that runs all replicas used {:.0} % of a core, and can't use a second core",
         cores * 100.0
     );
     Some(

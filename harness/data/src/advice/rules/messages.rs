@@ -44,8 +44,7 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
                 .expected(expected),
         );
     }
-    let action = "send one message to a peer where several follow each other: merge appends, and announce \
-                  commits with the next one";
+    let action = "combine consecutive messages to the same peer: merge appends, and announce commits with the next one";
     Some(
         found
             .change(Change::Code { place: facts.implementation.clone(), action: action.into() })

@@ -26,8 +26,8 @@ pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "a snapshot after every {:.0} commands makes {snapshots_per_s:.0} a second, and each one delays concurrent \
-         requests; the server's default is {:.0}",
+        "a snapshot after every {:.0} commands means {snapshots_per_s:.0} snapshots per second, and each one delays \
+         concurrent requests; the server's default is {:.0}",
         knob.value, knob.default
     );
     let found = Finding::new("snapshot-storm", Resource::Fsync, Severity::High, reason)

@@ -16,7 +16,7 @@ const THROUGHOUT: f64 = 0.9;
 const NEARLY_ALL: f64 = 0.95;
 
 const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended";
-const NO_OUTAGE: &str = "gaps between commits are as long without a fault";
+const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
 
 impl FaultResult {
     /// One of its metrics, with what kind of number it is. [`ScenarioResult::number`](crate::results::ScenarioResult::number)

@@ -66,7 +66,7 @@ impl Lists<'_> {
         for (index, event) in timeline.iter().enumerate() {
             let key = |name: &str| format!("event {} ({}): {name}", index + 1, event.name());
             for (name, value) in [("replicas", event.replicas), ("cycles", event.cycles)] {
-                let allowed = "none: all events of a timeline share the scenario's";
+                let allowed = "none: all events of a timeline use the scenario's value";
                 checker.require(value.is_none(), &key(name), value.unwrap_or_default(), allowed)?;
             }
             let is_two = matches!(event.procedure(), Some(Procedure::AddWithCrash | Procedure::AddWithCut));
@@ -96,10 +96,10 @@ impl Lists<'_> {
             checker.require(belongs, &key(name), value, "none: this kind of event has no such key")?;
         }
         let replicas = event.replicas.unwrap_or(self.scenario.replicas);
-        let allowed = "3 to 1000: with fewer, a member that is away leaves no quorum";
+        let allowed = "3 to 1000: with fewer, one absent member leaves no quorum";
         checker.within(&key("replicas"), replicas as f64, 3.0, 1_000.0, allowed)?;
         let cycles = event.cycles.unwrap_or(1);
-        let allowed = "none: each seed gives a fault once";
+        let allowed = "none: the fault is injected once per seed";
         checker.require(!is_virtual || event.cycles.is_none(), &key("cycles"), cycles, allowed)?;
         checker.within(&key("cycles"), cycles as f64, 1.0, 100_000.0, "1 to 100000")
     }
@@ -113,9 +113,9 @@ impl Lists<'_> {
             _ if event.kind == EventKind::Fault(FaultKind::PartialConnectivity) => {
                 Some("leader: the hub is another replica")
             }
-            (None, Some(FaultTarget::Majority)) if event.behaviour().is_some() => {
-                Some("as many as are tolerated: a Byzantine majority makes every answer meaningless")
-            }
+            (None, Some(FaultTarget::Majority)) if event.behaviour().is_some() => Some(
+                "at most as many as the protocol tolerates: a Byzantine majority makes every answer meaningless",
+            ),
             (None, Some(_)) => None,
         };
         let target = event.target.map_or("none", FaultTarget::name);

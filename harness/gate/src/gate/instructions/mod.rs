@@ -91,7 +91,7 @@ impl Gate<'_> {
         }
         let own = std::env::current_exe().map_err(|source| io("this program", source))?;
         let head = built.as_ref().map_or(&own, |built| &built.head);
-        progress("instructions: how long commits take");
+        progress("instructions: measuring the time per commit");
         let protocols = names_of(self.suite);
         let left = self.time.end_of(Tier::Instructions).saturating_duration_since(Instant::now());
         // Each is counted on both sides.
@@ -129,7 +129,8 @@ impl Gate<'_> {
 
     fn nothing_committed(&self) -> Result<TierReport, GateError> {
         let required = self.options.policy.instructions.required;
-        let reason = format!("no counts of this machine are committed: give a `--base`, or `{COMMIT_THEM}`");
+        let reason =
+            format!("no counts are committed for this machine: pass `--base`, or run `{COMMIT_THEM}`");
         self.nothing_to_compare(Tier::Instructions, reason, required)
     }
 

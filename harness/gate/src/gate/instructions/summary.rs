@@ -112,7 +112,10 @@ fn instructions(summaries: &str) -> Result<BTreeMap<String, u64>, InstructionsEr
         let summary: Summary =
             serde_json::from_str(line).map_err(|error| not_understood(&what, error.to_string()))?;
         if summary.version != SUMMARY_VERSION {
-            let reason = format!("its schema is {}, and {SUMMARY_VERSION} is read here", summary.version);
+            let reason = format!(
+                "its schema version is {}, but this program reads version {SUMMARY_VERSION}",
+                summary.version
+            );
             return Err(not_understood(&what, reason));
         }
         let id = summary.id.as_deref().ok_or_else(|| not_understood(&what, "it has no id".into()))?;
@@ -175,7 +178,11 @@ mod tests {
     #[test]
     fn what_is_otherwise_than_expected_is_an_error_that_names_it() {
         for (from, to, expected) in [
-            (r#""version":"7""#, r#""version":"8""#, "its schema is 8, and 7 is read here"),
+            (
+                r#""version":"7""#,
+                r#""version":"8""#,
+                "its schema version is 8, but this program reads version 7",
+            ),
             (r#""tool":"Callgrind""#, r#""tool":"DHAT""#, "raft_rs has no count of instructions"),
             (r#""id":"raft_rs","#, "", "it has no id"),
             (r#""id":"record""#, r#""id":"raft_rs""#, "raft_rs occurs twice"),

@@ -63,8 +63,8 @@ mod tests {
         let error =
             |text: &str| GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap_err().to_string();
         for (broken, expected) in [
-            ("", "g.json: cut off (EOF while parsing a value at line 1 column 0); "),
-            (&text[..text.len() / 2], "g.json: cut off (EOF while parsing"),
+            ("", "g.json: truncated (EOF while parsing a value at line 1 column 0); "),
+            (&text[..text.len() / 2], "g.json: truncated (EOF while parsing"),
             ("hello", "g.json: not JSON: expected value at line 1 column 1"),
             ("{}", "g.json: invalid report of a gate: missing field `schema_version` at line 1 column 2"),
             (

@@ -89,7 +89,7 @@ fn counted(proof: &Proof) -> String {
     let changed = proof.changed_counts();
     let rows = changed.iter().map(|count| {
         let others = if count.others > 0 { format!(", and {} more", count.others) } else { String::new() };
-        let mark = if rests_on_less(count) { " (guarantees rest on it)" } else { "" };
+        let mark = if rests_on_less(count) { " (guarantees depend on it)" } else { "" };
         [format!("{}{mark}", clean(&count.name)), values(count), format!("{}{others}", clean(&count.place))]
     });
     table(Table::new(&["counted per commit", "before → after", "scenario, cluster and load"]).with_rows(rows))

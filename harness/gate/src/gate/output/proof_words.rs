@@ -24,7 +24,7 @@ pub(super) fn headline(proof: &Proof) -> String {
             thousands(proof.schedules)
         ),
         ProofVerdict::Unsafe => "it violates a guarantee".into(),
-        ProofVerdict::Undecided if proof.same_program => "nothing that runs has changed".into(),
+        ProofVerdict::Undecided if proof.same_program => "no executable code has changed".into(),
         ProofVerdict::Undecided if proof.is_faster() => "faster, but not all checks were run".into(),
         ProofVerdict::Undecided => "not shown to be faster".into(),
         ProofVerdict::Worse if proof.is_faster() => "faster, but something else got worse".into(),
@@ -159,7 +159,7 @@ fn schedules(proof: &Proof) -> Option<String> {
     }
     Some(match (safety.judged as u64) < proof.schedules {
         true => format!(
-            "Only {run} of {asked} random schedules of faults came to a verdict{}.",
+            "Only {run} of {asked} random fault schedules reached a verdict{}.",
             safety
                 .findings
                 .first()

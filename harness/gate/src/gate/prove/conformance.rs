@@ -107,7 +107,7 @@ fn cargo_test(
     let found = read(&String::from_utf8_lossy(&ended.output));
     if !ended.status.success() && found.failed.is_empty() {
         let error = first_error(&String::from_utf8_lossy(&ended.errors));
-        return Err(ProveError::Tests { reason: format!("{error}; `cargo test` shows all of it") });
+        return Err(ProveError::Tests { reason: format!("{error}; `cargo test` shows the full output") });
     }
     Ok(found)
 }
@@ -182,7 +182,7 @@ fn read(printed: &str) -> Conformance {
                     reason = Some(line.trim().to_string());
                 }
             }
-            let reason = reason.unwrap_or_else(|| "it says no reason".into());
+            let reason = reason.unwrap_or_else(|| "it printed no error message".into());
             found.failed.push(FailedTest { name: name.into(), reason });
         }
     }

@@ -20,7 +20,7 @@ const COUNTS: [(&str, &str, Role); 9] = [
     ("syncs_per_commit", "flushes to disk", Role::Promise),
     ("signatures_per_commit", "signatures made", Role::Promise),
     ("verifications_per_commit", "signatures checked", Role::Promise),
-    ("macs_per_commit", "authentication codes made and checked", Role::Promise),
+    ("macs_per_commit", "MACs created and verified", Role::Promise),
     ("bytes_per_commit", "bytes between replicas", Role::Cost),
     ("allocations_per_commit", "allocations", Role::CpuTime),
     ("allocated_bytes_per_commit", "bytes allocated", Role::CpuTime),
@@ -172,7 +172,7 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
             verdict: FindingVerdict::Unsafe,
             base: value(base, name),
             head: Some(now),
-            reason: Some(format!("no protocol of this kind can do with less than {}", now / ratio.value)),
+            reason: Some(format!("no protocol of this kind can use fewer than {}", now / ratio.value)),
             ..Finding::about(row, Effect::Block)
         })
     };
@@ -222,6 +222,6 @@ mod tests {
         assert_eq!(found(3.5, 3.5), [], "a loop may begin within a batch");
         let below = found(8.0, 3.0).remove(0);
         assert_eq!((below.verdict, below.base, below.head), (FindingVerdict::Unsafe, Some(8.0), Some(3.0)));
-        assert_eq!(below.reason.unwrap(), "no protocol of this kind can do with less than 4");
+        assert_eq!(below.reason.unwrap(), "no protocol of this kind can use fewer than 4");
     }
 }

@@ -44,19 +44,19 @@ pub enum PatchError {
     NotReadable { package: String, path: PathBuf, reason: String },
     #[error("`--patch {package}`: {} has no package of this name; it has {found}", path.display())]
     NoPackage { package: String, path: PathBuf, found: String },
-    #[error("`--patch {package}`: nothing here depends on `{package}`: `cargo tree` lists what there is")]
+    #[error("`--patch {package}`: nothing here depends on `{package}`: `cargo tree` lists the dependencies")]
     NotUsed { package: String },
     #[error(
-        "`--patch {package}`: `{package}` is in a folder that this workspace names, and in no registry: commit the \
+        "`--patch {package}`: `{package}` is a path dependency of this workspace, not a registry package: commit the \
          change there, and use `--base`"
     )]
     InFolder { package: String },
     #[error(
-        "`--patch {package}`: cargo would not use version {version} of {}, for this workspace asks for {wanted}: set \
-         `version` in its Cargo.toml to one that fits", path.display()
+        "`--patch {package}`: cargo would not use version {version} of {}, because this workspace requires {wanted}: \
+         set `version` in its Cargo.toml to one that fits", path.display()
     )]
     OtherVersion { package: String, version: String, path: PathBuf, wanted: String },
-    #[error("`--patch {package}`: cargo finds no versions that go together: {reason}")]
+    #[error("`--patch {package}`: cargo can't resolve compatible versions: {reason}")]
     NotResolved { package: String, reason: String },
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },

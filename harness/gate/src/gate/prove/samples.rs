@@ -111,7 +111,7 @@ pub(in crate::gate) fn with_count(metric: &str, (base, head): (f64, f64), verdic
 pub(in crate::gate) fn below_the_floor() -> Proof {
     let mut proof = with_count("messages_per_commit", (8.08, 3.08), FindingVerdict::Unsafe);
     for finding in proof.counts.iter_mut().flat_map(|counts| &mut counts.findings) {
-        finding.reason = Some("no protocol of this kind can do with less than 4".into());
+        finding.reason = Some("no protocol of this kind can use fewer than 4".into());
     }
     proof
 }

@@ -7,8 +7,8 @@ use super::chart::{Axis, Card, ChartData, Point, Reference, Scale, Series, Style
 use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
-const ABOUT: &str = "Each mark is the median of the probes near one rate; right is more, and lower is faster. \
-                     The last full mark of a line is its knee: the highest rate that held the target.";
+const ABOUT: &str = "Each mark is the median of the probes near one rate; right is more, and lower is faster. The last \
+                     full mark of a line is its knee: the highest rate that met the target.";
 
 /// Rates within this factor of each other are one mark.
 const ALIKE: f64 = 1.4;
@@ -41,7 +41,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
         }
         chart
             .notes
-            .push("A hollow mark did not hold the target, or was more than the generator could send.".into());
+            .push("A hollow mark missed the target, or was more than the generator could send.".into());
         views.extend(both_scales(rows.scenario, metric, chart));
     }
     views
@@ -50,7 +50,12 @@ fn views_of(rows: &Rows) -> Vec<View> {
 /// The card of all scenarios that search for the knee.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let views = material.scenarios().iter().flat_map(views_of).collect();
-    super::card(ids::LOAD, "How much load does it sustain, and how fast is it up to there?", ABOUT, views)
+    super::card(
+        ids::LOAD,
+        "How much load does it sustain, and what is its latency up to that load?",
+        ABOUT,
+        views,
+    )
 }
 
 fn p99(point: &CurvePoint) -> u64 {
@@ -78,8 +83,11 @@ fn series(name: &str, protocol: &str, summary: &ThroughputSummary, of: fn(&Curve
     probes.retain(|probe| !holds(probe) && probe.offered_per_s > knee);
     if let Some(first) = probes.first().copied() {
         probes.retain(|probe| probe.offered_per_s <= ALIKE * first.offered_per_s);
-        let note =
-            if first.generator_kept_up { "the target broke" } else { "more than the generator could send" };
+        let note = if first.generator_kept_up {
+            "the target was missed"
+        } else {
+            "more than the generator could send"
+        };
         let point =
             |value| Point { hollow: true, note: note.into(), ..Point::at(first.offered_per_s, value) };
         points.extend(value(&probes).map(point));

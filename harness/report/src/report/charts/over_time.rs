@@ -8,9 +8,8 @@ use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
 use super::{card, ids, view};
 use crate::report::material::{Material, Rows};
 
-const LOAD: &str = "Intervals of the load, all phases one after the other; phases are shaded. A line that \
-                    leaves the dashed one is a system that no longer keeps up. A load that rises until \
-                    something breaks differs between protocols.";
+const LOAD: &str = "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
+                    system no longer keeps up. A ramp that continues to the breaking point differs between protocols.";
 const RESOURCES: &str = "Samples of the whole process, the load generator included, while the load ran.";
 
 /// What is drawn of an interval.

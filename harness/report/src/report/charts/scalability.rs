@@ -92,7 +92,7 @@ fn by_replicas(rows: &Rows) -> ChartData {
             .collect(),
     });
     ChartData::lines(
-        format!("{}: most commits per second by number of replicas", rows.scenario),
+        format!("{}: peak commits per second by number of replicas", rows.scenario),
         Axis::of("replicas", "", Scale::Linear),
         Axis::of("commits per second, best number of clients", "1/s", Scale::Linear),
         series.collect(),

@@ -54,13 +54,13 @@ impl<'a> Boards<'a> {
         let rows = *self.of_measures(&["throughput"]).first()?;
         let target = rows.shown().find_map(|result| result.throughput.as_ref()).map(|found| found.knee);
         let target = target.map_or_else(String::new, |knee| format!(" with p99 ≤ {} ms", knee.target_p99_ms));
-        let label = format!("most requests per second held{target}");
+        let label = format!("highest sustainable request rate{target}");
         let mut board = self.board(rows, "sustainable_per_s", &label, ids::LOAD)?;
         let open = |result: &ScenarioResult| {
             result.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none())
         };
         if rows.shown().any(open) {
-            board.note = "≥: the load could not be raised until the target broke.".into();
+            board.note = "≥: the load could not be raised until the target was missed.".into();
         }
         Some(board)
     }
@@ -78,8 +78,10 @@ impl<'a> Boards<'a> {
             let of_cell = first.map(|(result, cell)| format!("{}_{metric}", result.prefix_of(cell)));
             let mut board = self.board(rows, of_cell.as_deref().unwrap_or(metric), label, card)?;
             if let Some((_, cell)) = first {
-                board.note =
-                    format!("On {}, the smallest cluster that each can have.", printable(&cell.topology));
+                board.note = format!(
+                    "On {}, the smallest cluster that each protocol supports.",
+                    printable(&cell.topology)
+                );
             }
             Some(board)
         };

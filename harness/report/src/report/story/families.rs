@@ -128,7 +128,9 @@ fn sources(families: &[Family]) -> String {
         }),
         each(1, "response times at", rate),
         each(3, "CPU time of all replicas at", rate),
-        each(4, "outage after", |_| Some("a crash of the leader (of any replica where none leads)".into())),
+        each(4, "outage after", |_| {
+            Some("a crash of the leader (of any replica where there is no leader)".into())
+        }),
     ];
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
     let mark = has_mark.into_iter().any(|(_, result)| !result.disturbed.is_empty());

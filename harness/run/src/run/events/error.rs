@@ -13,7 +13,7 @@ pub(super) enum EventError {
     Refused(#[from] ActionError),
     /// A fault of a disk hit no flush, so nothing that was seen is its doing.
     #[error(
-        "nothing was flushed while it lasted, so it changed nothing; settings may make it flush before it answers"
+        "nothing was flushed during the fault, so it had no effect; a setting may make the server flush before it responds"
     )]
     Unseen,
     /// Logs that the final check would not see contradict each other.

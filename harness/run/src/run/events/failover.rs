@@ -100,7 +100,7 @@ impl Failover<'_> {
         let served = self.cycle.first_commit_ns;
         let steps = [
             ("until others notice", self.succession.new_term_ns),
-            ("until they have a leader", self.succession.new_leader_ns),
+            ("until a leader is elected", self.succession.new_leader_ns),
             ("until a client is answered", served),
         ];
         let mut from = fault_ns;
@@ -227,7 +227,7 @@ mod tests {
             [
                 "1: \"fault\" 601000.0",
                 "2: \"until others notice\" 250000.0",
-                "2: \"until they have a leader\" 50000.0",
+                "2: \"until a leader is elected\" 50000.0",
                 "2: \"until a client is answered\" 101000.0",
                 "3: \"leads, term 1\" 201000.0",
                 "3: \"down\" 600000.0",

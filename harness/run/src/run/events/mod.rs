@@ -108,7 +108,7 @@ fn conclude(mut failed: Vec<String>, result: &mut ScenarioResult) {
     result.metrics = fault_metrics_of_scenario(&result.faults);
     let has = |ending: &str| result.metrics.iter().any(|metric| metric.name.ends_with(ending));
     if result.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
-        let why = "replicas share a thread, so all wait while one copies a state: add `--place processes`";
+        let why = "replicas share a thread, so all of them stall while one copies its state: add `--place processes`";
         result.disturbed.push(why.into());
     }
     let reasons: Option<Vec<&String>> =

@@ -173,8 +173,10 @@ impl Operator {
         timeline.scene.change(leader, Change::Members(timeline.members.clone()))?.map_err(failed)?;
         timeline.pass(MEETS_AFTER * (1 + timeline.cycle as u32 % 4))?;
         faults.into_iter().try_for_each(|fault| timeline.inject(fault))?;
-        self.wait(timeline, "no other replica led", |_, now| Ok(is_led(now) && now.leader != Some(leader)))
-            .map(drop)
+        self.wait(timeline, "no other replica became leader", |_, now| {
+            Ok(is_led(now) && now.leader != Some(leader))
+        })
+        .map(drop)
     }
 
     /// The leader, and the running follower whose turn it is.

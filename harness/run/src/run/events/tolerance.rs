@@ -92,9 +92,7 @@ impl<'a> Tolerance<'a> {
     /// Why the episode says nothing about the protocol; none when it does.
     pub(super) fn means_nothing(&self) -> Option<&'static str> {
         if self.protocol.order == Order::Set && self.episode.load.clock != Clock::Real {
-            return Some(
-                "it has no leader and needs no majority; `cost` and `wan` measure how it comes back",
-            );
+            return Some("it has no leader and needs no majority; `cost` and `wan` measure its recovery");
         }
         let is_idle = writes_nothing(&self.protocol, &self.settings);
         let needs_writes =

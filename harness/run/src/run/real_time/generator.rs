@@ -151,7 +151,7 @@ fn orders() -> Receiver<Order> {
                     // Also this one: a ramp may be waiting for its next rate.
                     sender.send(order).ok();
                 }
-                Err(error) => eprintln!("an order that is not understood: {error}"),
+                Err(error) => eprintln!("a request that can't be parsed: {error}"),
             }
         }
         std::process::exit(0);

@@ -61,7 +61,7 @@ impl Generators {
         let Some(of) = placement.generators else { return Ok(Generators::default()) };
         let Some(invitation) = cluster.invitation() else {
             return Err(RunError::Failed(
-                "several generators: its cluster takes commands from this process only".into(),
+                "several generators: its cluster accepts commands from this process only".into(),
             ));
         };
         let question = |generator| {
@@ -189,7 +189,7 @@ impl Generators {
                 let asked_ns = pacer.now_ns();
                 generator.tell(&Order::Clock)?;
                 let Answer::Clock(theirs) = generator.hear(patient(PATIENCE))? else {
-                    return Err(io::Error::other("a generator gave another answer"));
+                    return Err(io::Error::other("a generator sent an unexpected response"));
                 };
                 let took = pacer.now_ns() - asked_ns;
                 if took < fastest {
@@ -229,10 +229,13 @@ impl Generator {
     }
 
     fn misunderstood(&self, answer: &Answer) -> RunError {
-        RunError::Failed(format!("{}: the generator gave another answer: {answer:?}", self.talk.name()))
+        RunError::Failed(format!(
+            "{}: the generator sent an unexpected response: {answer:?}",
+            self.talk.name()
+        ))
     }
 }
 
 fn failed(error: io::Error) -> RunError {
-    RunError::Failed(format!("a generator of the load: {error}"))
+    RunError::Failed(format!("a load generator failed: {error}"))
 }

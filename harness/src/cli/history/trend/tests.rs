@@ -61,7 +61,7 @@ fn too_few_runs_are_told_with_how_many_are_needed() {
     all.series.retain(|series| series.observations.len() == 5);
     let shown = all_of(&Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
     assert!(shown.contains("\n5 runs; 12 are needed to find a change\n"), "{shown}");
-    let last = "2 series with less than the 12 runs that are needed; the longest has 5";
+    let last = "2 series with fewer than the 12 runs that are needed; the longest has 5";
     assert!(shown.contains(last), "{shown}");
 }
 

@@ -18,8 +18,8 @@ use crate::wire::Wire;
 const KEPT: usize = 200_000;
 /// Inputs of a round that are named, at most.
 const NAMED: usize = 3;
-const REMEDY: &str = "a replica iterates over nothing unordered (`BTreeMap` and not `HashMap`), reads no clock, and \
-                      draws from no random source but one that the run's seed decides";
+const REMEDY: &str = "a replica must not iterate over unordered collections (use `BTreeMap` instead of `HashMap`), \
+                      read a clock, or use randomness that is not derived from the run's seed";
 
 /// The events of one run. Clones share them, so that they can still be read when the simulation is gone.
 #[derive(Clone, Debug, Default)]
@@ -115,7 +115,7 @@ fn describe(shared: &[Event], events: [Option<&Event>; 2]) -> String {
     let [first, second] = events.map(what);
     let at_ms = at.0 as f64 / 1e6;
     if *given {
-        return format!("at {at_ms:.3} ms, where replica {replica} was given {first}, and then {second}");
+        return format!("at {at_ms:.3} ms, where replica {replica} received {first}, and then {second}");
     }
     let round = shared.iter().rev().take_while(|event| of_round(event)).filter(|event| event.given);
     let mut inputs: Vec<&str> = round.map(|event| event.what.as_str()).take(NAMED).collect();
@@ -167,7 +167,7 @@ impl<R: Replica> SimulatedCluster<R> {
             did(format!("kept {} for replica {to} until a flush", digest(message)));
         }
         for record in checkpoint.iter().flatten() {
-            did(format!("began its log anew with {}", digest(record)));
+            did(format!("rewrote its log with {}", digest(record)));
         }
         records.iter().for_each(|record| did(format!("wrote {} to its log", digest(record))));
         sync.iter().for_each(|token| did(format!("asked for flush {}", token.0)));
@@ -182,7 +182,7 @@ impl<R: Replica> SimulatedCluster<R> {
                 Delivery::Command(slot, command) => {
                     format!("applied command {} in slot {}", command.id().0, slot.0)
                 }
-                Delivery::Snapshot(bytes) => format!("took over a snapshot of {} bytes", bytes.len()),
+                Delivery::Snapshot(bytes) => format!("installed a snapshot of {} bytes", bytes.len()),
             });
         }
         replies.iter().for_each(|(command, ..)| did(format!("answered command {}", command.0)));
@@ -244,7 +244,7 @@ mod tests {
         let more = "at 1.500 ms, where replica 1, given timer 3, sent b, and the second time nothing more";
         assert_eq!(difference(&one, &less).unwrap(), more);
         let late = [(1_500_000, "given timer 5")];
-        let outside = "at 1.500 ms, where replica 1 was given timer 3, and then timer 5";
+        let outside = "at 1.500 ms, where replica 1 received timer 3, and then timer 5";
         assert_eq!(difference(&one, &late).unwrap(), outside);
     }
 

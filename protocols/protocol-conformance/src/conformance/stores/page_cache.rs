@@ -33,7 +33,7 @@ impl Files {
             let mut before = self.0.get(&path).map_or(&[][..], Vec::as_slice).chunks(BLOCK_BYTES);
             for (index, block) in content.chunks(BLOCK_BYTES).enumerate() {
                 let is_new = before.next() != Some(block) && block.iter().any(|&byte| byte != 0);
-                if is_new && !is_dirty(&file, index).expect("the system told it of another file") {
+                if is_new && !is_dirty(&file, index).expect("the kernel reported on a different file") {
                     bytes += block.len();
                 }
             }
