@@ -8,6 +8,7 @@ mod calibrate_gate;
 mod check;
 mod compare;
 mod completions;
+mod conformance;
 mod exit_code;
 mod explain;
 mod explore;
@@ -19,6 +20,7 @@ mod history;
 mod import;
 mod list;
 mod live;
+mod manifests;
 mod mcp;
 mod model;
 mod names;
@@ -41,6 +43,7 @@ mod validate;
 mod tests;
 
 use std::io::IsTerminal;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -50,17 +53,18 @@ use indicatif::ProgressBar;
 
 use baseline::BaselineCommand;
 use calibrate::CalibrateCommand;
-use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_data::store::Store;
+use consensus_bench_data::{child, machine};
 use consensus_bench_gate::answer;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::fit_terminal;
 use failure::Failure;
+use protocol_core::LaunchError;
 
 use crate::place::is_server;
 
@@ -162,6 +166,9 @@ enum Subcommands {
     /// Schedules run in virtual time, and a seed always produces the same schedule.
     #[command(after_help = "Example: cargo consensus-bench explore --protocol raft-rs --seeds 10000")]
     Explore(explore::Explore),
+    /// Checks a replica program or a server against its manifest
+    #[command(after_help = "Example: cargo consensus-bench conformance ./protocol.toml")]
+    Conformance(conformance::Conformance),
     /// Measures this machine's costs and noise
     ///
     /// Without a subcommand, measures the CPU, network and disk costs that simulations use.
@@ -260,13 +267,16 @@ impl Source {
 
 /// Runs the command line of a suite of protocols.
 pub fn main(suite: &Suite) -> ExitCode {
-    if let Some(answered) = answer::take_over(suite) {
-        return answered;
-    }
-    let definition =
-        definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
-    let matches = definition.clone().get_matches();
-    run_command(suite, matches, definition)
+    let run = || {
+        if std::env::var_os(child::VARIABLE).is_some() {
+            return Ok(answer::take_over(&manifests::added_to(suite)?).unwrap_or(ExitCode::FAILURE));
+        }
+        let definition =
+            definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
+        let command = parse(definition.clone().get_matches())?;
+        run_command(suite, command, definition)
+    };
+    run().unwrap_or_else(report)
 }
 
 /// Runs the command line of a suite that depends on flags of its own. They are accepted before and after every subcommand, and
@@ -277,19 +287,19 @@ pub fn main(suite: &Suite) -> ExitCode {
 pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {
-    let is_child = std::env::var_os(consensus_bench_data::child::VARIABLE).is_some();
-    let definition = with_flags::<Flags>(definition(has_server_preset()));
-    let matches = (!is_child).then(|| definition.clone().get_matches());
-    let levels = std::iter::successors(matches.as_ref(), |level| Some(level.subcommand()?.1));
-    let flags = levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(|error| error.exit()));
-    match (suite(flags.collect()), matches) {
-        (Ok(suite), Some(matches)) => run_command(&suite, matches, definition),
-        (Ok(suite), None) => main(&suite),
-        (Err(error), _) => {
-            eprintln!("error: {}", printable(&error));
-            ExitCode::from(consensus_bench_data::exit::EXIT_USAGE)
-        }
+    if std::env::var_os(child::VARIABLE).is_some() {
+        return suite(Vec::new()).map_or_else(|error| report(Failure::usage(error)), |suite| main(&suite));
     }
+    let definition = with_flags::<Flags>(definition(has_server_preset()));
+    let matches = definition.clone().get_matches();
+    let levels = std::iter::successors(Some(&matches), |level| Some(level.subcommand()?.1));
+    let flags =
+        levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(|error| error.exit())).collect();
+    let run = || {
+        let command = parse(matches)?;
+        run_command(&suite(flags).map_err(|error| Failure::usage(printable(&error)))?, command, definition)
+    };
+    run().unwrap_or_else(report)
 }
 
 /// The commands and flags that every suite has.
@@ -309,10 +319,21 @@ fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
     command.args(own.get_arguments().cloned()).mut_subcommands(with_flags::<Flags>)
 }
 
-fn run_command(suite: &Suite, mut matches: clap::ArgMatches, definition: clap::Command) -> ExitCode {
+/// The command, with the names of protocols in place of their manifests.
+fn parse(mut matches: clap::ArgMatches) -> Result<Subcommands, Failure> {
+    let mut command =
+        Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit()).command;
+    manifests::adopt(names::protocols_of(&mut command))?;
+    Ok(command)
+}
+
+fn run_command(
+    suite: &Suite,
+    mut command: Subcommands,
+    definition: clap::Command,
+) -> Result<ExitCode, Failure> {
     fit_terminal();
-    let arguments = Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit());
-    let mut command = arguments.command;
+    let suite = &manifests::added_to(suite)?;
     names::settle(&mut command, suite);
     let run = || match command {
         Subcommands::List { protocols, source, format } => list::list(suite, &protocols, &source, format),
@@ -332,6 +353,7 @@ fn run_command(suite: &Suite, mut matches: clap::ArgMatches, definition: clap::C
         Subcommands::Explain(explain) => explain.run(),
         Subcommands::Report(report) => report.run(),
         Subcommands::Explore(explore) => explore.run(suite),
+        Subcommands::Conformance(conformance) => conformance.run(suite),
         Subcommands::Calibrate(calibrate) => calibrate.run(suite),
         Subcommands::Tune(tune) => tune.run(suite),
         Subcommands::Validate(validate) => validate.run(suite),
@@ -345,15 +367,23 @@ fn run_command(suite: &Suite, mut matches: clap::ArgMatches, definition: clap::C
         Subcommands::Profile(profile) => profile.run(suite),
         Subcommands::Block(block) => block.run(suite),
     };
-    // Virtual time that Ctrl-C ended leaves nothing to report.
-    let Ok(outcome) = stoppable(None, run) else { return ExitCode::from(EXIT_INTERRUPTED) };
-    ExitCode::from(outcome.unwrap_or_else(|failure| {
-        // An error may repeat names of files and words of their text.
-        let text = with_own_command(failure.message);
-        let lines: Vec<String> = text.lines().map(printable).collect();
-        eprintln!("error: {}", lines.join("\n"));
-        failure.code
-    }))
+    match catch_unwind(AssertUnwindSafe(|| stoppable(None, run))) {
+        Ok(Ok(outcome)) => outcome.map(ExitCode::from),
+        // Virtual time that Ctrl-C ended leaves nothing to report.
+        Ok(Err(_)) => Ok(ExitCode::from(EXIT_INTERRUPTED)),
+        // This is how a replica program fails in virtual time.
+        Err(panic) => {
+            Err((*panic.downcast::<LaunchError>().unwrap_or_else(|panic| resume_unwind(panic))).into())
+        }
+    }
+}
+
+fn report(failure: Failure) -> ExitCode {
+    // An error may repeat names of files and words of their text.
+    let text = with_own_command(failure.message);
+    let lines: Vec<String> = text.lines().map(printable).collect();
+    eprintln!("error: {}", lines.join("\n"));
+    ExitCode::from(failure.code)
 }
 
 /// Examples in help texts as this suite is called.

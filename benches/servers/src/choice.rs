@@ -8,12 +8,10 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::Command;
 
 use clap::Parser;
-use consensus_bench::place::{ARGUMENTS, PROGRAMS, typed_arguments};
+use consensus_bench::place::{ARGUMENTS, PROGRAMS, start_again, typed_arguments};
 use protocol_live::{Access, Running, endpoints};
 
 /// Flags that take NAME=VALUE, and their variables, which go on with the name in capitals.
@@ -131,20 +129,6 @@ fn variables(flags: Vec<Flags>) -> BTreeMap<String, OsString> {
         flags.programs.into_iter().chain(flags.clusters).chain(yes)
     };
     flags.into_iter().flat_map(of).collect()
-}
-
-/// Replaces this process, or returns why it could not.
-fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
-    let error = match std::env::current_exe() {
-        // Hints name the program as it was called.
-        Ok(itself) => Command::new(&itself)
-            .arg0(std::env::args_os().next().unwrap_or(itself.into()))
-            .args(arguments)
-            .envs(variables)
-            .exec(),
-        Err(error) => error,
-    };
-    format!("this program can't start itself again: {error}")
 }
 
 /// The flags of this module with their values, and the other arguments. Nothing after `--` is a flag.

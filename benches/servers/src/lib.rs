@@ -2,7 +2,6 @@
 
 pub mod acknowledgement;
 mod choice;
-mod direct;
 mod own_tools;
 pub mod proxy_cost;
 
@@ -137,7 +136,8 @@ fn server(service: Arc<dyn Service>, source: Option<&Source>) -> Result<Server, 
 
 /// What is found. Each server that is missing costs one line.
 fn suite(choice: &Choice) -> Result<Suite, SuiteError> {
-    let mut suite = Suite::default();
+    let mut suite =
+        Suite::default().with_clients(products().into_iter().map(|(service, _)| service).collect());
     for (service, registers) in products() {
         let name = service.product().name;
         match server(service.clone(), choice.get(name)) {

@@ -9,7 +9,7 @@ use consensus_bench::stats::median;
 use protocol_core::{Cluster, LaunchSpec, NetworkSpec, Protocol, StorageSpec};
 use protocol_live::{CONNECTIONS, Server};
 
-use crate::direct::{COMMANDS_OF_TRIAL, NODES, PAYLOAD};
+use protocol_live::direct::{COMMANDS_OF_TRIAL, NODES, PAYLOAD};
 
 /// Each client has a connection and one request at a time, as the tools do it. Many show how much is served; one shows how
 /// long a request takes, without queues in either generator.

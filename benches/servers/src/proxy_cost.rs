@@ -9,7 +9,7 @@ use consensus_bench::suite::Suite;
 use protocol_core::{Command, CommandId, LaunchError, Protocol, submit_and_wait};
 use protocol_live::PROXY;
 
-use crate::direct::{COMMANDS, COMMANDS_OF_TRIAL, PAYLOAD, has, launch};
+use protocol_live::direct::{COMMANDS, COMMANDS_OF_TRIAL, PAYLOAD, has, launch};
 
 /// The bench target: a line for each server that has a proxy.
 pub fn proxy_cost(suite: &Suite) -> ExitCode {

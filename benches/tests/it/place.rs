@@ -57,8 +57,7 @@ impl Place {
     pub fn profiles(&self, arguments: &str) {
         let mut outputs =
             ["2s", "10s", "60s"].into_iter().map(|time| self.run(&format!("{arguments} --time {time}")));
-        let output =
-            outputs.find(|output| !text(&output.stderr).contains("are too few")).expect("enough samples");
+        let output = outputs.find(|output| !text(&output.stderr).contains("are too few")).unwrap();
         assert_eq!(output.status.code(), Some(0), "{arguments}: {}", text(&output.stderr));
     }
 

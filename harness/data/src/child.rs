@@ -110,7 +110,7 @@ pub fn ask_within<T: DeserializeOwned>(
 }
 
 /// What a program can't start without, or finds the folder for logs and the programs of servers by.
-fn needed_to_start() -> BTreeMap<OsString, OsString> {
+pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
     const NAMES: [&str; 6] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "SystemRoot", "TMPDIR", "TEMP", "PATH"];
     let is_needed = |name: &OsString| {
         name.to_str().is_some_and(|name| NAMES.contains(&name) || name.starts_with(PROGRAMS))

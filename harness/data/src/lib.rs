@@ -10,6 +10,7 @@ pub mod codes;
 pub mod exit;
 pub mod files;
 pub mod machine;
+pub mod named_manifests;
 pub mod output;
 /// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
 pub mod plan {

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde::{Deserialize, Deserializer};
 
+use crate::named_manifests;
+
 /// Whether a command was asked to write a file to standard output.
 static HOLDS_A_FILE: AtomicBool = AtomicBool::new(false);
 
@@ -42,7 +44,8 @@ pub fn with_own_command(hint: impl Into<String>) -> String {
     let called = std::env::args().next().unwrap_or_default();
     let own = COMMAND.get().copied().unwrap_or(USUAL_COMMAND.trim_end());
     let here = std::env::current_dir().unwrap_or_default();
-    hint_for(&called, own, knows(&here, own), hint.into())
+    let hint = named_manifests::in_commands(&hint.into(), USUAL_COMMAND, &named_manifests::all());
+    hint_for(&called, own, knows(&here, own), hint)
 }
 
 /// A program that was called by its mere name is installed, and can be called so again. `own` is what cargo calls it, where

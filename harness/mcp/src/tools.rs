@@ -235,6 +235,10 @@ impl Argument {
         let wrong = |what: &str| format!("`{}`: {what}", self.name);
         // What begins with a dash would be an option of the command.
         let word = |value: &Value| match value.as_str().map(str::trim) {
+            // The commands of a manifest are for a person to start.
+            Some(word) if word.contains(".toml") => {
+                Err(wrong("manifests can only be named on the command line"))
+            }
             Some(word) if !word.is_empty() && !word.starts_with('-') => Ok(word.to_string()),
             _ => Err(wrong(&format!("{value} is not a name"))),
         };
@@ -303,6 +307,7 @@ mod tests {
                 "takes no `output`; it takes: scenarios",
             ),
             ("run", json!({ "scenarios": ["a"], "settings": { "x": "y" } }), "is not a number"),
+            ("run", json!({ "scenarios": ["a"], "protocols": ["./x.toml"] }), "manifests can only be named"),
             ("recommend", json!({ "run": "-x" }), "is not a name"),
             ("prove", json!({ "base": "main" }), "needs `protocol`"),
             ("compare", json!({ "a": 5, "b": "latest" }), "5 is not a name"),

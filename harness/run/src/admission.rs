@@ -7,7 +7,7 @@ use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::scenario::Measure;
 
 use crate::pair::{Job, Limits};
-use crate::place::is_server;
+use crate::place::{is_program, is_server};
 use crate::run::needs::Needs;
 use crate::suite::{Registration, Suite, SuiteError, checked_job, job_of};
 
@@ -25,7 +25,9 @@ pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>
 
 /// The job that shows the instrument's floor beside the protocols of a suite; none where the plan has no such row.
 pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
-    let is_here = |one: &Registration| !is_server(&*one.protocol) && placement_of(&one.name).place.is_none();
+    let is_here = |one: &Registration| {
+        !is_server(&*one.protocol) && !is_program(&*one.protocol) && placement_of(&one.name).place.is_none()
+    };
     let is_wanted = has_floor(plan) && suite.all().iter().any(is_here);
     suite.get(NO_OP).ok().filter(|_| is_wanted).map(|no_op| job_of(no_op, plan, limits))
 }

@@ -19,6 +19,7 @@ pub mod job {
     pub use crate::run::needs::Needs;
     pub use crate::suite::job_of;
 }
+pub mod manifests;
 pub mod measure;
 pub mod pair;
 pub mod place;

@@ -11,6 +11,7 @@ use consensus_bench_load::no_op::{NO_OP, NoOp};
 use protocol_core::{
     Descriptor, LaunchError, Operation, Order, Protocol, Settings, SimulationSpec, check_payload, check_size,
 };
+use protocol_live::Service;
 use thiserror::Error;
 
 use crate::gossip::suit_gossip;
@@ -82,12 +83,14 @@ pub struct Suite {
     registered: Vec<Registration>,
     /// The same protocols with each flag, at other places, and in each way of reading; found by name only.
     variants: Vec<Variant>,
+    /// The servers whose clients a manifest can name.
+    pub(crate) clients: Vec<Arc<dyn Service>>,
 }
 
 impl Default for Suite {
     /// No protocols. The one that does nothing is found by its name in every suite.
     fn default() -> Suite {
-        Suite { registered: Vec::new(), variants: Vec::new() }.knowing(NO_OP, NoOp)
+        Suite { registered: Vec::new(), variants: Vec::new(), clients: Vec::new() }.knowing(NO_OP, NoOp)
     }
 }
 
@@ -207,6 +210,11 @@ impl Suite {
         self
     }
 
+    /// Lets manifests of servers use the clients of these servers, whether or not the servers are installed.
+    pub fn with_clients(self, clients: Vec<Arc<dyn Service>>) -> Suite {
+        Suite { clients, ..self }
+    }
+
     /// Says how to time the cryptography of a protocol that is registered, for `calibrate`.
     pub fn time_primitives(
         &mut self,
@@ -265,7 +273,7 @@ impl Suite {
             return Ok(self.clone());
         }
         let registered = names.iter().map(|name| self.get(name).cloned()).collect::<Result<_, _>>()?;
-        Ok(Suite { registered, variants: self.variants.clone() })
+        Ok(Suite { registered, ..self.clone() })
     }
 
     /// Changes settings of every protocol; each must have all of them.
@@ -279,7 +287,7 @@ impl Suite {
     /// The protocols that can read, each once for [every way](ways_of_reading) in which it does, as `raft-rs:lease`, with
     /// this share of their commands read.
     pub fn reading(&self, percent: f64) -> Result<Suite, SuiteError> {
-        let mut reading = Suite { registered: Vec::new(), variants: self.variants.clone() };
+        let mut reading = Suite { registered: Vec::new(), ..self.clone() };
         for known in &self.registered {
             let asked = self.variant(&known.name)?;
             for variant in self
@@ -366,7 +374,7 @@ impl Suite {
                 let (name, most) = (&one.name, protocol.cluster_sizes.1);
                 let which = too_large.join(", ");
                 lines.push(format!(
-                    "{}/{name}: without {which} replicas: it takes {most} at most",
+                    "{}/{name}: without {which} replicas: it supports at most {most}",
                     scenario.name
                 ));
             }

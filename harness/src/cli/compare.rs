@@ -30,9 +30,9 @@ const FOR_OTHERS: &str = "For programs and protocols";
 pub(super) struct Compare {
     /// A baseline, a run id, `latest` (the newest run; after `cargo bench`, its last target), the path of a run,
     /// `exact` for the committed virtual-time counts, the path of a build of this program, or a protocol
-    a: String,
+    pub(super) a: String,
     /// What to compare with A; it must be of the same kind
-    b: String,
+    pub(super) b: String,
     /// Shows every metric, not only the changed ones and the five main ones of each row
     #[arg(long, help_heading = FOR_RUNS)]
     all: bool,

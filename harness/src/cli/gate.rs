@@ -21,7 +21,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use super::failure::Failure;
 use super::names::Trimmed;
 use super::{help, step_line};
-use crate::place::typed_arguments;
+use crate::place::{is_program, typed_arguments};
 
 /// Where a workspace keeps its own policy.
 const POLICY_PATH: &str = "ci/policy.toml";
@@ -36,10 +36,10 @@ pub(super) struct Gate {
     pub(super) tier: Vec<Tier>,
     /// Git revision to compare with; by default the committed baselines. With `--head`, a protocol
     #[arg(long, value_name = "COMMIT", help_heading = help::BASE)]
-    base: Option<String>,
+    pub(super) base: Option<String>,
     /// Judges this protocol against the one named by `--base`, like `compare BASE HEAD`
     #[arg(long, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
-    head: Option<String>,
+    pub(super) head: Option<String>,
     /// Recomputes the exact counts on the base commit instead of using the committed counts
     #[arg(long, requires = "base", help_heading = help::BASE)]
     counts_of_base: bool,
@@ -192,6 +192,12 @@ impl Judging {
 
     /// Judges the second of two protocols against the first.
     pub(super) fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
+        if is_program(&*base.protocol) != is_program(&*head.protocol) {
+            return Err(Failure::usage(
+                "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \
+                 cost` compares their counts",
+            ));
+        }
         let options = self.paired(&Store::from_environment(&machine::describe().fingerprint))?;
         let scenario = cluster()?;
         self.report(|progress| run_named_pair(base, head, &scenario, &options, progress))

@@ -24,7 +24,7 @@ pub(super) const GROUPS: [(&str, &[&str]); 6] = [
     ("Measure", &["list", "run", "report", "explore"]),
     ("Compare", &["compare", "gate", "prove", "baseline", "history"]),
     ("Improve", &["recommend", "explain", "profile", "tune", "model", "quorums"]),
-    ("Set up", &["new", "calibrate", "completions", "mcp"]),
+    ("Set up", &["new", "conformance", "calibrate", "completions", "mcp"]),
     ("Exchange", &["export", "import", "receipt", "reproduce"]),
     (SERVERS, &["check", "record"]),
 ];

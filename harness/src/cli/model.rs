@@ -32,7 +32,7 @@ const SEED: u64 = 1;
 #[derive(Args)]
 pub(super) struct ModelCommand {
     /// Protocol to model
-    protocol: String,
+    pub(super) protocol: String,
     /// Runs to fit the model to: ids, `latest`, baselines or paths
     #[arg(default_value = "latest")]
     runs: Vec<String>,

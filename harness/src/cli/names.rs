@@ -7,6 +7,7 @@ use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Command, Error};
 use consensus_bench_run::suite::Suite;
 
+use super::gate::Gate;
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
 const ALL: &str = "all";
@@ -36,11 +37,20 @@ impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
 /// Makes `all` what no name at all means: everything that can be done so. A protocol of that name is meant itself. What is
 /// named twice is meant once: results, logs and baselines go by names.
 pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
-    let protocols = match command {
-        Subcommands::Run(run) => {
-            keep_first(&mut run.scenario);
-            &mut run.protocol
-        }
+    if let Subcommands::Run(run) = command {
+        keep_first(&mut run.scenario);
+    }
+    let Some(protocols) = selection_of(command) else { return };
+    keep_first(protocols);
+    if unless_all(protocols, |name| suite.get(name).is_ok()).is_empty() {
+        protocols.clear();
+    }
+}
+
+/// The list by which a command selects protocols.
+fn selection_of(command: &mut Subcommands) -> Option<&mut Vec<String>> {
+    Some(match command {
+        Subcommands::Run(run) => &mut run.protocol,
         Subcommands::Baseline(BaselineCommand::Exact { protocol }) => protocol,
         Subcommands::Recommend(recommend) => &mut recommend.protocol,
         Subcommands::Reproduce(reproduce) => &mut reproduce.protocol,
@@ -55,11 +65,25 @@ pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
         Subcommands::Gate(gate) => &mut gate.judging.protocol,
         Subcommands::Pair(pair) => &mut pair.judging.protocol,
         Subcommands::CalibrateGate(calibrate) => &mut calibrate.protocol,
-        _ => return,
-    };
-    keep_first(protocols);
-    if unless_all(protocols, |name| suite.get(name).is_ok()).is_empty() {
-        protocols.clear();
+        _ => return None,
+    })
+}
+
+/// Every argument of a command that can name a protocol.
+pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
+    match command {
+        Subcommands::List { protocols, .. } => protocols.iter_mut().collect(),
+        Subcommands::Compare(compare) => {
+            [&mut compare.a, &mut compare.b].into_iter().chain(&mut compare.judging.protocol).collect()
+        }
+        Subcommands::Gate(Gate { base: Some(base), head: Some(head), .. }) => vec![base, head],
+        Subcommands::Conformance(conformance) => vec![&mut conformance.manifest],
+        Subcommands::Model(model) => vec![&mut model.protocol],
+        Subcommands::Profile(profile) => profile.make.protocol.iter_mut().collect(),
+        Subcommands::Prove(prove) => vec![&mut prove.protocol],
+        Subcommands::Quorums(quorums) => vec![&mut quorums.protocol],
+        Subcommands::Tune(tune) => vec![&mut tune.protocol],
+        other => selection_of(other).into_iter().flatten().collect(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! `consensus-bench new`: a package for protocols of one's own that builds, benches and judges itself, and further
 //! protocols for it.
 
+mod language;
 mod protocol;
 mod source;
 
@@ -12,6 +13,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
 use protocol_core::EXAMPLE;
 
+use self::language::{Language, make_example};
 use self::protocol::{add_protocol, file_of, protocol_source, type_of};
 use self::source::Source;
 use super::failure::Failure;
@@ -68,6 +70,9 @@ pub(super) struct New {
     /// Adds a protocol of this name to the package in this folder
     #[arg(long, value_name = "NAME", conflicts_with_all = ["folder", "source"])]
     protocol: Option<String>,
+    /// Writes a replica program in this language, with its manifest, instead of a Rust package
+    #[arg(long, value_enum, conflicts_with = "protocol")]
+    language: Option<Language>,
     /// Where the package finds consensus-bench: the folder of a clone, or the address of a git repository, with `#` and a
     /// commit or tag appended; by default the source that this program was built from
     #[arg(long, value_name = "FOLDER|ADDRESS#COMMIT")]
@@ -76,6 +81,9 @@ pub(super) struct New {
 
 impl New {
     pub(super) fn run(&self) -> Result<u8, Failure> {
+        if let (Some(language), Some(folder)) = (self.language, &self.folder) {
+            return make_example(folder, language, self.source.as_deref()).map(|()| EXIT_OK);
+        }
         match (&self.protocol, &self.folder) {
             (Some(name), _) => {
                 add_protocol(Path::new(""), name)?;
@@ -115,32 +123,7 @@ fn make_package(asked: &Path, source: Option<&str>) -> Result<(), Failure> {
     }
     files.push((folder.join(example), protocol_source(FIRST)));
     files.extend(source.lock().map(|lock| (folder.join("Cargo.lock"), lock)));
-    // A repository may have these; nothing else that is there may be lost.
-    let (readme, ignored) = (folder.join(README), folder.join(IGNORED));
-    let mut kept = WORKFLOWS.map(|(file, _)| top.join(file)).to_vec();
-    kept.push(readme.clone());
-    kept.retain(|file| file.exists());
-    files.retain(|(file, _)| !kept.contains(file));
-    if let Some((file, _)) = files.iter().find(|(file, _)| file.exists()) {
-        return Err(exists(file));
-    }
-    let others = std::fs::read_to_string(&ignored).unwrap_or_default();
-    if !others.lines().any(|line| line.trim().trim_matches('/') == "target") {
-        let end = if others.is_empty() || others.ends_with('\n') { "" } else { "\n" };
-        files.push((ignored, format!("{others}{end}/target\n")));
-    }
-    files.iter().try_for_each(|(file, text)| write(file, text))?;
-
-    say!("made {name} with the protocol `{FIRST}`.");
-    for file in kept.iter().filter(|file| **file != readme) {
-        say!(
-            "{} was there already and is as it was: the gate needs a workflow for {name} too.",
-            file.display()
-        );
-    }
-    if top != folder && kept.is_empty() {
-        say!("Its workflows are in {}, where GitHub looks for them.", top.join(".github").display());
-    }
+    write_files(files, (&folder, top), &["target"], &format!("{name} with the protocol `{FIRST}`"))?;
     if let Source::Folder(clone) = &source
         && clone.is_absolute()
     {
@@ -157,6 +140,44 @@ fn make_package(asked: &Path, source: Option<&str>) -> Result<(), Failure> {
     say!("  cargo consensus-bench baseline exact       # counts to commit; the first build takes minutes");
     say!("  cargo test --release                       # conformance, without a second build");
     say!("  cargo consensus-bench gate --tier safety,exact");
+    Ok(())
+}
+
+/// Writes the files of a new folder within a repository, unless one of them would replace a file.
+fn write_files(
+    mut files: Vec<(PathBuf, String)>,
+    (folder, top): (&Path, &Path),
+    built: &[&str],
+    made: &str,
+) -> Result<(), Failure> {
+    // A repository may have these; nothing else that is there may be lost.
+    let (readme, ignored) = (folder.join(README), folder.join(IGNORED));
+    let mut kept = WORKFLOWS.map(|(file, _)| top.join(file)).to_vec();
+    kept.push(readme.clone());
+    kept.retain(|file| file.exists());
+    files.retain(|(file, _)| !kept.contains(file));
+    if let Some((file, _)) = files.iter().find(|(file, _)| file.exists()) {
+        return Err(exists(file));
+    }
+    let others = std::fs::read_to_string(&ignored).unwrap_or_default();
+    let is_missing = |name: &&&str| !others.lines().any(|line| line.trim().trim_matches('/') == **name);
+    let missing = String::from_iter(built.iter().filter(is_missing).flat_map(|name| ["/", name, "\n"]));
+    if !missing.is_empty() {
+        let end = if others.is_empty() || others.ends_with('\n') { "" } else { "\n" };
+        files.push((ignored, format!("{others}{end}{missing}")));
+    }
+    files.iter().try_for_each(|(file, text)| write(file, text))?;
+
+    say!("made {made}.");
+    for file in kept.iter().filter(|file| **file != readme) {
+        say!(
+            "{} was there already and is as it was: the gate needs a workflow for this folder too.",
+            file.display()
+        );
+    }
+    if top != folder && kept.is_empty() {
+        say!("Its workflows are in {}, where GitHub looks for them.", top.join(".github").display());
+    }
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use consensus_bench_profile::{
     Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
     watch_load,
 };
-use consensus_bench_run::place::is_server;
+use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::run::Pair;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_study::subject::{at_its_own_size, beyond_one_load};
@@ -46,7 +46,7 @@ pub(super) struct Profile {
     #[command(subcommand)]
     command: Option<ProfileCommand>,
     #[command(flatten)]
-    make: MakeProfile,
+    pub(super) make: MakeProfile,
 }
 
 #[derive(Subcommand)]
@@ -58,11 +58,11 @@ enum ProfileCommand {
 }
 
 #[derive(Args)]
-struct MakeProfile {
+pub(super) struct MakeProfile {
     /// Scenario that defines the cluster and its commands
     scenario: Option<String>,
     /// Protocol to profile
-    protocol: Option<String>,
+    pub(super) protocol: Option<String>,
     #[command(flatten)]
     source: Source,
     /// How long to profile: 500ms, 3s, 1m; extended up to five times while there are too few samples
@@ -356,6 +356,9 @@ impl MakeProfile {
 fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
     if is_server(&*protocol.protocol) {
         return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
+    }
+    if is_program(&*protocol.protocol) {
+        return Some("use a profiler of the program's language, or `perf record -p`, during a `run`".into());
     }
     if let Some(place) = placement_of(&protocol.name).place {
         let here = protocol.name.replace(&place.name_of(""), "");

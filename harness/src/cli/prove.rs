@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::named_manifests;
 use consensus_bench_data::output::say;
 use consensus_bench_gate::gate::output::{ProofFormat, render_proof, write_proof};
 use consensus_bench_gate::gate::{Patch, ProveOptions, SCHEDULES, prove};
@@ -19,7 +20,7 @@ use super::{step_line, store};
 pub(super) struct Prove {
     /// Protocol that the change should make faster
     #[arg(long, value_parser = Trimmed(StringValueParser::new()))]
-    protocol: String,
+    pub(super) protocol: String,
     /// Git revision to compare with; by default the merge base of HEAD and its base branch
     #[arg(long, value_name = "COMMIT")]
     base: Option<String>,
@@ -42,6 +43,11 @@ pub(super) struct Prove {
 
 impl Prove {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        if !named_manifests::all().is_empty() {
+            return Err(Failure::usage(
+                "`prove` needs a Rust adapter with its tests; for a manifest use `conformance`, `explore` and `gate --base`",
+            ));
+        }
         make_folders(&self.write)?;
         let store = store();
         let (policy, policy_path) = workspace_policy(&store, self.policy.as_deref())?;

@@ -22,7 +22,7 @@ const USUAL_REPLICAS: usize = 3;
 #[derive(Args)]
 pub(super) struct QuorumsCommand {
     /// Protocol whose quorums can be set: omnipaxos, abd or dynamo
-    protocol: String,
+    pub(super) protocol: String,
     /// Built-in topology, or a topology file
     #[arg(long)]
     topology: String,

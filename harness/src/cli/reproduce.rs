@@ -155,7 +155,9 @@ impl Reproduce {
                 Some(program) => format!("`{program}`, which made it"),
                 None => "the suite that has this protocol".into(),
             };
-            self.refused(&format!("{error}. Reproduce it with {suite}, or choose other rows with --protocol"))
+            self.refused(&format!(
+                "{error}. Reproduce it with {suite}, or name its manifest or other rows with --protocol"
+            ))
         })?;
         let mut job = jobs_of(&one.with_settings(&row.settings)?, &[plan], Limits::default())?.remove(0);
         job.pair.settings = row.settings.clone();

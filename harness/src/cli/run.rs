@@ -25,7 +25,7 @@ use crate::session::{Baselines, Report, Session, SessionOptions};
 
 #[derive(Args)]
 pub(super) struct Run {
-    /// Protocols to run, by name; all by default
+    /// Protocols to run, by name or by the path of a manifest; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) protocol: Vec<String>,
     /// Scenarios to run, by name; by default all in the preset

@@ -25,7 +25,7 @@ use super::{Format, Source, budget, help, settings, step_line, store};
 #[derive(Args)]
 pub(super) struct Tune {
     /// Protocol to tune, by name
-    protocol: String,
+    pub(super) protocol: String,
     /// Scenario to tune it for, by name
     #[arg(long, help_heading = help::SELECTION)]
     scenario: String,

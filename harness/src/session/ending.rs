@@ -8,6 +8,7 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::plan::placement_of;
 use consensus_bench_data::results::NO_OP;
+use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
@@ -137,6 +138,7 @@ impl Session {
                 !one.scenario.measure.is_virtual() && beyond_one_load(&one.scenario, "a profile").is_none()
             })
             .filter(|one| placement_of(&one.protocol).place.is_none() && one.protocol != NO_OP)
+            .filter(|one| one.metric(THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
             .collect();

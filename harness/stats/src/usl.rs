@@ -212,9 +212,10 @@ fn intervals(
     let rounds = points.iter().map(|point| point.rates.len()).min()?;
     let over = |of: fn(&(Usl, f64, f64)) -> f64| widened_interval(fits.iter().map(of).collect(), rounds);
     Some(UslIntervals {
-        lambda: over(|fit| fit.0.lambda)?,
+        // Rates that differ by hundreds of orders of magnitude widen an interval beyond any number.
+        lambda: over(|fit| fit.0.lambda).filter(|(_, upper)| upper.is_finite())?,
         sigma: over(|fit| fit.0.sigma).map(|(lower, upper)| (lower, upper.min(1.0)))?,
-        kappa: over(|fit| fit.0.kappa)?,
+        kappa: over(|fit| fit.0.kappa).filter(|(_, upper)| upper.is_finite())?,
         peak_clients: over(|fit| fit.1)?,
         highest: over(|fit| fit.2)?,
     })

@@ -1,8 +1,8 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, Outcome, RegisterCheck, ScenarioResult, TimingUsed, guarantee_in_words,
-    quorums_in_words, verdict_of,
+    ELECTION_WINDOW, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, TimingUsed,
+    guarantee_in_words, quorums_in_words, verdict_of,
 };
 
 use super::quantity::{self, NOTHING};
@@ -34,6 +34,9 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
         }
         if result.outcome == Outcome::Interrupted {
             note(format!("~ {name}: interrupted: the numbers cover the part that ran"));
+        }
+        if result.metric(THROUGH_PIPE).is_some() {
+            note(format!("{name}: {OF_PROGRAMS}"));
         }
         if let Some(fsync) = &result.fsync {
             let time = |nanos: u64| quantity::in_unit(nanos as f64, "ns");

@@ -421,6 +421,12 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
+    /// The CPU time that its replicas took up to a moment, where it is measured by replaying their inputs. The call blocks
+    /// during the replay, and moments must not decrease from call to call.
+    fn cpu_ns_by_replay(&self, _until: Instant) -> Option<u64> {
+        None
+    }
+
     /// How busy the other machines are that it runs on.
     fn host_use(&self) -> Vec<HostUse> {
         Vec::new()

@@ -143,6 +143,9 @@ pub enum AfterFailedFlush {
 /// An implementation reads no clock, draws from no global random source, starts no thread, opens no
 /// socket and iterates over nothing unordered: all it knows comes in through `step`, and the same
 /// inputs give the same effects. Then the same replica runs in real time and in a simulator.
+///
+/// A panic in virtual time is a finding about the protocol. A replica that fails for another reason unwinds with a
+/// [`LaunchError`](crate::LaunchError) as the payload, which ends the run as an error.
 pub trait Replica: Send + Sized + 'static {
     /// Messages between replicas.
     type Message: Message;

@@ -5,9 +5,12 @@
 //! here and the same for all: finding the program, ports and folders, processes that end with the benchmark, faults by
 //! signals and by a proxy between the nodes, routing requests to the leader, and reading back what each node holds.
 
+pub mod acknowledgement;
 mod allowance;
 mod assignment;
 mod cluster;
+#[doc(hidden)]
+pub mod direct;
 mod distributed;
 mod durability;
 mod error_messages;
@@ -48,6 +51,8 @@ pub use host_probe::{HostSurvey, Times};
 pub use hosts::{Agent, HostSpec, Hosts, Talk, said_to_us, serve_replicas};
 pub use listener::{Heard, Listener, Unknown};
 pub use node::{Node, Peer};
+#[doc(hidden)]
+pub use process::{die_with_parent, end_group};
 pub use program::{Missing, find_program, is_from, version};
 pub use protocol::{Server, majorities};
 pub use running::{Access, Running, Tls, endpoints};

@@ -34,7 +34,7 @@ impl Processes {
             while let Ok(task) = due.recv() {
                 task(&mut children);
             }
-            children.values_mut().for_each(end);
+            children.values_mut().for_each(end_group);
         })?;
         Ok(Processes { tasks: Some(tasks), thread: Some(thread) })
     }
@@ -78,7 +78,7 @@ impl Processes {
         self.with(move |children| {
             let Some(child) = children.get_mut(&name) else { return };
             if signal == Signal::KILL {
-                end(child);
+                end_group(child);
                 children.remove(&name);
             } else if let Some(group) = Pid::from_raw(child.id() as i32) {
                 kill_process_group(group, signal).ok();
@@ -115,7 +115,7 @@ impl Drop for Processes {
 }
 
 /// Kills a process with those that it started, and waits for it.
-fn end(child: &mut Child) {
+pub fn end_group(child: &mut Child) {
     if let Some(group) = Pid::from_raw(child.id() as i32) {
         kill_process_group(group, Signal::KILL).ok();
     }
@@ -125,7 +125,7 @@ fn end(child: &mut Child) {
 /// A key press in the terminal must not reach the servers, and the end of this thread must. Faults of disks
 /// trace them, which some systems allow to parents only unless a process permits it.
 #[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
-fn die_with_parent(command: &mut Command) {
+pub fn die_with_parent(command: &mut Command) {
     use std::os::unix::process::CommandExt;
     command.process_group(0);
     #[cfg(target_os = "linux")]

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,6 +60,13 @@ impl Server {
         let installed = Installed { service: service.clone(), program, implementation };
         let product = service.product_of(&version);
         Ok(Server::new(service, product, Origin::Program(installed), implementation))
+    }
+
+    /// The product with a program whose name and version are known.
+    pub fn of_program(service: Arc<dyn Service>, program: PathBuf, implementation: &'static str) -> Server {
+        let (product, installed) =
+            (service.product(), Installed { service: service.clone(), program, implementation });
+        Server::new(service, product, Origin::Program(installed), implementation)
     }
 
     /// A cluster of the product that others run.
@@ -257,7 +264,7 @@ impl Protocol for Server {
     }
 
     fn timing(&self, _: Timing, settings: &Settings) -> Timing {
-        (self.service.product().timing)(settings)
+        self.service.timing(settings)
     }
 
     fn slowest_start(&self) -> Duration {

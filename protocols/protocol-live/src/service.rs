@@ -167,6 +167,11 @@ pub trait Service: Send + Sync + 'static {
         self.product()
     }
 
+    /// Its heartbeat interval and election time-outs under these settings; by default [`Product::timing`].
+    fn timing(&self, settings: &Settings) -> Timing {
+        (self.product().timing)(settings)
+    }
+
     /// Nodes of a cluster, at most.
     fn most_nodes(&self) -> usize {
         7

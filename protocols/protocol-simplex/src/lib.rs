@@ -6,8 +6,8 @@ mod calls;
 mod chain;
 mod engine;
 mod keys;
-mod lies;
 mod messages;
+mod misbehaviour;
 mod replica;
 mod runtime;
 mod storage;
@@ -56,7 +56,7 @@ impl Protocol for Simplex {
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             particulars: Particulars {
-                behaviours: lies::BEHAVIOURS,
+                behaviours: misbehaviour::BEHAVIOURS,
                 heap_varies: true,
                 ..Particulars::default()
             },

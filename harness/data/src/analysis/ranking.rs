@@ -7,7 +7,7 @@ use consensus_bench_stats as stats;
 
 use super::{Group, blocks};
 use crate::results::{
-    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult,
+    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult, THROUGH_PIPE,
 };
 
 /// What is ranked, in this order.
@@ -112,8 +112,14 @@ fn keep_equal_time_outs(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked
 
 fn ranking(group: &Group, name: &str) -> Option<Ranking> {
     let (mut entries, mut not_ranked) = (Vec::new(), Vec::new());
+    let is_piped = |row: &ScenarioResult| row.metric(THROUGH_PIPE).is_some();
+    let are_all_piped = group.rows.iter().all(|row| is_piped(row));
     for row in &group.rows {
         match entry(row, name) {
+            Ok(_) if is_piped(row) && !are_all_piped => {
+                let reason = "it runs through a pipe, and the others do not".into();
+                not_ranked.push(NotRanked { protocol: row.row_name(), reason });
+            }
             Ok(entry) => entries.push(entry),
             Err(reason) => not_ranked.push(NotRanked { protocol: row.row_name(), reason }),
         }

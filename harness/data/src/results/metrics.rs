@@ -3,6 +3,11 @@
 
 use super::{Better, Class, Metric, OF};
 
+/// The metric that marks a real-time row whose replicas are another program.
+pub const THROUGH_PIPE: &str = "through_pipe";
+/// What a reader has to know about such a row.
+pub const OF_PROGRAMS: &str = "times and rates include a pipe to its program; CPU time is that of the program alone, measured by replay";
+
 /// What all values of one metric have in common.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct KnownMetric {
@@ -148,6 +153,8 @@ pub const OF_PHASES: &[KnownMetric] = &[
     describes("links_by_kernel", "1"),
     describes("generators", "1"),
     describes("generator_clock_error_ns", "ns"),
+    // Replica programs.
+    describes(THROUGH_PIPE, "1"),
 ];
 
 /// Metrics of a fault in real time, whose name comes before them.

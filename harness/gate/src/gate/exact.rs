@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::files::{self, FileError};
 use consensus_bench_data::results::{ExactResult, Metric, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
@@ -32,7 +31,7 @@ use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
 /// How the committed counts are made what was counted.
 const COMMIT_THEM: &str = "cargo consensus-bench baseline exact";
 /// Why a row has no counts where the time of the gate was over before.
-const NO_TIME: &str = "there was no time to count it (`minutes` in [budget] of the policy)";
+const NO_TIME: &str = "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
 /// Where they are, within a repository.
 const EXACT_PATH: &str = "baselines/exact.json";
 
@@ -219,13 +218,15 @@ fn run_of(
         command.args(["--protocol", &protocols.join(",")]);
     }
     let output = command.output().map_err(|source| io(program, source))?;
-    // Results say themselves which of them are unsafe.
-    if !output.status.success() && output.status.code() != Some(EXIT_UNSAFE.into()) {
-        let printed = String::from_utf8_lossy(&output.stderr);
-        let line = printed.lines().last().unwrap_or("it printed nothing");
-        return Err(GateError::BaseCounts(line.into()));
+    // The results record which rows failed or were unsafe, so the exit code matters only if there are none.
+    match files::parse_results(Path::new("the base's counts"), &output.stdout) {
+        Ok(run) => Ok(run.results),
+        Err(error) if output.status.success() => Err(error.into()),
+        Err(_) => {
+            let printed = String::from_utf8_lossy(&output.stderr);
+            Err(GateError::BaseCounts(printed.lines().last().unwrap_or("it printed nothing").into()))
+        }
     }
-    Ok(files::parse_results(Path::new("the base's counts"), &output.stdout)?.results)
 }
 
 /// Counts everything that a policy asks for, on all cores: no clock is in it, so they can't disturb each other.

@@ -16,6 +16,7 @@ mod error;
 mod exact;
 pub mod instructions;
 mod instructions_error;
+mod manifests;
 mod named;
 mod options;
 pub mod output;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::store::Store;
 
 use super::error::GateError;
+use super::manifests;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_of};
 use super::source::{self, Repository, Worktree, comments, dependencies};
 use crate::report::{Side, Tier};
@@ -186,17 +187,22 @@ impl<'a> Sides<'a> {
         std::fs::create_dir_all(&programs).map_err(|source| io(&programs, source))?;
         let names = [format!("{BASE} {}", base.name), HEAD.to_string()];
         let build = &self.options.policy.build;
-        let mut built = Vec::new();
+        let (mut built, mut manifests) = (Vec::new(), Vec::new());
         for ((tree, name), side) in trees.iter().zip(&names).zip([BASE, HEAD]) {
             progress(&format!("building {name}"));
+            let top = self.store.home.join(FOLDER).join(side);
+            manifests.push(manifests::build(&base.repository, &top, name)?);
             let built_one = |package: &str| progress(&format!("building {name}: {package}"));
-            let program = tree.build_with_progress(
-                name,
-                &build.arguments,
-                &build.program,
-                &self.target(side),
-                &built_one,
-            )?;
+            let program = match manifests::are_all(&self.options.protocols) {
+                true => std::env::current_exe().map_err(|source| io("this program", source))?,
+                false => tree.build_with_progress(
+                    name,
+                    &build.arguments,
+                    &build.program,
+                    &self.target(side),
+                    &built_one,
+                )?,
+            };
             let copy = programs.join(side);
             std::fs::copy(&program, &copy).map_err(|source| io(&copy, source))?;
             built.push(copy);
@@ -204,6 +210,9 @@ impl<'a> Sides<'a> {
         let copy = programs.join("copy");
         std::fs::copy(&built[0], &copy).map_err(|source| io(&copy, source))?;
         let [base, head] = [built[0].clone(), built[1].clone()];
+        for (program, side) in [(&base, 0), (&copy, 0), (&head, 1)] {
+            manifests::put_beside(program, &manifests[side])?;
+        }
         self.built = Some(Built { base, copy, head });
         Ok(self.built.clone())
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use consensus_bench_data::child::{PartError, run_to_end};
+use consensus_bench_data::child::{PartError, needed_to_start, run_to_end};
 use consensus_bench_data::exit::{EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_stats::median;
 use consensus_bench_study::interleave::{self, Sides, Stage, interleave};
@@ -190,6 +190,7 @@ fn command(program: &Path, spec: &BlockSpec) -> Command {
     let mut command = Command::new(program);
     command
         .env_clear()
+        .envs(needed_to_start())
         .arg("block")
         .args(["--protocol", &spec.protocol])
         .args(["--clients", &spec.clients.to_string()])

@@ -8,6 +8,7 @@ use std::time::Duration;
 use consensus_bench_compare::{
     Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
 };
+use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
@@ -75,7 +76,8 @@ pub fn compare_side_by_side(
         if !is_compared || old.result.scenario.measure.is_virtual() {
             continue;
         }
-        if let Some(why) = why_not_judged(&old.result.scenario) {
+        let of_program = old.result.metric(THROUGH_PIPE).map(|_| NOT_KEPT);
+        if let Some(why) = of_program.or_else(|| why_not_judged(&old.result.scenario)) {
             judged.enter(RanRow {
                 name,
                 metrics: Vec::new(),
@@ -125,6 +127,10 @@ pub fn compare_side_by_side(
     }
     Ok(judged)
 }
+
+/// Both sides would run today's build of the program.
+const NOT_KEPT: &str =
+    "a replica program is not kept with its results; use `gate --base`, or compare two manifests";
 
 /// Why a comparison can give no verdict on a scenario's own numbers, with the remedy; none if it can. Virtual time is compared
 /// exactly. In real time both programs run again, in short blocks of a load on one cluster, and those show nothing else.

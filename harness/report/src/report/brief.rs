@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::{
-    CurvePoint, ExactCell, ExactResult, Metric, Number, Outcome, ScenarioResult, head_of,
+    CurvePoint, ExactCell, ExactResult, Metric, Number, OF_PROGRAMS, Outcome, ScenarioResult, THROUGH_PIPE,
+    head_of,
 };
 use consensus_bench_data::scenario::{Measure, PhaseKind};
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -356,6 +357,8 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     if rows.shown().any(|result| result.outcome == Outcome::Interrupted) {
         notes.push("† interrupted: the numbers cover what ran until then".into());
     }
+    let piped = rows.shown().filter(|result| result.metric(THROUGH_PIPE).is_some());
+    notes.extend(piped.map(|result| format!("{}: {OF_PROGRAMS}", result.protocol)));
     let left_out = rows.shown().filter_map(ScenarioResult::left_out_share).max_by(f64::total_cmp);
     if let Some(share) = left_out.filter(|_| shows_phases(rows)) {
         notes.push(format!(

@@ -3,8 +3,11 @@
 
 pub(crate) mod hosts;
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -13,6 +16,7 @@ use consensus_bench_data::plan::Where;
 use consensus_bench_data::scenario::DiskTrouble;
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
+use protocol_program::Program;
 use serde_json::json;
 
 pub use consensus_bench_data::child::PROGRAMS;
@@ -35,6 +39,8 @@ pub(crate) fn protocol_at(
     let (agent, hosts) = (asked(question), Arc::new(move || hosts::of(place, hosts.as_deref())));
     match Server::behind(&**protocol) {
         Some(server) => Arc::new(server.on_hosts(agent, hosts)),
+        // Its jobs are refused.
+        None if is_program(&**protocol) => protocol.clone(),
         None => Arc::new(Distributed::new(protocol.clone(), starting(name.into()), agent, hosts)),
     }
 }
@@ -45,6 +51,21 @@ pub fn typed_arguments() -> Vec<String> {
     before.unwrap_or_else(|| std::env::args_os().skip(1).map(|one| one.to_string_lossy().into()).collect())
 }
 
+/// Replaces this process, or returns why it could not.
+#[doc(hidden)]
+pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
+    let error = match std::env::current_exe() {
+        // Hints name the program as it was called.
+        Ok(itself) => Command::new(&itself)
+            .arg0(std::env::args_os().next().unwrap_or(itself.into()))
+            .args(arguments)
+            .envs(variables)
+            .exec(),
+        Err(error) => error,
+    };
+    format!("this program can't start itself again: {error}")
+}
+
 /// The same by what a protocol says of itself: only servers have a proxy.
 pub fn are_servers(descriptor: &Descriptor) -> bool {
     descriptor.tunables.iter().any(|tunable| tunable.name == PROXY.name)
@@ -53,6 +74,11 @@ pub fn are_servers(descriptor: &Descriptor) -> bool {
 /// Whether a protocol's nodes are servers that others wrote.
 pub fn is_server(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some()
+}
+
+/// Whether a protocol's replicas are another program, which this process drives through pipes.
+pub fn is_program(protocol: &dyn Protocol) -> bool {
+    Program::behind(protocol).is_some()
 }
 
 /// Whether others run the protocol's cluster.

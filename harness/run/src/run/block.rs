@@ -2,7 +2,7 @@
 //! sweeps, calibration, validation and profiles all measure with it, so they count the same work.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_data::results::{Safety, ScenarioResult};
@@ -72,7 +72,7 @@ pub struct MeasuredRound {
     pub commits: u64,
     /// Wall time.
     pub took: Duration,
-    /// CPU time of the replicas: of their processes if they have any, and otherwise of all threads but the waiting one.
+    /// CPU time of the replicas: of their replay or their processes if they have any, and otherwise of all threads but the waiting one.
     /// None where the system does not report it, or the replicas are out of sight.
     pub cpu_ns: Option<u64>,
 }
@@ -173,11 +173,16 @@ fn per_s(commits: u64, took: Duration) -> f64 {
 enum CpuReading {
     Threads(Option<CpuTimes>),
     Processes(Vec<ProcessUse>),
+    Replayed(u64),
 }
 
 impl CpuReading {
     fn of(closed: &ClosedStage) -> CpuReading {
-        let processes = closed.stage().cluster().processes();
+        let cluster = closed.stage().cluster();
+        if let Some(cpu_ns) = cluster.cpu_ns_by_replay(Instant::now()) {
+            return CpuReading::Replayed(cpu_ns);
+        }
+        let processes = cluster.processes();
         if processes.is_empty() {
             CpuReading::Threads(CpuTimes::now())
         } else {
@@ -191,6 +196,7 @@ impl CpuReading {
             (CpuReading::Threads(now), CpuReading::Threads(before)) => {
                 Some(((*now)? - (*before)?).others_ns())
             }
+            (CpuReading::Replayed(now), CpuReading::Replayed(before)) => now.checked_sub(*before),
             // A host that did not answer leaves its processes out, and process 0 is one that nobody can look at.
             (CpuReading::Processes(now), CpuReading::Processes(before))
                 if now.len() == before.len() && now.iter().all(|one| one.process != 0) =>

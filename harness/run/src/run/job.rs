@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
 use consensus_bench_data::plan::{Episode, Work};
-use consensus_bench_data::results::{ClusterQuorums, ExactResult, FaultResult, Outcome, ScenarioResult};
+use consensus_bench_data::results::{
+    ClusterQuorums, ExactResult, FaultResult, Metric, Outcome, ScenarioResult, THROUGH_PIPE,
+};
 use consensus_bench_data::scenario::{Measure, StorageConfig};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
@@ -18,7 +20,7 @@ use super::real_time::phases::{Phases, Waiting};
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
-use crate::place::{is_server, runs_already};
+use crate::place::{is_program, is_server, runs_already};
 
 impl Job {
     /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
@@ -69,6 +71,11 @@ impl Job {
 
     fn find_refusal(&self) -> Result<Option<String>, RunError> {
         let (pair, protocol) = (&self.pair, &*self.pair.protocol);
+        let is_placed = self.placement.place.is_some() || self.placement.generators.is_some();
+        if is_program(protocol) && (is_placed || matches!(self.work, Work::Groups { .. })) {
+            let why = "a replica program runs as one cluster in one child process, without a place, generators or groups";
+            return Ok(Some(why.into()));
+        }
         if pair.scenario.measure.is_virtual() {
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match protocol.simulate(&smallest) {
@@ -182,6 +189,8 @@ impl Job {
         result.disturbed.extend(self.free_flushes(folder));
         if result.outcome == Outcome::Completed && !self.pair.scenario.measure.is_virtual() {
             result.metrics.extend(self.pair.own_election_window());
+            let is_piped = is_program(&*self.pair.protocol);
+            result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }
         result
     }
@@ -207,6 +216,9 @@ fn withhold_all_but_faults(result: &mut ScenarioResult) {
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> String {
+    if let Some(error) = panic.downcast_ref::<LaunchError>() {
+        return error.to_string();
+    }
     let text = panic.downcast_ref::<&str>().map(ToString::to_string);
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
     format!("panicked: {}", text.unwrap_or_else(|| "its message is on standard error".into()))

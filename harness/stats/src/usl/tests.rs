@@ -192,6 +192,14 @@ fn is_sound(found: &UslFit) -> bool {
         && found.intervals.is_none_or(ends_are_sound)
 }
 
+#[test]
+fn an_interval_that_no_number_bounds_is_left_out() {
+    let rounds =
+        [(2.6e66, vec![4.3e134, 1.5e32]), (7.2e34, vec![2.2e-206, 2.8e142]), (1.0, vec![7.6e-309, 4.1e-26])];
+    let found = fit(&rounds, 2).unwrap();
+    assert!(is_sound(&found) && found.intervals.is_none(), "{found:?}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Once;
 
 use consensus_bench_run::run::Stopped;
+use protocol_core::LaunchError;
 
 thread_local! {
     /// Message of the latest panic, while this thread catches them.
@@ -14,8 +15,17 @@ thread_local! {
 
 static HOOK: Once = Once::new();
 
+/// Why work did not return.
+#[derive(Debug)]
+pub(super) enum Unwound {
+    /// Where the protocol panicked, and its message.
+    Panic(String),
+    /// A replica failed for a reason outside its protocol.
+    Error(LaunchError),
+}
+
 /// Runs `work`; where and with what it panicked, if it did. Other threads' panics are reported as usual.
-pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Unwound> {
     HOOK.call_once(|| {
         let before = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
@@ -36,7 +46,7 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     let message = CAUGHT.take().unwrap_or_default();
     outcome.map_err(|panic| match Stopped::of(&*panic) {
         Some(_) => resume_unwind(panic),
-        None => message,
+        None => panic.downcast().map_or(Unwound::Panic(message), |error| Unwound::Error(*error)),
     })
 }
 
@@ -46,8 +56,10 @@ mod tests {
 
     #[test]
     fn a_panic_is_caught_with_its_place_and_its_message() {
-        let message = catch(|| -> u32 { panic!("no such {}", "entry") }).unwrap_err();
+        let Err(Unwound::Panic(message)) = catch(|| -> u32 { panic!("no such {}", "entry") }) else {
+            panic!()
+        };
         assert!(message.contains("panics.rs") && message.ends_with("no such entry"), "{message}");
-        assert_eq!(catch(|| 7), Ok(7));
+        assert_eq!(catch(|| 7).unwrap(), 7);
     }
 }

@@ -7,14 +7,14 @@ use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, AppliedLog, Command, CommandId, DiskFault, Fault, FaultError, IdSet, Observation, Operation,
-    Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, AppliedLog, Command, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Observation,
+    Operation, Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
-use super::panics;
+use super::panics::{self, Unwound};
 use super::strike::Striker;
 use super::timeline::Timeline;
 
@@ -81,10 +81,19 @@ pub(super) fn run_timeline(
         run.judge(is_cut_off);
         Ok(Ran { outcome: run.outcome, is_cut_off })
     });
-    ran.unwrap_or_else(|what| {
-        let violations = vec![Violation { promise: Promise::Health, what }];
-        Ok(Ran { outcome: Outcome { violations, ..Outcome::default() }, is_cut_off: false })
+    ran.unwrap_or_else(|unwound| match unwound {
+        Unwound::Panic(what) => {
+            let violations = vec![Violation { promise: Promise::Health, what }];
+            Ok(Ran { outcome: Outcome { violations, ..Outcome::default() }, is_cut_off: false })
+        }
+        Unwound::Error(error) => Err(failed_in(schedule, error)),
     })
+}
+
+/// An error of a replica program, with the seed that repeats it.
+pub(super) fn failed_in(schedule: &Timeline, error: impl std::fmt::Display) -> ExploreError {
+    let kind = if schedule.variation.is_some() { "varied seed" } else { "seed" };
+    LaunchError::Library(format!("{kind} {}: {error}", schedule.seed)).into()
 }
 
 /// The settings with registers that are read, wherever a protocol has any.

@@ -7,6 +7,7 @@ use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
+use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::{stoppable, time_limit};
 use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::legacy::Schedule;
 use super::outcome::{ExploreError, Promise, Violation};
 use super::repeat::{VARIES, first_difference};
-use super::run::{MOST_EVENTS, Ran, no_end, run_timeline};
+use super::run::{MOST_EVENTS, Ran, failed_in, no_end, run_timeline};
 use super::shrink::smallest;
 use super::timeline::{Plan, Timeline};
 
@@ -236,6 +237,10 @@ fn shrink_first_of_each(
         let schedule = draw(finding.seed);
         // What goes differently each time can't be made smaller: each attempt would fail or pass by chance.
         if let Some(what) = first_difference(protocol, settings, &schedule)? {
+            // Such a program may read state that an earlier schedule left in its process.
+            if is_program(protocol) {
+                return Err(failed_in(&schedule, what));
+            }
             finding.violations.push(Violation { promise: Promise::Health, what });
             continue;
         }

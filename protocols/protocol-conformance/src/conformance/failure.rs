@@ -4,7 +4,7 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::fmt::Write;
-use std::panic::{PanicHookInfo, set_hook, take_hook};
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, set_hook, take_hook};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ struct Running {
     protocol: &'static str,
     check: String,
     cluster: String,
+    /// Holds the latest panic where the caller reports it; none where it is printed.
+    caught: Option<String>,
 }
 
 /// Runs a check, which is given the protocol and may panic.
@@ -34,11 +36,33 @@ pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)
     run(&Noted(protocol));
 }
 
+/// The same, but a failure is returned instead of printed.
+pub(super) fn caught(
+    protocol: &dyn Protocol,
+    check: &str,
+    run: impl FnOnce(&dyn Protocol),
+) -> Result<(), String> {
+    let _over = begin(protocol, check);
+    RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
+    catch_unwind(AssertUnwindSafe(|| run(&Noted(protocol)))).map_err(|panic| {
+        let (cause, cluster) =
+            RUNNING.take().map(|one| (one.caught.unwrap_or_default(), one.cluster)).unwrap_or_default();
+        let cause = panic.downcast_ref::<LaunchError>().map_or(cause, ToString::to_string);
+        format!("{cause} ({})", cluster.trim_start_matches(", "))
+    })
+}
+
 fn begin(protocol: &dyn Protocol, check: &str) -> Over {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = take_hook();
         set_hook(Box::new(move |panic| {
+            let keep = |running: &mut Option<Running>| {
+                running.as_mut()?.caught.as_mut().map(|caught| *caught = cause_of(panic))
+            };
+            if RUNNING.with_borrow_mut(keep).is_some() {
+                return;
+            }
             let told = RUNNING.with_borrow(|running| running.as_ref().map(|running| tell(running, panic)));
             if told.is_none() || std::env::var("RUST_BACKTRACE").is_ok_and(|wanted| wanted == "full") {
                 usual(panic);
@@ -46,8 +70,12 @@ fn begin(protocol: &dyn Protocol, check: &str) -> Over {
             told.iter().for_each(|told| eprintln!("{told}"));
         }));
     });
-    let running =
-        Running { protocol: protocol.descriptor().name, check: check.into(), cluster: String::new() };
+    let running = Running {
+        protocol: protocol.descriptor().name,
+        check: check.into(),
+        cluster: String::new(),
+        caught: None,
+    };
     RUNNING.set(Some(running));
     Over
 }
@@ -61,15 +89,20 @@ impl Drop for Over {
     }
 }
 
-fn tell(running: &Running, panic: &PanicHookInfo) -> String {
+fn cause_of(panic: &PanicHookInfo) -> String {
     let cause = panic.payload_as_str().unwrap_or("a panic without a message");
     let shown = cause.char_indices().nth(LONGEST_CAUSE).map_or(cause, |(end, _)| &cause[..end]);
     let cut = if shown.len() < cause.len() { " …" } else { "" };
+    format!("{shown}{cut}")
+}
+
+fn tell(running: &Running, panic: &PanicHookInfo) -> String {
+    let cause = cause_of(panic);
     let place =
         panic.location().map(|place| format!(", {}:{}", place.file(), place.line())).unwrap_or_default();
-    let Running { protocol, check, cluster } = running;
+    let Running { protocol, check, cluster, .. } = running;
     let flag = if cfg!(debug_assertions) { "" } else { "--release " };
-    format!("\n{protocol}: {shown}{cut}\n({check}{cluster}{place})\nTo repeat it: cargo test {flag}{check}\n")
+    format!("\n{protocol}: {cause}\n({check}{cluster}{place})\nTo repeat it: cargo test {flag}{check}\n")
 }
 
 /// A protocol whose launches are noted. Every method of [`Protocol`] that others call is passed on.

@@ -32,6 +32,7 @@ pub mod exactly_once;
 pub mod failure;
 pub mod faults;
 pub mod flushes;
+pub mod listed;
 pub mod partitions;
 pub mod phases;
 pub mod power;
@@ -111,10 +112,14 @@ const MORE_WITH_FAULTS: [&str; 3] = [
     "replicas_agree_after_a_crash_a_pause_and_a_cut",
 ];
 
+fn applies(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
+    let injects_faults = WITH_FAULTS.contains(&file) || MORE_WITH_FAULTS.contains(&check);
+    !injects_faults || bears_faults(protocol)
+}
+
 /// Whether a check is for this protocol; says so where it is not.
 pub fn is_tried(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
-    let gives_faults = WITH_FAULTS.contains(&file) || MORE_WITH_FAULTS.contains(&check);
-    let tried = !gives_faults || bears_faults(protocol);
+    let tried = applies(protocol, file, check);
     if !tried {
         not_tried(protocol, check, "it tolerates no fault in a cluster of any size");
     }
@@ -199,33 +204,12 @@ macro_rules! tests {
 }
 pub use tests;
 
-/// What a log in one order has to survive, whatever its replicas may do wrong.
+/// Passes a group of checks to the macro `$each`, which makes tests or a list of them.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! log {
-    (
-        $protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr,
-        busy_leader_gives_way: $gives_way:expr
-    ) => {
-        $crate::conformance::log!($protocol, quiet_settings: $quiet, values_tried: $tried);
-        $crate::conformance::tests! {
-            $protocol;
-            real { partitions::{a_leader_that_is_cut_off_gives_commands_back} }
-            virtually {}
-        }
-
-        #[test]
-        fn a_busy_leader_that_hears_no_one() {
-            let check = "a_busy_leader_that_hears_no_one";
-            if $crate::conformance::is_tried(&$protocol, "partitions", check) {
-                $crate::conformance::failure::run(&$protocol, check, |protocol| {
-                    $crate::conformance::blocking::a_busy_leader_that_hears_no_one(protocol, $gives_way);
-                });
-            }
-        }
-    };
-    ($protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr) => {
-        $crate::conformance::tests! {
+macro_rules! checks {
+    (log, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
             $protocol;
             real {
                 commits::{
@@ -273,6 +257,76 @@ macro_rules! log {
                 tolerance::{the_tolerated_crashes_stop_no_one, one_crash_more_stops_everyone_and_no_one_lies}
             }
         }
+    };
+    (crashes, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
+            $protocol;
+            real {}
+            virtually { disks::{what_was_acknowledged_outlasts_a_failed_flush} }
+        }
+    };
+    (leader_stays, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
+            $protocol;
+            real { partitions::{a_leader_that_hears_no_one_loses_nothing} }
+            virtually {}
+        }
+    };
+    (leader_steps_down, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
+            $protocol;
+            real { partitions::{an_idle_leader_that_hears_no_one_gives_way, only_the_hub_can_lead} }
+            virtually {}
+        }
+    };
+    (cut_off_leader, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
+            $protocol;
+            real { partitions::{a_leader_that_is_cut_off_gives_commands_back} }
+            virtually {}
+        }
+    };
+}
+pub use checks;
+
+/// Makes a [`Check`](listed::Check) of each check, for a caller that is no test.
+macro_rules! list {
+    (
+        $unused:expr;
+        real { $($file:ident::{$($check:ident),+ $(,)?})* }
+        virtually { $($virtual_file:ident::{$($virtual_check:ident),+ $(,)?})* }
+    ) => {
+        vec![
+            $($(Check::new(stringify!($file), stringify!($check), $crate::conformance::blocking::$file::$check),)+)*
+            $($(Check::new(stringify!($virtual_file), stringify!($virtual_check), $crate::conformance::$virtual_file::$virtual_check),)+)*
+        ]
+    };
+}
+use list;
+
+/// What a log in one order has to survive, whatever its replicas may do wrong.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! log {
+    (
+        $protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr,
+        busy_leader_gives_way: $gives_way:expr
+    ) => {
+        $crate::conformance::log!($protocol, quiet_settings: $quiet, values_tried: $tried);
+        $crate::conformance::checks!(cut_off_leader, tests, $protocol);
+
+        #[test]
+        fn a_busy_leader_that_hears_no_one() {
+            let check = "a_busy_leader_that_hears_no_one";
+            if $crate::conformance::is_tried(&$protocol, "partitions", check) {
+                $crate::conformance::failure::run(&$protocol, check, |protocol| {
+                    $crate::conformance::blocking::a_busy_leader_that_hears_no_one(protocol, $gives_way);
+                });
+            }
+        }
+    };
+    ($protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr) => {
+        $crate::conformance::checks!(log, tests, $protocol);
 
         #[test]
         fn every_setting_takes_effect() {
@@ -310,15 +364,8 @@ macro_rules! crash_tolerant_log {
     };
     ($protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr) => {
         $crate::conformance::log!($protocol, quiet_settings: $quiet, values_tried: $tried);
-        $crate::conformance::tests! {
-            $protocol;
-            real {
-                partitions::{a_leader_that_hears_no_one_loses_nothing}
-            }
-            virtually {
-                disks::{what_was_acknowledged_outlasts_a_failed_flush}
-            }
-        }
+        $crate::conformance::checks!(crashes, tests, $protocol);
+        $crate::conformance::checks!(leader_stays, tests, $protocol);
     };
     (
         $protocol:expr, quiet_settings: $quiet:expr, values_tried: $tried:expr,
@@ -327,15 +374,8 @@ macro_rules! crash_tolerant_log {
         $crate::conformance::log!(
             $protocol, quiet_settings: $quiet, values_tried: $tried, busy_leader_gives_way: $gives_way
         );
-        $crate::conformance::tests! {
-            $protocol;
-            real {
-                partitions::{an_idle_leader_that_hears_no_one_gives_way, only_the_hub_can_lead}
-            }
-            virtually {
-                disks::{what_was_acknowledged_outlasts_a_failed_flush}
-            }
-        }
+        $crate::conformance::checks!(crashes, tests, $protocol);
+        $crate::conformance::checks!(leader_steps_down, tests, $protocol);
     };
 }
 pub use crash_tolerant_log;

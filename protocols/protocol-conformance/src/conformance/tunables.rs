@@ -39,6 +39,18 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
     assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that have no effect");
 }
 
+/// The same for the tunables that `is_checked` selects. Nothing is expected of the others.
+pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
+    let (descriptor, replicas) = (protocol.descriptor(), size(protocol) as f64);
+    let shows = |tunable: &Tunable| {
+        backgrounds(&descriptor, tunable, replicas)
+            .any(|background| differs(protocol, tunable, &TRIED, &background))
+    };
+    let hidden = descriptor.tunables.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
+    let hidden = Vec::from_iter(hidden.map(|tunable| tunable.name));
+    assert!(hidden.is_empty(), "these settings change nothing: {}", hidden.join(", "));
+}
+
 /// The times of failure detection are compared with each other and against links, so they stay near those
 /// that the links ask for, in every background.
 fn is_time(tunable: &Tunable) -> bool {

@@ -163,7 +163,7 @@ fn a_ramp_that_ends_before_the_cluster_does_gives_bounds() {
             succeeded,
             duration_s: 1.0,
             reached: 1.0,
-            ..usual.intervals[0].clone()
+            ..usual.intervals[0]
         };
         PhaseResult {
             phase,

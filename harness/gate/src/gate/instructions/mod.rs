@@ -18,6 +18,7 @@ use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::results::Better;
+use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 
 use self::program::{Asked, USUAL_TIME};
@@ -44,6 +45,10 @@ const GUNGRAUN_VARIABLES: [&str; 2] = ["GUNGRAUN_", "IAI_CALLGRIND_"];
 impl Gate<'_> {
     pub(super) fn instructions(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
+        if names_of(self.suite).is_empty() {
+            let reason = "callgrind counts only this process, and these protocols run in others";
+            return Ok(tier_not_run(Tier::Instructions, reason.into(), false));
+        }
         if !has_valgrind() {
             return Ok(TierReport { status: not_run(policy), ..ran(Tier::Instructions) });
         }
@@ -165,8 +170,9 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
         .count(&own, progress)
 }
 
+/// The protocols whose instructions can be counted.
 fn names_of(suite: &Suite) -> Vec<String> {
-    suite.all().iter().map(|one| one.name.clone()).collect()
+    suite.all().iter().filter(|one| !is_program(&*one.protocol)).map(|one| one.name.clone()).collect()
 }
 
 /// Judges counts against others; how many were, and what is worth telling.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consensus_bench_data::advice::bottlenecks;
 use consensus_bench_data::files::file_name;
@@ -33,10 +33,11 @@ use crate::measure::{
     latency_metrics, metrics_outside_stalls, phase_metrics, reads_apart, without_floors,
 };
 use crate::pair::Job;
-use crate::place::{is_server, most_per_s};
+use crate::place::{is_program, is_server, most_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
 use crate::safety::{Claims, Registers};
+use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
 /// How often what the run takes is sampled.
@@ -101,7 +102,10 @@ impl Phases<'_> {
         let is_here =
             !is_server(&*pair.protocol) && placement.place.is_none() && placement.generators.is_none();
         // Samples of the cores that a run takes would include the spinning.
-        let spins = self.waiting == Waiting::Spins && is_here && !is_sampled(scenario);
+        let spins = self.waiting == Waiting::Spins
+            && is_here
+            && !is_program(&*pair.protocol)
+            && !is_sampled(scenario);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let driver = Driver {
             scenario: scenario.clone(),
@@ -130,6 +134,9 @@ impl Phases<'_> {
             Some(_) => result.safety.include(safety),
             None => result.safety = safety,
         }
+        if is_program(&*pair.protocol) {
+            load.take_cpu_from_replay(&**stage.cluster());
+        }
         load.hosts = hosts;
         stage.replica_stopped().filter(|_| result.safety.violations.is_empty()).map_or(Ok(load), Err)
     }
@@ -153,6 +160,8 @@ pub(crate) fn limit(pair: &Pair) -> Duration {
 }
 
 struct LoadRecord {
+    /// The moment from which the times of intervals count.
+    epoch: Instant,
     book: Arc<Book>,
     claims: Claims,
     /// Commands that other generators sent again.
@@ -165,6 +174,25 @@ struct LoadRecord {
     hosts: Vec<Metric>,
     /// What the run took from the machine; empty when it was not sampled.
     samples: Vec<ResourceSample>,
+}
+
+impl LoadRecord {
+    /// Replaces what this process used in each interval by the CPU time of a replica program.
+    fn take_cpu_from_replay(&mut self, cluster: &dyn Cluster) {
+        for interval in self.phases.iter_mut().flat_map(|phase| &mut phase.record.intervals) {
+            let [before, after] =
+                [interval.start_ns, interval.start_ns + interval.duration_ns].map(|at_ns| {
+                    let until = self.epoch + Duration::from_nanos(at_ns);
+                    (!interrupt::requested()).then(|| cluster.cpu_ns_by_replay(until)).flatten()
+                });
+            let replayed = after.zip(before).map(|(after, before)| after - before);
+            interval.cpu = interval
+                .cpu
+                .zip(replayed)
+                .map(|(cpu, ns)| CpuTimes { process_ns: cpu.thread_ns + ns, ..cpu });
+            interval.heap = None;
+        }
+    }
 }
 
 struct DrivenPhase {
@@ -267,6 +295,7 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
     let (claims, sent_again) = generators.claims(own)?;
     let samples = sampler.map(Sampler::stop).unwrap_or_default();
     Ok(LoadRecord {
+        epoch: pacer.epoch(),
         book,
         claims,
         sent_again,

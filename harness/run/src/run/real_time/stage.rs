@@ -122,6 +122,10 @@ impl Stage {
         let limit = self.limits.settle + self.limits.grace;
         let mut deliveries = 0;
         loop {
+            // The logs of a replica program that has failed say nothing about its protocol.
+            if let Some(why) = self.cluster().refuses().filter(|_| !self.is_server) {
+                return Err(RunError::Failed(why));
+            }
             let settling = settle(self.cluster().clone(), claims.clone(), deliveries, self.limits.settle);
             let may_go_on = match self.call("safety check", limit, settling)? {
                 Settling::Progresses => continue,

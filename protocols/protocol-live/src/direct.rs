@@ -1,20 +1,22 @@
-//! Clusters without the harness: what the targets have in common that look at single commands.
+//! Clusters without the harness: for measurements that look at single commands.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use protocol_core::{Cluster, LaunchError, LaunchSpec, NetworkSpec, Protocol, StorageSpec, Tunable};
 
-pub(crate) const NODES: usize = 3;
+/// The size of the cluster.
+pub const NODES: usize = 3;
 /// One at a time.
-pub(crate) const COMMANDS: u64 = 200;
+pub const COMMANDS: u64 = 200;
 /// Of a bench target that is only to be tried.
-pub(crate) const COMMANDS_OF_TRIAL: u64 = 20;
-pub(crate) const PAYLOAD: [u8; 64] = [7; 64];
+pub const COMMANDS_OF_TRIAL: u64 = 20;
+/// The payload of every command.
+pub const PAYLOAD: [u8; 64] = [7; 64];
 
 /// A cluster with its data in this folder, and with this tunable if it has it: libraries count their flushes anyway, and
 /// have no proxy.
-pub(crate) async fn launch(
+pub async fn launch(
     protocol: &dyn Protocol,
     folder: &Path,
     (tunable, value): (&Tunable, f64),
@@ -28,6 +30,7 @@ pub(crate) async fn launch(
     protocol.launch(spec).await
 }
 
-pub(crate) fn has(protocol: &dyn Protocol, tunable: &Tunable) -> bool {
+/// Whether a protocol has a tunable.
+pub fn has(protocol: &dyn Protocol, tunable: &Tunable) -> bool {
     protocol.descriptor().tunables.iter().any(|one| one.name == tunable.name)
 }

@@ -1,0 +1,1 @@
+../../../protocols/protocol-program/libraries/replica.h

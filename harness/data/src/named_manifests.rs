@@ -1,0 +1,85 @@
+//! The manifests that the user named on the command line. Every process of a run has to know them, so they are in the
+//! environment. The gate's copies of this program have them in a file beside the copy instead.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+/// Holds the list as JSON. Child processes and other hosts inherit variables that begin with `CONSENSUS_BENCH_PROGRAM_`.
+pub const VARIABLE: &str = "CONSENSUS_BENCH_PROGRAM_MANIFESTS";
+
+/// Commands that need a manifest, although their hints name no protocol.
+const OF_ALL_PROTOCOLS: [&str; 2] = ["baseline exact", "recommend"];
+
+/// A manifest whose program is built.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedManifest {
+    /// The name of its protocol.
+    pub name: String,
+    /// Its path as the user would type it again.
+    pub typed: String,
+    /// Its absolute path.
+    pub path: PathBuf,
+}
+
+/// The manifests of this process.
+pub fn all() -> Vec<NamedManifest> {
+    let beside = std::env::current_exe().and_then(|program| std::fs::read_to_string(file_beside(&program)));
+    let text = beside.ok().or_else(|| std::env::var(VARIABLE).ok());
+    text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+}
+
+/// The file that replaces [`VARIABLE`] for one copy of this program.
+pub fn file_beside(program: &Path) -> PathBuf {
+    program.with_extension("manifests")
+}
+
+/// Names manifests by their paths in the commands of a hint, so that the commands work as printed.
+pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]) -> String {
+    let typed = |word: &str| {
+        let (name, rest) = word.split_at(word.find([' ', ',', ':', '+']).unwrap_or(word.len()));
+        manifests
+            .iter()
+            .find(|one| one.name == name)
+            .map_or(word.into(), |one| format!("{}{rest}", one.typed))
+    };
+    let rewritten = |text: &str| {
+        let (command, after) = text.split_at(text.find(['`', '\n']).unwrap_or(text.len()));
+        let lacks_them = !manifests.is_empty() && !command.contains("--protocol");
+        match OF_ALL_PROTOCOLS.iter().find(|start| lacks_them && command.starts_with(**start)) {
+            Some(start) => {
+                let paths = Vec::from_iter(manifests.iter().map(|one| one.typed.as_str())).join(",");
+                format!("{start} --protocol {paths}{}", &text[start.len()..])
+            }
+            // The history knows protocols only by name.
+            None if command.starts_with("history") => text.into(),
+            None => String::from_iter(command.split_inclusive([' ', ',']).map(typed)) + after,
+        }
+    };
+    let mut parts = hint.split(program);
+    Vec::from_iter(parts.next().map(String::from).into_iter().chain(parts.map(rewritten))).join(program)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_of_hints_name_the_manifest_and_other_text_stays() {
+        let named = [NamedManifest { name: "my".into(), typed: "./my.toml".into(), path: "/my.toml".into() }];
+        for (hint, expected) in [
+            (
+                "my fails: `cb explore --protocol my --seeds 1` my",
+                "my fails: `cb explore --protocol ./my.toml --seeds 1` my",
+            ),
+            ("cb run --protocol my:index,mys,my\nmy", "cb run --protocol ./my.toml:index,mys,./my.toml\nmy"),
+            ("`cb baseline exact` writes them", "`cb baseline exact --protocol ./my.toml` writes them"),
+            ("cb history list --protocol my", "cb history list --protocol my"),
+        ] {
+            assert_eq!(in_commands(hint, "cb ", &named), expected);
+            assert_eq!(in_commands(expected, "cb ", &named), expected);
+            assert_eq!(in_commands(hint, "cb ", &[]), hint);
+        }
+        assert!(VARIABLE.starts_with(crate::child::PROGRAMS));
+    }
+}

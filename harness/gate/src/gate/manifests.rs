@@ -1,0 +1,51 @@
+//! The sides of a change to a protocol that a manifest describes. Each side is a copy of this program, with the manifests
+//! of its commit.
+
+use std::path::Path;
+
+use consensus_bench_data::named_manifests::{self, NamedManifest};
+use consensus_bench_run::manifests::read;
+
+use super::source::{Repository, SourceError};
+
+/// Whether only manifests are judged, so that cargo has nothing to build.
+pub(super) fn are_all(protocols: &[String]) -> bool {
+    let named = named_manifests::all();
+    let is_named =
+        |name: &String| named.iter().any(|one| name.split([':', '+', '@']).next() == Some(&one.name));
+    !protocols.is_empty() && protocols.iter().all(is_named)
+}
+
+/// Builds the named manifests in the checkout of a commit at `top`. A manifest that the commit lacks is left out.
+pub(super) fn build(
+    repository: &Repository,
+    top: &Path,
+    side: &str,
+) -> Result<Vec<NamedManifest>, SourceError> {
+    let mut built = Vec::new();
+    for named in named_manifests::all() {
+        let failed =
+            |why: String| SourceError::Build { name: side.into(), output: format!("{}: {why}", named.typed) };
+        let place = repository.place_of(&named.path);
+        if place.as_os_str().is_empty() {
+            return Err(failed(
+                "it is outside this repository; run the gate in the repository of the manifest".into(),
+            ));
+        }
+        let path = std::path::absolute(top.join(place)).map_err(|error| failed(error.to_string()))?;
+        if path.exists() {
+            read(&path).and_then(|located| located.build()).map_err(failed)?;
+            built.push(NamedManifest { path, ..named });
+        }
+    }
+    Ok(built)
+}
+
+/// Makes a copy of this program use these manifests instead of the named ones.
+pub(super) fn put_beside(program: &Path, manifests: &[NamedManifest]) -> Result<(), SourceError> {
+    let path = named_manifests::file_beside(program);
+    let written = serde_json::to_vec(manifests)
+        .map_err(std::io::Error::other)
+        .and_then(|text| std::fs::write(&path, text));
+    written.map_err(|source| SourceError::Io { path, source })
+}

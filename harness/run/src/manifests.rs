@@ -1,0 +1,41 @@
+//! Adds the protocols of manifests to a suite.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use consensus_bench_data::named_manifests::NamedManifest;
+use consensus_bench_data::text;
+pub use protocol_manifest::Located;
+use protocol_manifest::Manifest;
+
+use crate::suite::Suite;
+
+const LARGEST_FILE_BYTES: u64 = 1 << 20;
+
+/// Reads and checks a manifest, and runs nothing. An error is one line without the file's name.
+pub fn read(path: &Path) -> Result<Located, String> {
+    let file = path.metadata().map_err(|error| error.to_string())?;
+    if !file.is_file() || file.len() > LARGEST_FILE_BYTES {
+        return Err("a manifest must be a file of at most 1 MiB".into());
+    }
+    let manifest: Manifest = text::parse(&text::read(path).map_err(|error| error.to_string())?)?;
+    manifest.check()?;
+    let path = std::path::absolute(path).map_err(|error| error.to_string())?;
+    Ok(Located { manifest, folder: path.parent().unwrap_or(&path).into() })
+}
+
+/// The suite together with these manifests, whose programs are built already.
+pub fn added_to(suite: &Suite, manifests: &[NamedManifest]) -> Result<Suite, String> {
+    let mut suite = suite.clone();
+    for NamedManifest { name, typed, path } in manifests {
+        let failed = |why: String| format!("{typed}: {why}");
+        if suite.get(name).is_ok() {
+            return Err(failed(format!(
+                "another protocol is called `{name}`: change `name` in the manifest"
+            )));
+        }
+        let protocol = read(path).and_then(|located| located.protocol(&suite.clients)).map_err(failed)?;
+        suite.register(name, protocol, BTreeMap::new()).map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(suite)
+}

@@ -1,0 +1,103 @@
+//! `consensus-bench conformance`: the checks of a protocol that has a manifest instead of Rust tests.
+
+use std::sync::Mutex;
+
+use clap::Args;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::named_manifests::{self, NamedManifest};
+use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_run::manifests::read;
+use consensus_bench_run::suite::Suite;
+use protocol_conformance::conformance::listed::of_crash_tolerant_log;
+use protocol_core::{Protocol, locked};
+use protocol_live::acknowledgement::observe;
+use protocol_live::direct::COMMANDS;
+use protocol_program::Program;
+
+use super::failure::Failure;
+
+/// Most checks wait for their clusters, so more of them run at once than there are cores.
+const AT_ONCE: usize = 4;
+
+#[derive(Args)]
+pub(super) struct Conformance {
+    /// The path of the manifest
+    pub(super) manifest: String,
+    /// Runs only the checks whose names contain this text
+    #[arg(long, value_name = "TEXT")]
+    check: Option<String>,
+}
+
+impl Conformance {
+    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let Some(named) = named_manifests::all().into_iter().find(|one| one.name == self.manifest) else {
+            return Err(Failure::usage(format!(
+                "`{}` is not the path of a manifest; Rust adapters run these checks with `cargo test`",
+                self.manifest
+            )));
+        };
+        let protocol = &*suite.get(&named.name)?.protocol;
+        match (Program::behind(protocol), &self.check) {
+            (Some(program), _) => self.check_program(program, &named),
+            (None, None) => check_server(protocol),
+            (None, Some(_)) => Err(Failure::usage("a server has only one check: leave out `--check`")),
+        }
+    }
+
+    fn check_program(&self, program: &Program, named: &NamedManifest) -> Result<u8, Failure> {
+        let located = read(&named.path).map_err(Failure::usage)?;
+        let quiet = located.manifest.quiet_tunables();
+        let mut checks = of_crash_tolerant_log(program.description().abilities.leader_steps_down, &quiet);
+        checks.retain(|check| self.check.as_ref().is_none_or(|text| check.name.contains(text)));
+        let (checks, skipped): (Vec<_>, Vec<_>) = checks.iter().partition(|check| check.applies_to(program));
+        if checks.is_empty() {
+            return Err(Failure::usage("`--check` selects no check that applies; without it all are listed"));
+        }
+        let (left, failed) = (Mutex::new(checks.iter()), Mutex::new(Vec::new()));
+        let next = || locked(&left).next().filter(|_| program.failure().is_none());
+        let work = || {
+            while let Some(check) = next() {
+                match check.run(program) {
+                    Ok(()) => say!("ok      {}", check.name),
+                    Err(_) if program.failure().is_some() => locked(&failed).push(check.name),
+                    Err(why) => {
+                        say!("FAILED  {}: {}", check.name, printable(&why.replace('\n', " ")));
+                        locked(&failed).push(check.name);
+                    }
+                }
+            }
+        };
+        std::thread::scope(|scope| (0..AT_ONCE).for_each(|_| drop(scope.spawn(work))));
+        let failed = locked(&failed);
+        if let Some(failure) = program.failure() {
+            let check = failed.last().map(|check| format!("{check}: ")).unwrap_or_default();
+            return Err(Failure::tool(format!("{check}{failure}")));
+        }
+        say!("{}: {} of {} checks passed", named.name, checks.len() - failed.len(), checks.len());
+        if !skipped.is_empty() {
+            say!("{} checks with faults were skipped, because the protocol tolerates none", skipped.len());
+        }
+        let Some(first) = failed.first() else { return Ok(EXIT_OK) };
+        let again = format!("cargo consensus-bench conformance {} --check {first}", named.typed);
+        say!("To repeat one: {}", with_own_command(again));
+        Ok(EXIT_REGRESSION)
+    }
+}
+
+/// Measures where a command is when the server acknowledges it, and compares that with the manifest.
+fn check_server(server: &dyn Protocol) -> Result<u8, Failure> {
+    let descriptor = server.descriptor();
+    let seen = observe(server, COMMANDS).map_err(Failure::tool)?;
+    let flushes = Vec::from_iter(seen.flushes.iter().map(|flushes| format!("{flushes:.2}")));
+    say!("{}, {COMMANDS} commands, one at a time", descriptor.implementation);
+    say!("fsyncs per command on each node: {}", flushes.join(", "));
+    say!("with all other nodes paused, the leader {}", if seen.alone { "acknowledges" } else { "waits" });
+    say!("an acknowledged command is {}", seen.worth.name());
+    if seen.worth.promise().unwrap_or(descriptor.promise()) == server.promise() {
+        return Ok(EXIT_OK);
+    }
+    say!(
+        "FAILED: `acknowledged` in the manifest states something else, and decides with which servers it is ranked"
+    );
+    Ok(EXIT_REGRESSION)
+}

@@ -1,0 +1,79 @@
+//! Protocols that the command line names by the path of a manifest, as in `--protocol ./my-raft.toml`.
+//!
+//! A manifest is built and tried once. Then this program starts itself again with the manifest in its environment, where
+//! every process of the run finds it. Only the command line can add a manifest; results and receipts hold just its name.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use consensus_bench_data::named_manifests::{self, NamedManifest};
+use consensus_bench_gate::gate::as_typed;
+use consensus_bench_run::manifests::{self, read};
+use consensus_bench_run::suite::Suite;
+use protocol_program::Program;
+
+use super::failure::Failure;
+use super::step_line;
+use crate::place::start_again;
+
+const EXTENSION: &str = ".toml";
+
+/// Replaces each path of a manifest by the name of its protocol. It does not return if a manifest is new to this process.
+pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
+    let mut named = named_manifests::all();
+    let known = named.len();
+    for protocol in protocols {
+        let Some((typed, variant)) = split(protocol) else { continue };
+        let path = std::path::absolute(typed).map_err(|error| Failure::usage(format!("{typed}: {error}")))?;
+        match named.iter().find(|one| one.path == path) {
+            Some(one) => *protocol = format!("{}{variant}", one.name),
+            None => named.push(NamedManifest { name: prepare(typed)?, typed: as_typed(typed), path }),
+        }
+    }
+    if named.len() == known {
+        return Ok(());
+    }
+    let variable = (named_manifests::VARIABLE.into(), serde_json::to_string(&named)?.into());
+    Err(Failure::tool(start_again(std::env::args_os().skip(1).collect(), BTreeMap::from([variable]))))
+}
+
+/// The suite with the manifests of this process.
+pub(super) fn added_to(suite: &Suite) -> Result<Suite, Failure> {
+    manifests::added_to(suite, &named_manifests::all()).map_err(Failure::usage)
+}
+
+/// The path of a manifest, and what follows it, such as a read mode.
+fn split(protocol: &str) -> Option<(&str, &str)> {
+    let (path, variant) = protocol.split_at(protocol.rfind(EXTENSION)? + EXTENSION.len());
+    (variant.is_empty() || variant.starts_with([':', '+', '@'])).then_some((path, variant))
+}
+
+/// Builds a manifest's program, tries it if it is a replica, and returns the name of its protocol.
+fn prepare(typed: &str) -> Result<String, Failure> {
+    let located = read(Path::new(typed)).map_err(|why| Failure::usage(format!("{typed}: {why}")))?;
+    let (name, line) = (located.manifest.name.clone(), step_line());
+    line.set_message(format!("building {name}"));
+    let built = located.build();
+    line.finish_and_clear();
+    let failed = |why: String| Failure::tool(format!("{typed}: {why}"));
+    built.map_err(failed)?;
+    // A manifest that gives no protocol is reported when the suite is known.
+    if let Ok(protocol) = located.protocol(&[])
+        && let Some(program) = Program::behind(&*protocol)
+    {
+        program.try_out().map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_is_told_from_a_name_and_from_its_variant() {
+        assert_eq!(split("a+b/x.toml"), Some(("a+b/x.toml", "")));
+        assert_eq!(split("./x.toml+fast:index"), Some(("./x.toml", "+fast:index")));
+        assert_eq!([split("raft-rs"), split("x.tomly")], [None, None]);
+    }
+}

@@ -1,0 +1,75 @@
+//! `new --language`: a replica program with its manifest, and workflows that need no Rust code of the user.
+
+use std::path::{Path, PathBuf};
+
+use clap::ValueEnum;
+use consensus_bench_data::output::say;
+use protocol_program::templates::{C, GO, MANIFEST, PYTHON};
+
+use super::source::Source;
+use super::{Failure, README, WORKFLOWS, check, placed, repository_of, settled, shown, write_files};
+
+const WORKFLOW: &str = include_str!("../../../new/program.yml");
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(super) enum Language {
+    Go,
+    C,
+    Python,
+}
+
+pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str>) -> Result<(), Failure> {
+    let folder = settled(asked);
+    let name = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    check("package", &name)?;
+    let repository = repository_of(&folder);
+    let top = repository.as_deref().unwrap_or(&folder);
+    let source = Source::find(source)?.seen_from(top, repository.as_deref());
+    let example = match language {
+        Language::Go => GO,
+        Language::C => C,
+        Language::Python => PYTHON,
+    };
+    let named = |(file, text): (&str, &str)| {
+        (
+            folder.join(file),
+            if [MANIFEST, README].contains(&file) { text.replace("NAME", &name) } else { text.into() },
+        )
+    };
+    let others = [(README, include_str!("../../../new/program.md")), ("baselines/.gitkeep", "")];
+    let mut files: Vec<(PathBuf, String)> = example.into_iter().chain(others).map(named).collect();
+    let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
+    let [(gate, _), (comment, comment_text)] = WORKFLOWS;
+    files.push((top.join(gate), placed(WORKFLOW, &place).replace("SOURCE", &arguments_to_install(&source))));
+    files.push((top.join(comment), comment_text.into()));
+    write_files(files, (&folder, top), &["target", "replica.bin"], &name)?;
+    if matches!(&source, Source::Folder(clone) if clone.is_absolute()) {
+        say!(
+            "The workflow installs consensus-bench from a folder of this machine: write `--git ADDRESS --rev COMMIT` there."
+        );
+    }
+    say!("Next:\n");
+    if folder != settled(Path::new(".")) {
+        say!("  cd {}", shown(asked));
+    }
+    for command in
+        ["conformance", "run --scenario cost --protocol", "baseline exact --protocol", "gate --protocol"]
+    {
+        say!("  consensus-bench {command} ./{MANIFEST}");
+    }
+    Ok(())
+}
+
+/// What tells `cargo install` where consensus-bench is.
+fn arguments_to_install(source: &Source) -> String {
+    const PACKAGE: &str = "consensus-bench-suite";
+    let quoted = |text: &str| shown(Path::new(text));
+    match source {
+        Source::Folder(clone) => format!("--path {}", shown(&clone.join("benches"))),
+        Source::Git { address, revision: None } => format!("--git {} {PACKAGE}", quoted(address)),
+        Source::Git { address, revision: Some(revision) } => {
+            format!("--git {} --rev {} {PACKAGE}", quoted(address), quoted(revision))
+        }
+        Source::Registry => format!("{PACKAGE}@{}", env!("CARGO_PKG_VERSION")),
+    }
+}

@@ -1,0 +1,52 @@
+//! The checks of [`crash_tolerant_log`](crate::crash_tolerant_log) as a list, for protocols that have no Rust tests.
+
+use protocol_core::Protocol;
+
+use super::{applies, blocking, checks, failure, tunables};
+
+type Run<'a> = dyn Fn(&dyn Protocol) + Sync + 'a;
+
+/// One check.
+pub struct Check<'a> {
+    /// The name that its test has.
+    pub name: &'static str,
+    file: &'static str,
+    run: Box<Run<'a>>,
+}
+
+impl<'a> Check<'a> {
+    fn new(file: &'static str, name: &'static str, run: impl Fn(&dyn Protocol) + Sync + 'a) -> Self {
+        Check { name, file, run: Box::new(run) }
+    }
+
+    /// Whether the protocol promises what is checked. One that tolerates no fault gets none.
+    pub fn applies_to(&self, protocol: &dyn Protocol) -> bool {
+        applies(protocol, self.file, self.name)
+    }
+
+    /// Runs the check. An error gives the cause and the cluster.
+    pub fn run(&self, protocol: &dyn Protocol) -> Result<(), String> {
+        failure::caught(protocol, self.name, &self.run)
+    }
+}
+
+/// The checks of a simulated protocol that agrees on one order while replicas crash. `quiet` lists the tunables that need
+/// not show an effect.
+pub fn of_crash_tolerant_log<'a>(leader_steps_down: bool, quiet: &'a [&'a str]) -> Vec<Check<'a>> {
+    let mut all = checks!(log, list, ());
+    all.extend(checks!(crashes, list, ()));
+    if leader_steps_down {
+        all.extend(checks!(leader_steps_down, list, ()));
+        all.extend(checks!(cut_off_leader, list, ()));
+        all.push(Check::new("partitions", "a_busy_leader_that_hears_no_one", |protocol| {
+            blocking::a_busy_leader_that_hears_no_one(protocol, true);
+        }));
+    } else {
+        all.extend(checks!(leader_stays, list, ()));
+    }
+    all.push(Check::new("tunables", "every_setting_takes_effect", |protocol| {
+        let is_checked = |name: &str| !quiet.contains(&name);
+        tunables::settings_take_effect(protocol, is_checked);
+    }));
+    all
+}

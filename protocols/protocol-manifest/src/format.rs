@@ -1,0 +1,266 @@
+//! The keys of a manifest, and the checks that need no program.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol_core::{Family, Role, Tunable};
+use protocol_live::Worth;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+const FORMAT: u32 = 1;
+const LONGEST_NAME: usize = 40;
+const MOST_TUNABLES: usize = 64;
+const LARGEST_CLUSTER: usize = 1_000;
+/// A range with at least this ratio between its ends is searched in equal ratios.
+const WIDE_RANGE: f64 = 16.0;
+
+/// A replica program or a server.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Manifest {
+    format: u32,
+    /// The name in results.
+    pub name: String,
+    pub(crate) library: Option<String>,
+    pub(crate) family: FamilyName,
+    pub(crate) version: Option<Vec<String>>,
+    pub(crate) build: Option<Vec<String>>,
+    pub(crate) install: Option<String>,
+    pub(crate) replica: Option<ReplicaTable>,
+    pub(crate) server: Option<ServerTable>,
+    #[serde(default)]
+    pub(crate) tunable: Vec<TunableTable>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FamilyName {
+    Raft,
+    Paxos,
+    Quorum,
+}
+
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ReplicaTable {
+    pub(crate) command: Vec<String>,
+    pub(crate) guarantee: Guarantee,
+    pub(crate) tolerates: Tolerates,
+    pub(crate) sizes: Option<(usize, usize)>,
+    #[serde(default)]
+    pub(crate) abilities: Vec<Ability>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Guarantee {
+    TotalOrder,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Tolerates {
+    Minority,
+    Nothing,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Ability {
+    OrderedLinks,
+    Reads,
+    LeaderTransfer,
+    LeaderStepsDown,
+}
+
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ServerTable {
+    pub(crate) command: Vec<String>,
+    #[serde(default)]
+    pub(crate) join: Vec<String>,
+    pub(crate) peer: Option<String>,
+    #[serde(default)]
+    pub(crate) files: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) peers_use_client_port: bool,
+    pub(crate) client: ClientName,
+    pub(crate) acknowledged: Acknowledged,
+    pub(crate) heartbeat_ms: u32,
+    pub(crate) election_ms: u32,
+    pub(crate) largest_payload_bytes: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ClientName {
+    Lines,
+    Etcd,
+    Redis,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Acknowledged {
+    DisksOfMajority,
+    MemoryOfMajority,
+    OneNode,
+}
+
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TunableTable {
+    pub(crate) name: String,
+    about: String,
+    range: (f64, f64),
+    default: f64,
+    role: Option<RoleName>,
+    trades: Option<String>,
+    #[serde(default)]
+    pub(crate) quiet: bool,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum RoleName {
+    BatchSize,
+    Window,
+    SnapshotInterval,
+}
+
+impl Manifest {
+    /// Checks what the types of the keys leave open. An error is one line.
+    pub fn check(&self) -> Result<(), String> {
+        if self.format != FORMAT {
+            return Err(format!(
+                "it has format {}, but this program reads format {FORMAT}: update it",
+                self.format
+            ));
+        }
+        check_name("name", &self.name, '-')?;
+        let command = match (&self.replica, &self.server) {
+            (Some(replica), None) => &replica.command,
+            (None, Some(server)) => &server.command,
+            _ => return Err("write either a `[replica]` or a `[server]` table".into()),
+        };
+        for (key, words) in
+            [("command", Some(command)), ("build", self.build.as_ref()), ("version", self.version.as_ref())]
+        {
+            if words.is_some_and(|words| words.first().is_none_or(String::is_empty)) {
+                return Err(format!(
+                    "`{key}` names no program: write the program and its arguments as a list"
+                ));
+            }
+        }
+        let of_tunables = self.tunable.iter().flat_map(|one| one.trades.iter().chain([&one.about]));
+        if self
+            .library
+            .iter()
+            .chain(&self.install)
+            .chain(of_tunables)
+            .any(|text| text.contains(char::is_control))
+        {
+            return Err(
+                "`library`, `install`, `about` and `trades` must each be one line of plain text".into()
+            );
+        }
+        if let Some((low, high)) = self.replica.as_ref().and_then(|replica| replica.sizes)
+            && !(1 <= low && low <= high && high <= LARGEST_CLUSTER)
+        {
+            return Err(format!(
+                "`sizes` must be the smallest and the largest cluster, within 1 to {LARGEST_CLUSTER}"
+            ));
+        }
+        if self.tunable.len() > MOST_TUNABLES {
+            return Err(format!("it has {} tunables; the limit is {MOST_TUNABLES}", self.tunable.len()));
+        }
+        self.tunable.iter().try_for_each(TunableTable::check)
+    }
+
+    /// The tunables whose effect the conformance checks do not expect to see.
+    pub fn quiet_tunables(&self) -> Vec<&str> {
+        self.tunable.iter().filter(|one| one.quiet).map(|one| one.name.as_str()).collect()
+    }
+
+    pub(crate) fn tunables(&self) -> Vec<Tunable> {
+        self.tunable.iter().map(TunableTable::tunable).collect()
+    }
+}
+
+impl TunableTable {
+    fn check(&self) -> Result<(), String> {
+        let (name, (low, high)) = (&self.name, self.range);
+        check_name("tunable", name, '_')?;
+        if !(low.is_finite() && high.is_finite() && 0.0 <= low && low < high) {
+            return Err(format!(
+                "tunable `{name}`: `range` must be two ascending numbers that are not negative"
+            ));
+        }
+        if name.ends_with("_flag") && self.range != (0.0, 1.0) {
+            return Err(format!("tunable `{name}`: a flag has `range = [0, 1]`"));
+        }
+        self.tunable().check(self.default).map_err(|error| format!("the default of a tunable: {error}"))
+    }
+
+    fn tunable(&self) -> Tunable {
+        let is_wide = self.range.0 > 0.0 && self.range.1 >= WIDE_RANGE * self.range.0;
+        let with_scale = if is_wide { Tunable::logarithmic } else { Tunable::linear };
+        let role = match self.role {
+            Some(RoleName::BatchSize) => Role::BatchSize,
+            Some(RoleName::Window) => Role::Window,
+            Some(RoleName::SnapshotInterval) => Role::SnapshotInterval,
+            None => Role::Other,
+        };
+        let tunable =
+            with_scale(kept(&self.name), self.range, self.default).about(kept(&self.about)).role(role);
+        Tunable { trades: self.trades.as_deref().map(kept), ..tunable }
+    }
+}
+
+/// Refuses a tunable of the manifest that has the name of another tunable, or a name that is reserved.
+pub(crate) fn check_distinct(all: &[Tunable], reserved: &[&str]) -> Result<(), String> {
+    let mut names = BTreeSet::from_iter(reserved.iter().copied());
+    match all.iter().find(|tunable| !names.insert(tunable.name)) {
+        Some(twice) => Err(format!("the name `{}` is taken: give the tunable another name", twice.name)),
+        None => Ok(()),
+    }
+}
+
+fn check_name(what: &str, name: &str, separator: char) -> Result<(), String> {
+    let fits = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == separator;
+    if name.starts_with(|letter: char| letter.is_ascii_lowercase())
+        && name.chars().all(fits)
+        && name.len() <= LONGEST_NAME
+    {
+        return Ok(());
+    }
+    let shown = String::from_iter(name.chars().take(LONGEST_NAME));
+    Err(format!(
+        "{what} {shown:?} is not valid: write up to {LONGEST_NAME} lower-case letters, digits and `{separator}`, beginning with a letter"
+    ))
+}
+
+impl From<FamilyName> for Family {
+    fn from(name: FamilyName) -> Family {
+        match name {
+            FamilyName::Raft => Family::Raft,
+            FamilyName::Paxos => Family::Paxos,
+            FamilyName::Quorum => Family::Quorum,
+        }
+    }
+}
+
+impl From<Acknowledged> for Worth {
+    fn from(acknowledged: Acknowledged) -> Worth {
+        match acknowledged {
+            Acknowledged::DisksOfMajority => Worth::DisksOfMajority,
+            Acknowledged::MemoryOfMajority => Worth::MemoryOfMajority,
+            Acknowledged::OneNode => Worth::OneNode,
+        }
+    }
+}
+
+/// Descriptors live as long as the process, and a process reads few manifests.
+pub(crate) fn kept(text: &str) -> &'static str {
+    text.to_string().leak()
+}

@@ -1,0 +1,10 @@
+//! Protocols that a TOML file describes: a replica program, or a server. `docs/other-languages.md` explains the keys.
+
+mod format;
+mod lines;
+mod located;
+mod server;
+mod template;
+
+pub use format::Manifest;
+pub use located::Located;

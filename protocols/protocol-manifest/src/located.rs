@@ -1,0 +1,169 @@
+//! A manifest in its folder: the commands that it runs there, and the protocol that it becomes.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::Arc;
+
+use protocol_core::Protocol;
+use protocol_live::{Server, Service};
+use protocol_program::{Abilities, Description, Invocation, Program};
+
+use crate::format::{Ability, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, kept};
+use crate::server::ManifestService;
+
+/// Lines of a failed build that an error repeats.
+const SHOWN_LINES: usize = 12;
+/// Names that BOOT has besides the tunables.
+const IN_BOOT: [&str; 2] = ["seed", "durable"];
+
+/// A manifest that has passed [`Manifest::check`], with the folder in which its commands run.
+#[derive(Clone, Debug)]
+pub struct Located {
+    /// What the file says.
+    pub manifest: Manifest,
+    /// The absolute path of the file's folder.
+    pub folder: PathBuf,
+}
+
+impl Located {
+    /// Runs the build command, if there is one.
+    pub fn build(&self) -> Result<(), String> {
+        let Some(words) = &self.manifest.build else { return Ok(()) };
+        let output = self.invocation(words).command().stdin(Stdio::null()).output();
+        let output =
+            output.map_err(|error| self.with_remedy(format!("`{}` can't be started: {error}", words[0])))?;
+        if output.status.success() {
+            return Ok(());
+        }
+        let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+        let lines = printed.lines().take(SHOWN_LINES).flat_map(|line| ["\n", line]);
+        Err(self.with_remedy(format!("its build failed ({})", output.status)) + &String::from_iter(lines))
+    }
+
+    /// The protocol. `clients` are the servers whose clients a manifest can name.
+    pub fn protocol(&self, clients: &[Arc<dyn Service>]) -> Result<Arc<dyn Protocol>, String> {
+        let Manifest { name, library, replica, server, .. } = &self.manifest;
+        let library = library.as_ref().unwrap_or(name);
+        let implementation =
+            kept(&self.version()?.map_or(library.clone(), |version| format!("{library} {version}")));
+        let (protocol, reserved): (Arc<dyn Protocol>, &[&str]) = match (replica, server) {
+            (Some(replica), _) => (Arc::new(self.program(replica, implementation)), &IN_BOOT),
+            (None, Some(table)) => {
+                let invocation = self.invocation(&table.command);
+                let program = invocation.program.clone();
+                let service = ManifestService::new(&self.manifest, table, invocation, clients)?;
+                (Arc::new(Server::of_program(Arc::new(service), program, implementation)), &[])
+            }
+            (None, None) => return Err("it has neither `[replica]` nor `[server]`".into()),
+        };
+        check_distinct(protocol.descriptor().tunables, reserved)?;
+        Ok(protocol)
+    }
+
+    /// Adds the manifest's advice on what to install to a failure.
+    pub fn with_remedy(&self, failure: String) -> String {
+        match &self.manifest.install {
+            Some(install) => format!("{failure}; if something is missing: {install}"),
+            None => failure,
+        }
+    }
+
+    fn program(&self, table: &ReplicaTable, implementation: &'static str) -> Program {
+        let Guarantee::TotalOrder = table.guarantee;
+        let has = |ability| table.abilities.contains(&ability);
+        Program::new(Description {
+            name: kept(&self.manifest.name),
+            implementation,
+            family: self.manifest.family.into(),
+            tolerates_minority: table.tolerates == Tolerates::Minority,
+            cluster_sizes: table.sizes.unwrap_or((1, 101)),
+            tunables: self.manifest.tunables().leak(),
+            abilities: Abilities {
+                ordered_links: has(Ability::OrderedLinks),
+                reads: has(Ability::Reads),
+                leader_transfer: has(Ability::LeaderTransfer),
+                leader_steps_down: has(Ability::LeaderStepsDown),
+            },
+            invocation: self.invocation(&table.command),
+        })
+    }
+
+    fn version(&self) -> Result<Option<String>, String> {
+        let Some(words) = &self.manifest.version else { return Ok(None) };
+        let missing = || self.with_remedy(format!("`{}` printed no version such as 1.2.3", words.join(" ")));
+        protocol_live::version(self.invocation(words).command()).map(Some).ok_or_else(missing)
+    }
+
+    /// A program with a `/` is relative to the manifest. Other programs are found on `PATH`.
+    fn invocation(&self, words: &[String]) -> Invocation {
+        let program = Path::new(&words[0]);
+        let program = if words[0].contains('/') {
+            self.folder.join(program).components().collect()
+        } else {
+            program.into()
+        };
+        Invocation { program, arguments: words[1..].to_vec(), folder: self.folder.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOP: &str = "format = 1\nname = \"x\"\nfamily = \"raft\"\n";
+    const REPLICA: &str =
+        "[replica]\ncommand = [\"x\"]\nguarantee = \"total-order\"\ntolerates = \"minority\"\n";
+    const SERVER: &str = "[server]\ncommand = [\"x\", \"{id}\"]\nclient = \"lines\"\nacknowledged = \"one-node\"\n\
+                          heartbeat_ms = 10\nelection_ms = 100\n";
+
+    fn located(text: &str) -> Result<Located, String> {
+        let manifest: Manifest = toml::from_str(text).map_err(|error| error.to_string())?;
+        manifest.check()?;
+        Ok(Located { manifest, folder: "/".into() })
+    }
+
+    fn tunable(name: &str, range: &str, default: &str) -> String {
+        format!("[[tunable]]\nname = \"{name}\"\nabout = \"\"\nrange = {range}\ndefault = {default}\n")
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        let cases = [
+            (TOP.to_string(), "either a `[replica]` or a `[server]`"),
+            ([TOP, REPLICA, SERVER].concat(), "either a `[replica]` or a `[server]`"),
+            ([TOP, REPLICA].concat().replace("format = 1", "format = 2"), "it has format 2"),
+            ([TOP, REPLICA].concat().replace("name = \"x\"", "name = \"a/b\""), "name \"a/b\" is not valid"),
+            ([TOP, REPLICA].concat().replace("[\"x\"]", "[]"), "`command` names no program"),
+            ([TOP, REPLICA].concat().replace("[\"x\"]", "\"x -v\""), "expected a sequence"),
+            ([TOP, "library = \"a\\u001b[2J\"\n", REPLICA].concat(), "one line of plain text"),
+            ([TOP, REPLICA, "sizes = [3, 2]"].concat(), "`sizes` must be"),
+            ([TOP, REPLICA, &tunable("a_ms", "[nan, 2]", "1")].concat(), "two ascending numbers"),
+            ([TOP, REPLICA, &tunable("a_ms", "[1, 2]", "3")].concat(), "outside 1 to 2"),
+            ([TOP, REPLICA, &tunable("a_flag", "[0, 2]", "0")].concat(), "a flag has"),
+            ([TOP, REPLICA, &tunable("heartbeat_ms", "[1, 2]", "1")].concat(), "`heartbeat_ms` is taken"),
+            ([TOP, REPLICA, &tunable("seed", "[1, 2]", "1")].concat(), "`seed` is taken"),
+            ([TOP, SERVER, &tunable("host", "[1, 2]", "1")].concat(), "`host` is taken"),
+            ([TOP, SERVER, &tunable("unused", "[1, 2]", "1")].concat(), "`{unused}`"),
+            ([TOP, SERVER].concat().replace("{id}", "{number}"), "unknown placeholder `{number}`"),
+            ([TOP, SERVER].concat().replace("lines", "etcd"), "consensus-bench-servers"),
+            ([TOP, SERVER, "files = { \"../x\" = \"\" }"].concat(), "a plain file name"),
+            ([TOP, SERVER].concat().replace("= 100", "= 5"), "longer than `heartbeat_ms`"),
+            ([TOP, "version = [\"true\"]\ninstall = \"get it\"\n", REPLICA].concat(), "missing: get it"),
+        ];
+        for (text, expected) in cases {
+            let error = located(&text).and_then(|located| located.protocol(&[])).err();
+            assert!(error.as_ref().is_some_and(|error| error.contains(expected)), "{error:?} for\n{text}");
+        }
+    }
+
+    #[test]
+    fn the_version_is_shown_and_arguments_reach_no_shell() {
+        let text =
+            [TOP, "library = \"lib\"\nversion = [\"echo\", \"v1.2.3\", \"; exit 1\"]\n", SERVER].concat();
+        assert_eq!(located(&text).unwrap().protocol(&[]).unwrap().descriptor().implementation, "lib 1.2.3");
+        let build = |words: &str| located(&[TOP, "build = ", words, "\n", REPLICA].concat()).unwrap().build();
+        assert_eq!(build("[\"test\", \"$HOME\", \"!=\", \"\"]"), Ok(()));
+        assert!(build("[\"true && true\"]").unwrap_err().starts_with("`true && true` can't be started"));
+        assert!(build("[\"false\"]").unwrap_err().starts_with("its build failed"));
+    }
+}

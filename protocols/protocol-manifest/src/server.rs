@@ -1,0 +1,213 @@
+//! A server whose nodes start as its manifest says.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use protocol_core::{Order, Quorums, Role, Settings, Timing, Tunable};
+use protocol_live::{Client, Failure, Kept, Node, Peer, Product, Service, Wiring, Worth, majorities};
+use protocol_program::Invocation;
+
+use crate::format::{ClientName, Manifest, ServerTable, check_distinct, kept};
+use crate::lines;
+use crate::template::fill;
+
+/// The placeholders of a node, besides tunables.
+const OF_NODE: [&str; 11] = [
+    "id",
+    "folder",
+    "host",
+    "client_port",
+    "peer_port",
+    "other_port",
+    "advertised_host",
+    "advertised_port",
+    "first_host",
+    "first_port",
+    "peers",
+];
+/// The placeholders of `peer`, and its default.
+const OF_PEER: [&str; 3] = ["id", "host", "port"];
+const USUAL_PEER: &str = "{host}:{port}";
+
+pub(crate) struct ManifestService {
+    product: Product,
+    table: ServerTable,
+    invocation: Invocation,
+    /// The heartbeat interval and the election time-out.
+    times: [Tunable; 2],
+    /// The server whose client speaks to this one; none for the line protocol.
+    client: Option<Arc<dyn Service>>,
+}
+
+impl ManifestService {
+    pub(crate) fn new(
+        manifest: &Manifest,
+        table: &ServerTable,
+        invocation: Invocation,
+        clients: &[Arc<dyn Service>],
+    ) -> Result<ManifestService, String> {
+        let (own, times) = (manifest.tunables(), times_of(table)?);
+        check_distinct(&[&own[..], &times].concat(), &OF_NODE)?;
+        let used = placeholders(table, &[&own[..], &times].concat())?;
+        if let Some(unused) = own.iter().find(|tunable| !used.contains(tunable.name)) {
+            return Err(format!(
+                "a tunable has no effect: use `{{{}}}` in `command` or `files`",
+                unused.name
+            ));
+        }
+        let worth = Worth::from(table.acknowledged);
+        let product = Product {
+            name: kept(&manifest.name),
+            program: kept(&table.command[0]),
+            folders: &[],
+            package: "",
+            look_every: Duration::from_millis(50),
+            family: manifest.family.into(),
+            order: Order::Total,
+            largest_payload_bytes: table.largest_payload_bytes,
+            commit_means: kept(&format!("{}, as its manifest states", worth.name())),
+            worth,
+            quorums: match worth {
+                Worth::OneNode => |nodes, _| Ok(Quorums::from([("commit", 1), ("election", nodes / 2 + 1)])),
+                _ => majorities,
+            },
+            // A time that the command does not pass on can't be set.
+            tunables: Vec::from_iter(own.into_iter().chain(times).filter(|one| used.contains(one.name)))
+                .leak(),
+            constraints: &[],
+            manners: false,
+            // `Service::timing` has the manifest's times.
+            timing: |_| Timing::default(),
+            slowest_start: Duration::from_secs(30),
+            wiring: Wiring::OneAddress,
+            peer_ports: 1,
+            peers_come_as_clients: table.peers_use_client_port,
+            other_ports: usize::from(used.contains("other_port")),
+            kept: Kept::ByEachNode,
+        };
+        Ok(ManifestService {
+            product,
+            table: table.clone(),
+            invocation,
+            times,
+            client: client_of(table, clients)?,
+        })
+    }
+
+    fn value(&self, node: &Node, name: &str) -> Option<String> {
+        let peer = |peer: &Peer| {
+            let values = [peer.id.to_string(), peer.host.clone(), peer.ports[0].to_string()];
+            let value = |name: &str| Some(values[OF_PEER.iter().position(|known| *known == name)?].clone());
+            fill(self.table.peer.as_deref().unwrap_or(USUAL_PEER), value).ok()
+        };
+        Some(match name {
+            "id" => node.id.to_string(),
+            "folder" => node.folder.display().to_string(),
+            "host" => node.host.clone(),
+            "client_port" => node.client.to_string(),
+            "peer_port" => node.own.first()?.to_string(),
+            "other_port" => node.other.first()?.to_string(),
+            "advertised_host" => node.itself().host.clone(),
+            "advertised_port" => node.itself().ports.first()?.to_string(),
+            "first_host" => node.peers.first()?.host.clone(),
+            "first_port" => node.peers.first()?.ports.first()?.to_string(),
+            "peers" => node.peers.iter().map(peer).collect::<Option<Vec<_>>>()?.join(","),
+            _ => node.settings.get(self.product.tunables.iter().find(|one| one.name == name)?).to_string(),
+        })
+    }
+}
+
+#[async_trait]
+impl Service for ManifestService {
+    fn product(&self) -> Product {
+        self.product
+    }
+
+    fn timing(&self, settings: &Settings) -> Timing {
+        let [heartbeat, election] = self.times.map(|time| Duration::from_secs_f64(settings.get(&time) / 1e3));
+        Timing { heartbeat, election_min: election, election_max: 2 * election }
+    }
+
+    fn first_bytes(&self) -> u64 {
+        self.client.as_ref().map_or(0, |client| client.first_bytes())
+    }
+
+    fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
+        // Nodes run in the manifest's folder.
+        let node = &Node { folder: std::path::absolute(&node.folder)?, ..node.clone() };
+        let filled =
+            |template: &String| fill(template, |name| self.value(node, name)).map_err(io::Error::other);
+        for (name, template) in &self.table.files {
+            // A server may rewrite its files, and needs them at a restart.
+            if !node.folder.join(name).exists() {
+                std::fs::write(node.folder.join(name), filled(template)?)?;
+            }
+        }
+        let joining = self.table.join.iter().filter(|_| node.id.index() > 0);
+        let arguments =
+            self.invocation.arguments.iter().chain(joining).map(filled).collect::<io::Result<_>>()?;
+        Ok(vec![Invocation { arguments, ..self.invocation.clone() }.command()])
+    }
+
+    async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
+        match &self.client {
+            Some(client) => client.connect(node).await,
+            None => Ok(Box::new(lines::Connection::open(node).await?)),
+        }
+    }
+}
+
+fn times_of(table: &ServerTable) -> Result<[Tunable; 2], String> {
+    const LONGEST_MS: u32 = 600_000;
+    let (heartbeat, election) = (table.heartbeat_ms, table.election_ms);
+    if !(1 <= heartbeat && heartbeat < election && election <= LONGEST_MS) {
+        return Err(format!(
+            "`election_ms` must be longer than `heartbeat_ms`, and both within 1 to {LONGEST_MS}"
+        ));
+    }
+    let time = |name, default: u32| {
+        Tunable::logarithmic(name, (1.0, LONGEST_MS.into()), default.into())
+            .trades("time to detect a failed node, and rate of false suspicions")
+    };
+    Ok([
+        time("heartbeat_ms", heartbeat).about("time between heartbeats").role(Role::Heartbeat),
+        time("election_ms", election).about("shortest silence before an election").role(Role::ElectionMin),
+    ])
+}
+
+/// The placeholders that the templates use; an error if one of them is unknown.
+fn placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<String>, String> {
+    if let Some(name) = table.files.keys().find(|name| Path::new(name).file_name() != Some(name.as_ref())) {
+        return Err(format!(
+            "`files`: {name:?} is not a plain file name; files are written into the node's folder"
+        ));
+    }
+    let peer = table.peer.as_deref().unwrap_or(USUAL_PEER);
+    fill(peer, |name| OF_PEER.contains(&name).then(String::new))
+        .map_err(|why| format!("`peer`: {why}; available: {}", OF_PEER.join(", ")))?;
+    let known = Vec::from_iter(OF_NODE.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
+    let mut used = BTreeSet::new();
+    for template in table.command[1..].iter().chain(&table.join).chain(table.files.values()) {
+        let note = |name: &str| {
+            used.insert(name.to_string());
+            known.contains(&name).then(String::new)
+        };
+        fill(template, note).map_err(|why| format!("{why}; available: {}", known.join(", ")))?;
+    }
+    Ok(used)
+}
+
+fn client_of(table: &ServerTable, clients: &[Arc<dyn Service>]) -> Result<Option<Arc<dyn Service>>, String> {
+    let name = match table.client {
+        ClientName::Lines => return Ok(None),
+        ClientName::Etcd => "etcd",
+        ClientName::Redis => "redis",
+    };
+    let missing = || format!("this program has no client for {name}: use `cargo consensus-bench-servers`");
+    clients.iter().find(|service| service.product().name == name).cloned().map(Some).ok_or_else(missing)
+}

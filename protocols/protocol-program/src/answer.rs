@@ -1,0 +1,188 @@
+//! Turns the answer to a round into effects. Everything is checked here, so that no driver sees an impossible effect.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol_core::{
+    Command, CommandId, EffectQueues, MessageKind, Rejection, ReplicaId, Slot, SyncToken, TimerId, View,
+};
+
+use crate::frame::{self, Item, NoFrame, output};
+use crate::message::{MessageType, Packet, Record};
+
+/// What the answers of one replica are checked against.
+pub(crate) struct Reader {
+    id: ReplicaId,
+    replicas: usize,
+    types: &'static [MessageType],
+    /// The token of the latest SYNC.
+    token: u64,
+    /// Whether the next round begins with a snapshot of the application.
+    pub(crate) wants_snapshot: bool,
+}
+
+impl Reader {
+    pub(crate) fn new(id: ReplicaId, replicas: usize, types: &'static [MessageType]) -> Reader {
+        Reader { id, replicas, types, token: 0, wants_snapshot: false }
+    }
+
+    /// An error continues a sentence that begins with "the program".
+    pub(crate) fn read(
+        &mut self,
+        mut answer: Bytes,
+        effects: &mut EffectQueues<Packet, Record>,
+    ) -> Result<(), String> {
+        let (mut records, mut replaces_log, mut awaited) = (Vec::new(), false, 0);
+        while !answer.is_empty() {
+            let Item { tag, a, b, data } = Item::take(&mut answer)?;
+            match tag {
+                output::SEND => {
+                    let (to, packet) = self.addressed(a, data)?;
+                    awaited = awaited.max(b);
+                    match b {
+                        0 => effects.send(to, packet),
+                        token => effects.send_after_sync(SyncToken(token), to, packet),
+                    }
+                }
+                output::PERSIST => records.push(Record(data)),
+                output::CHECKPOINT => (records, replaces_log) = (Vec::new(), true),
+                output::SYNC if a <= self.token => {
+                    return Err(format!(
+                        "sent SYNC with token {a} after {}: tokens must increase",
+                        self.token
+                    ));
+                }
+                output::SYNC => {
+                    self.token = a;
+                    effects.sync(SyncToken(a));
+                }
+                output::SET_TIMER => effects.set_timer(timer(a)?, Duration::from_nanos(b)),
+                output::CANCEL_TIMER => effects.cancel_timer(timer(a)?),
+                output::DELIVER => {
+                    let short = |_| "delivered fewer than 8 bytes: deliver a command as REQUEST had it, and no empty entries";
+                    effects.deliver(Slot(a), Command::from_encoded(data).map_err(short)?);
+                }
+                output::REJECT => {
+                    effects.reject(Rejection { command: CommandId(a), leader: self.leader(b)? })
+                }
+                output::VIEW => effects.new_view(View(a), self.leader(b)?),
+                output::PROPOSED => match u32::try_from(a) {
+                    Ok(commands) => effects.proposed_batch(commands.into()),
+                    Err(_) => return Err(format!("reported a proposal of {a} commands")),
+                },
+                output::WANT_SNAPSHOT => self.wants_snapshot = true,
+                output::RESTORE => effects.restore(data),
+                output::ANSWER_READ => effects.answer_read(CommandId(a)),
+                _ => return Err(format!("sent an item with tag {tag}, which is no effect")),
+            }
+        }
+        if awaited > self.token {
+            return Err(format!(
+                "held a message for token {awaited}, but its latest SYNC has token {}",
+                self.token
+            ));
+        }
+        match replaces_log {
+            true => effects.checkpoint(records),
+            false => records.into_iter().for_each(|record| effects.persist(record)),
+        }
+        Ok(())
+    }
+
+    fn addressed(&self, receiver_and_type: u64, data: Bytes) -> Result<(ReplicaId, Packet), String> {
+        let (to, number) = (ReplicaId(receiver_and_type as u32), (receiver_and_type >> 32) as usize);
+        if to.index() >= self.replicas || to == self.id {
+            let (id, last) = (self.id, self.replicas - 1);
+            return Err(format!(
+                "sent a message from replica {id} to replica {to}: the receiver must be another one of 0 to {last}"
+            ));
+        }
+        match self.types.get(number) {
+            None => Err(format!("sent a message of type {number}, but declared {} types", self.types.len())),
+            declared => Ok((to, Packet { number: number as u8, declared, data })),
+        }
+    }
+
+    /// In frames, 0 is no leader and n + 1 is replica n.
+    fn leader(&self, number: u64) -> Result<Option<ReplicaId>, String> {
+        match number.checked_sub(1) {
+            Some(id) if id >= self.replicas as u64 => {
+                Err(format!("named replica {id} as the leader of {} replicas", self.replicas))
+            }
+            id => Ok(id.map(|id| ReplicaId(id as u32))),
+        }
+    }
+}
+
+fn timer(number: u64) -> Result<TimerId, String> {
+    u32::try_from(number).map(TimerId).map_err(|_| format!("named timer {number}; timers are below 2^32"))
+}
+
+/// Parses a program's output as the answer to HELLO and as the answer to a round of three replicas. For fuzzers.
+#[doc(hidden)]
+pub fn check_answer(mut output: &[u8]) -> Result<(), NoFrame> {
+    static TYPES: LazyLock<[MessageType; 1]> =
+        LazyLock::new(|| [MessageType { name: "Append".into(), kind: MessageKind::Protocol }]);
+    let answer = frame::read(&mut output)?;
+    let hello = MessageType::all(answer.clone()).map(drop);
+    let round = Reader::new(ReplicaId(0), 3, &*TYPES).read(answer, &mut EffectQueues::default());
+    hello.or(round).map_err(NoFrame::Invalid)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Tag, a, b and data.
+    type Written<'a> = (u8, u64, u64, &'a [u8]);
+
+    fn frame_of(items: &[Written]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        frame::build(&mut bytes, |all| {
+            items.iter().for_each(|&(tag, a, b, data)| frame::put(all, tag, a, b, data))
+        })
+        .unwrap();
+        bytes
+    }
+
+    #[test]
+    fn impossible_effects_are_named() {
+        let cases: [(Written, &str); 10] = [
+            ((output::SEND, 3, 0, b""), "to replica 3"),
+            ((output::SEND, 0, 0, b""), "from replica 0 to replica 0"),
+            ((output::SEND, 1 | 1 << 32, 0, b""), "of type 1"),
+            ((output::SEND, 1, 2, b""), "for token 2"),
+            ((output::SYNC, 0, 0, b""), "tokens must increase"),
+            ((output::DELIVER, 1, 0, b"short"), "fewer than 8 bytes"),
+            ((output::VIEW, 1, 4, b""), "replica 3 as the leader"),
+            ((output::SET_TIMER, 1 << 32, 0, b""), "named timer"),
+            ((output::PROPOSED, u64::MAX, 0, b""), "a proposal of"),
+            ((0, 0, 0, b""), "tag 0"),
+        ];
+        for (item, expected) in cases {
+            let found = check_answer(&frame_of(&[item]));
+            assert!(matches!(&found, Err(NoFrame::Invalid(why)) if why.contains(expected)), "{found:?}");
+        }
+        assert_eq!(check_answer(&frame_of(&[(output::SEND, 2, 1, b"x"), (output::SYNC, 1, 0, b"")])), Ok(()));
+    }
+
+    proptest! {
+        #[test]
+        fn a_damaged_answer_is_read_or_refused_in_one_line(
+            items in vec((63..79_u8, prop_oneof![0..4_u64, any::<u64>()], 0..4_u64, vec(any::<u8>(), 0..12)), 0..6),
+            damage in vec(any::<(prop::sample::Index, u8)>(), 0..3),
+        ) {
+            let mut bytes = frame_of(&Vec::from_iter(items.iter().map(|(tag, a, b, data)| (*tag, *a, *b, &data[..]))));
+            for (place, byte) in damage {
+                *place.get_mut(&mut bytes) = byte;
+            }
+            if let Err(NoFrame::Invalid(why)) = check_answer(&bytes) {
+                prop_assert!(!why.chars().any(char::is_control), "{:?}", why);
+            }
+        }
+    }
+}

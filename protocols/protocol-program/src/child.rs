@@ -1,0 +1,252 @@
+//! The child process: its pipes, the end of its standard error, and the thread that kills it when it hangs.
+
+use std::io::{BufReader, BufWriter, Read, Write};
+use std::path::PathBuf;
+use std::process::{self, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nix::time::clock_getcpuclockid;
+use nix::unistd::Pid;
+use protocol_core::locked;
+use protocol_live::{die_with_parent, end_group};
+
+use crate::frame::{self, NoFrame, input};
+use crate::message::MessageType;
+
+/// A child hangs if one answer takes this many checks. Checks are counted, so that a suspended machine is no hang.
+const CHECKS_UNTIL_HUNG: u32 = 80;
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+const PIPE_BYTES: usize = 64 << 10;
+/// How much of standard error is kept, and how much of that an error shows.
+const KEPT_BYTES: usize = 16 << 10;
+const SHOWN_CHARACTERS: usize = 400;
+
+/// How a program is started.
+#[derive(Clone, Debug)]
+pub struct Invocation {
+    /// A path, or a name on `PATH`.
+    pub program: PathBuf,
+    /// Its arguments, which no shell sees.
+    pub arguments: Vec<String>,
+    /// Its working folder.
+    pub folder: PathBuf,
+}
+
+impl Invocation {
+    /// The command that starts it.
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        command.args(&self.arguments).current_dir(&self.folder);
+        command
+    }
+}
+
+/// Shared with the thread that watches the child.
+#[derive(Default)]
+struct Watch {
+    /// Odd while an answer is awaited.
+    exchanges: AtomicU64,
+    hung: AtomicBool,
+}
+
+/// A running program that has answered HELLO. Dropping it kills its process group.
+pub(crate) struct Child {
+    pub(crate) types: Vec<MessageType>,
+    input: ChildStdin,
+    output: Output,
+}
+
+/// All of a child but its standard input, so that one thread can read while another writes.
+struct Output {
+    pid: u32,
+    frames: BufReader<ChildStdout>,
+    watch: Arc<Watch>,
+    /// The sender makes the watcher kill the child when it is dropped. The thread returns how the child ended by itself.
+    watcher: Option<(Sender<()>, JoinHandle<Option<String>>)>,
+    errors: Arc<Mutex<Vec<u8>>>,
+    /// Disconnects at the end of standard error.
+    errors_read: Receiver<()>,
+}
+
+impl Child {
+    /// Errors of a child continue a sentence that begins with "the program".
+    pub(crate) fn start(invocation: &Invocation) -> Result<Child, String> {
+        let not_started = |error| format!("`{}` can't be started: {error}", invocation.program.display());
+        let mut command = invocation.command();
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        die_with_parent(&mut command);
+        let watch = Arc::new(Watch::default());
+        let ((started, pipes), (stop, stopped), watched) = (channel(), channel(), watch.clone());
+        // Linux kills the child when the thread that started it ends, so the watcher starts it.
+        let watcher = std::thread::Builder::new().name("program".into()).spawn(move || {
+            let mut process = command.spawn().map_err(|error| started.send(Err(error))).ok()?;
+            let pipes = (process.stdin.take()?, process.stdout.take()?, process.stderr.take()?);
+            started.send(Ok((process.id(), pipes))).ok();
+            watch_over(&mut process, &watched, &stopped)
+        });
+        let watcher = Some((stop, watcher.map_err(not_started)?));
+        let pipes = pipes.recv().map_err(std::io::Error::other).flatten();
+        let (pid, (input, frames, stderr)) = pipes.map_err(not_started)?;
+        let (errors, (reading, errors_read)) = (Arc::<Mutex<Vec<u8>>>::default(), channel());
+        let kept = errors.clone();
+        let reader = std::thread::Builder::new().name("program-errors".into());
+        reader.spawn(move || keep_end(stderr, &kept, reading)).map_err(not_started)?;
+        let frames = BufReader::with_capacity(PIPE_BYTES, frames);
+        let output = Output { pid, frames, watch, watcher, errors, errors_read };
+        let mut child = Child { types: Vec::new(), input, output };
+        let mut hello = Vec::new();
+        frame::build(&mut hello, |items| frame::put(items, input::HELLO, 0, 0, &[]))?;
+        let answer = child.exchange(&hello)?;
+        child.types = MessageType::all(answer).map_err(|why| child.kill(why))?;
+        Ok(child)
+    }
+
+    /// Sends a frame and returns the items of the answer. After an error the child is gone.
+    pub(crate) fn exchange(&mut self, frame: &[u8]) -> Result<Bytes, String> {
+        let input = &mut self.input;
+        // A write fails only if the child is gone, which the read then reports.
+        self.output.answer_to(|| drop(input.write_all(frame)))
+    }
+
+    /// Sends frames without waiting for answers, and passes each answer to `check` with its position.
+    pub(crate) fn stream<'a>(
+        &mut self,
+        frames: impl ExactSizeIterator<Item = &'a [u8]> + Send,
+        check: impl Fn(usize, &[u8]) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let (Child { input, output, .. }, count) = (self, frames.len());
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                let mut input = BufWriter::with_capacity(PIPE_BYTES, input);
+                frames
+                    .into_iter()
+                    .try_for_each(|frame| input.write_all(frame))
+                    .and_then(|()| input.flush())
+                    .ok();
+            });
+            (0..count).try_for_each(|index| {
+                let answer = output.answer_to(|| {})?;
+                check(index, &answer).map_err(|why| output.kill(Some(why)))
+            })
+        })
+    }
+
+    /// The CPU time of all its threads so far.
+    pub(crate) fn cpu_ns(&self) -> Option<u64> {
+        let clock = clock_getcpuclockid(Pid::from_raw(self.output.pid as i32)).ok()?;
+        u64::try_from(Duration::from(clock.now().ok()?).as_nanos()).ok()
+    }
+
+    /// Kills the child, and returns the reason together with the child's last output.
+    pub(crate) fn kill(&mut self, why: String) -> String {
+        self.output.kill(Some(why))
+    }
+}
+
+impl Output {
+    fn answer_to(&mut self, ask: impl FnOnce()) -> Result<Bytes, String> {
+        self.watch.exchanges.fetch_add(1, Relaxed);
+        ask();
+        let answer = frame::read(&mut self.frames);
+        self.watch.exchanges.fetch_add(1, Relaxed);
+        answer.map_err(|error| match error {
+            NoFrame::Invalid(why) => self.kill(Some(why)),
+            NoFrame::Closed => {
+                // A child that is exiting gets the time to finish, so that its status is known.
+                self.errors_read.recv_timeout(10 * CHECK_EVERY).ok();
+                self.kill(None)
+            }
+        })
+    }
+
+    /// Without a reason, the child has closed its standard output.
+    fn kill(&mut self, why: Option<String>) -> String {
+        let status = self.end();
+        let why = why.unwrap_or_else(|| match status {
+            _ if self.watch.hung.load(Relaxed) => format!(
+                "did not answer a frame within {:?}: it hangs, or does not flush its standard output",
+                CHECK_EVERY * CHECKS_UNTIL_HUNG
+            ),
+            Some(status) => format!("ended ({status})"),
+            None => "closed its standard output".into(),
+        });
+        self.errors_read.recv_timeout(5 * CHECK_EVERY).ok();
+        match last_output(&locked(&self.errors)) {
+            Some(output) => format!("{why}; its last output: {output}"),
+            None => format!("{why}; it printed nothing to standard error"),
+        }
+    }
+
+    fn end(&mut self) -> Option<String> {
+        let (stop, watcher) = self.watcher.take()?;
+        drop(stop);
+        watcher.join().ok()?
+    }
+}
+
+impl Drop for Output {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+/// Kills the process when it hangs or `stop` disconnects. Returns its status if it had ended by itself.
+fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) -> Option<String> {
+    use std::os::unix::process::ExitStatusExt;
+    const KILLED: i32 = 9;
+    let (mut seen, mut checks) = (0, 0);
+    while checks < CHECKS_UNTIL_HUNG && stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
+        let exchanges = watch.exchanges.load(Relaxed);
+        checks = if exchanges == seen && exchanges % 2 == 1 { checks + 1 } else { 0 };
+        seen = exchanges;
+    }
+    watch.hung.store(checks == CHECKS_UNTIL_HUNG, Relaxed);
+    let ended = process.try_wait().ok().flatten();
+    end_group(process);
+    // A process that was exiting keeps its own status.
+    let status = ended.or_else(|| process.wait().ok().filter(|status| status.signal() != Some(KILLED)));
+    status.map(|status| status.to_string())
+}
+
+/// Reads standard error to its end, and keeps the last bytes.
+fn keep_end(mut errors: ChildStderr, kept: &Mutex<Vec<u8>>, _reading: Sender<()>) {
+    let mut buffer = [0; 4096];
+    while let Ok(count @ 1..) = errors.read(&mut buffer) {
+        let mut kept = locked(kept);
+        kept.extend_from_slice(&buffer[..count]);
+        let excess = kept.len().saturating_sub(KEPT_BYTES);
+        kept.drain(..excess);
+    }
+}
+
+/// The end of what a program printed, on one line. Go prints the cause of a panic before a long stack, so that is preferred.
+pub(crate) fn last_output(printed: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(printed);
+    let is_cause = |line: &&str| line.starts_with("panic: ") || line.starts_with("fatal error: ");
+    let words = Vec::from_iter(text.lines().find(is_cause).unwrap_or(&text).split_whitespace()).join(" ");
+    let skipped = words.chars().count().saturating_sub(SHOWN_CHARACTERS);
+    let shown = words.chars().skip(skipped).map(|letter| if letter.is_control() { '?' } else { letter });
+    let start = (skipped > 0).then_some('…');
+    Some(String::from_iter(start.into_iter().chain(shown))).filter(|line| !line.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_output_is_one_short_line_with_the_cause() {
+        assert_eq!(last_output(b" \n"), None);
+        assert_eq!(last_output(b"one\n  two\x1b[2J\n").unwrap(), "one two?[2J");
+        assert_eq!(last_output(b"log\npanic: lost\n\ngoroutine 1\nmain.go:1\n").unwrap(), "panic: lost");
+        let long = last_output(("é".repeat(5_000) + " end").as_bytes()).unwrap();
+        assert!(
+            long.starts_with('…') && long.ends_with(" end") && long.chars().count() == SHOWN_CHARACTERS + 1
+        );
+    }
+}

@@ -1,0 +1,19 @@
+//! A [`Replica`](protocol_core::Replica) whose state machine is another program.
+//!
+//! One child process holds all replicas of a cluster. Each round of a replica is one [frame] to the child and one frame
+//! back. The contract's drivers supply the network, the log, the clock and the faults, as they do for Rust libraries.
+
+mod answer;
+mod child;
+mod cluster;
+pub mod frame;
+mod link;
+mod message;
+mod protocol;
+mod recording;
+mod replica;
+pub mod templates;
+
+pub use answer::check_answer;
+pub use child::Invocation;
+pub use protocol::{Abilities, Description, Program};

@@ -1,0 +1,159 @@
+//! The connection between the replicas of one cluster and their child process.
+
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
+
+use bytes::Bytes;
+use protocol_core::{LaunchError, Time, locked};
+
+use crate::child::{Child, Invocation};
+use crate::frame::{self, input};
+use crate::message::MessageType;
+use crate::recording::{Recording, Replay};
+
+/// What all clusters of a program share.
+pub(crate) struct Children {
+    name: &'static str,
+    invocation: Invocation,
+    /// As the first child declared them.
+    types: OnceLock<&'static [MessageType]>,
+    /// Children of simulations that have ended. Starting a process can take longer than a whole simulation.
+    idle: Mutex<Vec<Connection>>,
+    /// The first failure of any child.
+    pub(crate) failure: OnceLock<String>,
+}
+
+impl Children {
+    pub(crate) fn new(name: &'static str, invocation: Invocation) -> Children {
+        Children {
+            name,
+            invocation,
+            types: OnceLock::new(),
+            idle: Mutex::default(),
+            failure: OnceLock::new(),
+        }
+    }
+
+    /// Completes the error of a child to a sentence.
+    fn failed(&self, why: &str) -> String {
+        let failure = format!("the program of {} {why}", self.name);
+        self.failure.get_or_init(|| failure.clone());
+        failure
+    }
+}
+
+/// A child with the numbers by which it knows its replicas.
+struct Connection {
+    child: Child,
+    /// Whether each handle is in use.
+    handles: Vec<bool>,
+    /// Replicas that are gone, which the child learns with the next frame.
+    dropped: Vec<usize>,
+    frame: Vec<u8>,
+}
+
+/// One cluster's child.
+pub(crate) struct Link {
+    children: Arc<Children>,
+    /// None after a failure.
+    connection: Mutex<Option<Connection>>,
+    /// Present where CPU time is measured. A recorded child is always a new one.
+    recording: Option<Mutex<Recording>>,
+    replay: Mutex<Replay>,
+    failure: OnceLock<String>,
+    pub(crate) types: &'static [MessageType],
+}
+
+impl Link {
+    pub(crate) fn open(children: &Arc<Children>, is_recorded: bool) -> Result<Arc<Link>, LaunchError> {
+        let idle = if is_recorded { None } else { locked(&children.idle).pop() };
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => {
+                let child = Child::start(&children.invocation)
+                    .map_err(|why| LaunchError::Library(children.failed(&why)))?;
+                Connection { child, handles: Vec::new(), dropped: Vec::new(), frame: Vec::new() }
+            }
+        };
+        Ok(Arc::new(Link {
+            children: children.clone(),
+            types: children.types.get_or_init(|| std::mem::take(&mut connection.child.types).leak()),
+            connection: Mutex::new(Some(connection)),
+            recording: is_recorded.then(Mutex::default),
+            replay: Mutex::default(),
+            failure: OnceLock::new(),
+        }))
+    }
+
+    /// The smallest unused handle, for a new replica.
+    pub(crate) fn take_handle(&self) -> usize {
+        let Some(Connection { handles, .. }) = &mut *locked(&self.connection) else { return 0 };
+        let handle = handles.iter().position(|is_used| !is_used).unwrap_or(handles.len());
+        handles.resize(handles.len().max(handle + 1), false);
+        handles[handle] = true;
+        handle
+    }
+
+    /// Frees the handle of a replica. The child knows only replicas that had a round.
+    pub(crate) fn release(&self, handle: usize, is_known: bool) {
+        if let Some(Connection { handles, dropped, .. }) = &mut *locked(&self.connection) {
+            handles[handle] = false;
+            dropped.extend(is_known.then_some(handle));
+        }
+    }
+
+    /// Sends the items that `fill` appends as one round, and passes the answer to `read`. Returns the failure, if the child
+    /// fails now or has failed before.
+    pub(crate) fn round(
+        &self,
+        (handle, now): (usize, Time),
+        fill: impl FnOnce(&mut Vec<u8>),
+        read: impl FnOnce(Bytes) -> Result<(), String>,
+    ) -> Option<&str> {
+        let mut connection = locked(&self.connection);
+        let Some(Connection { child, dropped, frame, .. }) = &mut *connection else { return self.failure() };
+        let built = frame::build(frame, |items| {
+            dropped.drain(..).for_each(|handle| frame::put(items, input::DROP, handle as u64, 0, &[]));
+            frame::put(items, input::ROUND, handle as u64, now.0, &[]);
+            fill(items);
+        });
+        let outcome = built.and_then(|()| child.exchange(frame)).and_then(|answer| {
+            self.recording.iter().for_each(|recording| locked(recording).add(frame, &answer));
+            read(answer).map_err(|why| child.kill(why))
+        });
+        if let Err(why) = outcome {
+            self.fail(&why);
+            *connection = None;
+        }
+        self.failure()
+    }
+
+    /// The CPU time for all frames up to a moment, by replay. Moments must not decrease from call to call.
+    pub(crate) fn replay_until(&self, until: Instant) -> Option<u64> {
+        let mut replay = locked(&self.replay);
+        let frames =
+            locked(self.recording.as_ref()?).take_until(until).filter(|_| self.failure().is_none())?;
+        replay.advance(&self.children.invocation, frames).map_err(|why| self.fail(&why)).ok()?
+    }
+
+    fn fail(&self, why: &str) {
+        self.failure.get_or_init(|| self.children.failed(why));
+    }
+
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    /// Kills both children.
+    pub(crate) fn close(&self) {
+        *locked(&self.connection) = None;
+        *locked(&self.replay) = Replay::default();
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        let connection = locked(&self.connection).take();
+        locked(&self.children.idle).extend(connection.filter(|_| self.recording.is_none()));
+    }
+}

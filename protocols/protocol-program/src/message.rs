@@ -1,0 +1,97 @@
+//! Messages and log records whose bytes only the program understands.
+
+use bytes::{Buf, Bytes};
+use protocol_core::{Message, MessageKind, Wire, WireError};
+
+use crate::frame::{Item, output};
+
+/// The number of a type takes one byte on the network.
+const MOST_TYPES: usize = 256;
+const LONGEST_NAME: usize = 40;
+
+/// A type of message, as the program declared it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct MessageType {
+    pub(crate) name: String,
+    pub(crate) kind: MessageKind,
+}
+
+impl MessageType {
+    /// Reads the answer to HELLO.
+    pub(crate) fn all(mut answer: Bytes) -> Result<Vec<MessageType>, String> {
+        let mut types = Vec::new();
+        while !answer.is_empty() {
+            let Item { tag, a: kind, data: name, .. } = Item::take(&mut answer)?;
+            if tag != output::MESSAGE_TYPE {
+                return Err(format!("answered HELLO with an item of tag {tag} instead of MESSAGE_TYPE"));
+            }
+            if !(1..=LONGEST_NAME).contains(&name.len()) || !name.iter().all(u8::is_ascii_alphanumeric) {
+                return Err(format!(
+                    "declared a message type whose name is not 1 to {LONGEST_NAME} letters and digits"
+                ));
+            }
+            let name = name.escape_ascii().to_string();
+            let Some(&kind) = usize::try_from(kind).ok().and_then(|kind| MessageKind::ALL.get(kind)) else {
+                return Err(format!("declared {name} with kind {kind}; kinds are 0 to 3"));
+            };
+            if types.len() == MOST_TYPES {
+                return Err(format!("declared more than {MOST_TYPES} message types"));
+            }
+            types.push(MessageType { name, kind });
+        }
+        Ok(types)
+    }
+}
+
+/// A message between replicas.
+#[derive(Clone)]
+pub(crate) struct Packet {
+    pub(crate) number: u8,
+    /// None after decoding: only the sender counts messages by type.
+    pub(crate) declared: Option<&'static MessageType>,
+    pub(crate) data: Bytes,
+}
+
+impl Wire for Packet {
+    fn encode(&self, buffer: &mut Vec<u8>) {
+        buffer.push(self.number);
+        buffer.extend_from_slice(&self.data);
+    }
+
+    fn decode(mut data: Bytes) -> Result<Self, WireError> {
+        let number =
+            data.try_get_u8().map_err(|_| WireError::Truncated { what: "message", need: 1, have: 0 })?;
+        Ok(Packet { number, declared: None, data })
+    }
+
+    fn encoded_len(&self) -> usize {
+        1 + self.data.len()
+    }
+}
+
+impl Message for Packet {
+    fn kind(&self) -> MessageKind {
+        self.declared.map_or(MessageKind::Protocol, |declared| declared.kind)
+    }
+
+    fn variant(&self) -> Option<&'static str> {
+        self.declared.map(|declared| declared.name.as_str())
+    }
+}
+
+/// A record of a replica's log.
+pub(crate) struct Record(pub(crate) Bytes);
+
+impl Wire for Record {
+    fn encode(&self, buffer: &mut Vec<u8>) {
+        buffer.extend_from_slice(&self.0);
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, WireError> {
+        Ok(Record(bytes))
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.0.len()
+    }
+}
