@@ -57,7 +57,7 @@ static int io_init(struct raft_io *io, raft_id id, const char *name) { return 0;
 static void io_close(struct raft_io *io, raft_io_close_cb closed) {
     struct replica *r = io->impl;
     complete(&r->sends, UINT64_MAX, RAFT_CANCELED);
-    complete(&r->appends, UINT64_MAX, RAFT_CANCELED);
+    complete(&r->appends, UINT64_MAX, 0); /* Two cancelled appends would truncate the log beyond its end. */
     closed(io);
 }
 static int io_load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot, raft_index *start, struct raft_entry **entries, size_t *count) {
@@ -196,6 +196,7 @@ static void *boot(struct cb_host *host) {
     raft_set_heartbeat_timeout(&r->raft, (unsigned)cb_setting(host, "heartbeat_ms"));
     raft_set_election_timeout(&r->raft, (unsigned)cb_setting(host, "election_min_ms"));
     raft_set_snapshot_threshold(&r->raft, UINT_MAX);
+    raft_set_pre_vote(&r->raft, true); /* Without it, a replica that is behind can depose every leader over slow links. */
     struct raft_configuration members;
     struct raft_entry first = {.term = 1, .type = RAFT_CHANGE};
     raft_configuration_init(&members);

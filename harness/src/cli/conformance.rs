@@ -8,7 +8,7 @@ use consensus_bench_data::named_manifests::{self, NamedManifest};
 use consensus_bench_data::output::{printable, say, with_own_command};
 use consensus_bench_run::manifests::read;
 use consensus_bench_run::suite::Suite;
-use protocol_conformance::conformance::listed::of_crash_tolerant_log;
+use protocol_conformance::conformance::listed::{Verdict, of_crash_tolerant_log};
 use protocol_core::{Protocol, locked};
 use protocol_live::acknowledgement::observe;
 use protocol_live::direct::COMMANDS;
@@ -49,35 +49,37 @@ impl Conformance {
         let quiet = located.manifest.quiet_tunables();
         let mut checks = of_crash_tolerant_log(program.description().abilities.leader_steps_down, &quiet);
         checks.retain(|check| self.check.as_ref().is_none_or(|text| check.name.contains(text)));
-        let (checks, skipped): (Vec<_>, Vec<_>) = checks.iter().partition(|check| check.applies_to(program));
         if checks.is_empty() {
-            return Err(Failure::usage("`--check` selects no check that applies; without it all are listed"));
+            return Err(Failure::usage("`--check` selects no check; without it all checks are listed"));
         }
-        let (left, failed) = (Mutex::new(checks.iter()), Mutex::new(Vec::new()));
+        let (left, ended) = (Mutex::new(checks.iter()), Mutex::new(Vec::new()));
         let next = || locked(&left).next().filter(|_| program.failure().is_none());
         let work = || {
             while let Some(check) = next() {
-                match check.run(program) {
-                    Ok(()) => say!("ok      {}", check.name),
-                    Err(_) if program.failure().is_some() => locked(&failed).push(check.name),
-                    Err(why) => {
-                        say!("FAILED  {}: {}", check.name, printable(&why.replace('\n', " ")));
-                        locked(&failed).push(check.name);
+                let verdict = check.run(program);
+                match &verdict {
+                    // The error below says why.
+                    _ if program.failure().is_some() => {}
+                    Verdict::Passed => say!("ok       {}", check.name),
+                    Verdict::Skipped(why) => say!("skipped  {}: {why}", check.name),
+                    Verdict::Failed(why) => {
+                        say!("FAILED   {}: {}", check.name, printable(&why.replace('\n', " ")))
                     }
                 }
+                locked(&ended).push((check.name, verdict));
             }
         };
         std::thread::scope(|scope| (0..AT_ONCE).for_each(|_| drop(scope.spawn(work))));
-        let failed = locked(&failed);
         if let Some(failure) = program.failure() {
-            let check = failed.last().map(|check| format!("{check}: ")).unwrap_or_default();
-            return Err(Failure::tool(format!("{check}{failure}")));
+            return Err(Failure::tool(failure));
         }
-        say!("{}: {} of {} checks passed", named.name, checks.len() - failed.len(), checks.len());
-        if !skipped.is_empty() {
-            say!("{} checks with faults were skipped, because the protocol tolerates none", skipped.len());
-        }
-        let Some(first) = failed.first() else { return Ok(EXIT_OK) };
+        let ended = locked(&ended);
+        let passed = ended.iter().filter(|(_, verdict)| *verdict == Verdict::Passed).count();
+        let failed =
+            Vec::from_iter(ended.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Failed(_))));
+        let skipped = ended.len() - passed - failed.len();
+        say!("{}: {passed} passed, {} failed, {skipped} skipped", named.name, failed.len());
+        let Some((first, _)) = failed.first() else { return Ok(EXIT_OK) };
         let again = format!("cargo consensus-bench conformance {} --check {first}", named.typed);
         say!("To repeat one: {}", with_own_command(again));
         Ok(EXIT_REGRESSION)

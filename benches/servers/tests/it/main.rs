@@ -5,6 +5,7 @@ mod faults;
 mod flags;
 mod hosts;
 mod installed;
+mod manifests;
 mod mock;
 mod overheard;
 mod remains;

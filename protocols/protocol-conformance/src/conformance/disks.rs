@@ -34,8 +34,8 @@ fn launch(protocol: &dyn Protocol, seed: u64, check: &str) -> Option<(Box<dyn Si
 }
 
 /// The disks of one replica more than may fail stand still, so that no quorum has anything new on its disks.
-pub fn nothing_is_acknowledged_while_too_many_disks_stand_still(protocol: &dyn Protocol) {
-    let check = "nothing_is_acknowledged_while_too_many_disks_stand_still";
+pub fn nothing_is_acknowledged_while_too_many_disks_stall(protocol: &dyn Protocol) {
+    let check = "nothing_is_acknowledged_while_too_many_disks_stall";
     for seed in 0..size(protocol) as u64 {
         let Some((mut simulation, all)) = launch(protocol, seed, check) else { return };
         let hit = &all[..=tolerated(protocol)];
@@ -119,3 +119,7 @@ pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn P
     }
     bench.stop().await;
 }
+
+/// The name that released versions have.
+#[doc(hidden)]
+pub use nothing_is_acknowledged_while_too_many_disks_stall as nothing_is_acknowledged_while_too_many_disks_stand_still;

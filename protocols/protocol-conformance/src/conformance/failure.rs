@@ -22,12 +22,15 @@ thread_local! {
     static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
 }
 
+#[derive(Default)]
 struct Running {
     protocol: &'static str,
     check: String,
     cluster: String,
     /// Holds the latest panic where the caller reports it; none where it is printed.
     caught: Option<String>,
+    /// Why the check, or a part of it, was not tried.
+    not_tried: Option<String>,
 }
 
 /// Runs a check, which is given the protocol and may panic.
@@ -36,19 +39,41 @@ pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)
     run(&Noted(protocol));
 }
 
-/// The same, but a failure is returned instead of printed.
-pub(super) fn caught(
-    protocol: &dyn Protocol,
-    check: &str,
-    run: impl FnOnce(&dyn Protocol),
-) -> Result<(), String> {
+/// How a check ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It held for all that the protocol offers.
+    Passed,
+    /// It launched no cluster, for this reason.
+    Skipped(String),
+    /// The cause, and the cluster.
+    Failed(String),
+}
+
+/// The same, but the outcome is returned instead of printed.
+pub(super) fn caught(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) -> Verdict {
     let _over = begin(protocol, check);
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
-    catch_unwind(AssertUnwindSafe(|| run(&Noted(protocol)))).map_err(|panic| {
-        let (cause, cluster) =
-            RUNNING.take().map(|one| (one.caught.unwrap_or_default(), one.cluster)).unwrap_or_default();
-        let cause = panic.downcast_ref::<LaunchError>().map_or(cause, ToString::to_string);
-        format!("{cause} ({})", cluster.trim_start_matches(", "))
+    let ended = catch_unwind(AssertUnwindSafe(|| run(&Noted(protocol))));
+    let Running { caught, cluster, not_tried, .. } = RUNNING.take().unwrap_or_default();
+    match ended {
+        Ok(()) => not_tried.filter(|_| cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped),
+        Err(panic) => {
+            let cause =
+                panic.downcast_ref::<LaunchError>().map(ToString::to_string).or(caught).unwrap_or_default();
+            Verdict::Failed(format!("{cause} ({})", cluster.trim_start_matches(", ")))
+        }
+    }
+}
+
+/// Keeps the reason for the caller of [`caught`]; false if there is no such caller.
+pub(super) fn note_not_tried(why: &str) -> bool {
+    RUNNING.with_borrow_mut(|running| {
+        running
+            .as_mut()
+            .filter(|one| one.caught.is_some())
+            .map(|one| one.not_tried = Some(why.into()))
+            .is_some()
     })
 }
 
@@ -75,6 +100,7 @@ fn begin(protocol: &dyn Protocol, check: &str) -> Over {
         check: check.into(),
         cluster: String::new(),
         caught: None,
+        not_tried: None,
     };
     RUNNING.set(Some(running));
     Over

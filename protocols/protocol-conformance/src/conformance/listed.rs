@@ -2,7 +2,8 @@
 
 use protocol_core::Protocol;
 
-use super::{applies, blocking, checks, failure, tunables};
+pub use super::failure::Verdict;
+use super::{blocking, checks, failure, is_tried, tunables};
 
 type Run<'a> = dyn Fn(&dyn Protocol) + Sync + 'a;
 
@@ -19,14 +20,13 @@ impl<'a> Check<'a> {
         Check { name, file, run: Box::new(run) }
     }
 
-    /// Whether the protocol promises what is checked. One that tolerates no fault gets none.
-    pub fn applies_to(&self, protocol: &dyn Protocol) -> bool {
-        applies(protocol, self.file, self.name)
-    }
-
-    /// Runs the check. An error gives the cause and the cluster.
-    pub fn run(&self, protocol: &dyn Protocol) -> Result<(), String> {
-        failure::caught(protocol, self.name, &self.run)
+    /// Runs the check, if the protocol promises what it checks.
+    pub fn run(&self, protocol: &dyn Protocol) -> Verdict {
+        failure::caught(protocol, self.name, |protocol| {
+            if is_tried(protocol, self.file, self.name) {
+                (self.run)(protocol);
+            }
+        })
     }
 }
 

@@ -112,14 +112,10 @@ const MORE_WITH_FAULTS: [&str; 3] = [
     "replicas_agree_after_a_crash_a_pause_and_a_cut",
 ];
 
-fn applies(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
-    let injects_faults = WITH_FAULTS.contains(&file) || MORE_WITH_FAULTS.contains(&check);
-    !injects_faults || bears_faults(protocol)
-}
-
 /// Whether a check is for this protocol; says so where it is not.
 pub fn is_tried(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
-    let tried = applies(protocol, file, check);
+    let injects_faults = WITH_FAULTS.contains(&file) || MORE_WITH_FAULTS.contains(&check);
+    let tried = !injects_faults || bears_faults(protocol);
     if !tried {
         not_tried(protocol, check, "it tolerates no fault in a cluster of any size");
     }
@@ -146,6 +142,9 @@ pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
 
 /// Says what was not tried, and why. `eprintln!` would be hidden, because the test passes.
 pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
+    if failure::note_not_tried(why) {
+        return;
+    }
     let line = format!("{}: not tried: {what}: {why}\n", protocol.descriptor().name);
     std::io::stderr().write_all(line.as_bytes()).ok();
 }
@@ -244,7 +243,7 @@ macro_rules! checks {
                 }
                 commits::{answers_tell_what_every_replica_applied}
                 counts::{what_replicas_count_adds_up}
-                disks::{nothing_is_acknowledged_while_too_many_disks_stand_still}
+                disks::{nothing_is_acknowledged_while_too_many_disks_stall}
                 exactly_once::{a_leader_that_crashes_at_any_moment_leaves_each_command_once}
                 power::{promises_outlast_power_failures}
                 reads::{a_read_sees_the_last_write, a_leader_that_was_replaced_answers_no_read}
@@ -254,7 +253,7 @@ macro_rules! checks {
                     replicas_agree_after_a_crash_a_pause_and_a_cut,
                 }
                 sizes::{clusters_of_every_size_commit_or_are_refused}
-                tolerance::{the_tolerated_crashes_stop_no_one, one_crash_more_stops_everyone_and_no_one_lies}
+                tolerance::{the_tolerated_crashes_stop_no_one, one_crash_more_stops_all_commits}
             }
         }
     };

@@ -53,7 +53,7 @@ pub fn the_tolerated_crashes_stop_no_one(protocol: &dyn Protocol) {
     }
 }
 
-pub fn one_crash_more_stops_everyone_and_no_one_lies(protocol: &dyn Protocol) {
+pub fn one_crash_more_stops_all_commits(protocol: &dyn Protocol) {
     for (replicas, tolerated, with_leader) in cases(protocol) {
         let mut simulation = launch(protocol, replicas);
         closed_loop(&mut *simulation, 0..10);
@@ -71,3 +71,7 @@ pub fn one_crash_more_stops_everyone_and_no_one_lies(protocol: &dyn Protocol) {
         agree(protocol, &mut *simulation, replicas, 20);
     }
 }
+
+/// The name that released versions have.
+#[doc(hidden)]
+pub use one_crash_more_stops_all_commits as one_crash_more_stops_everyone_and_no_one_lies;

@@ -1,0 +1,297 @@
+//! Replicas that are another program: the examples of `new --language`, broken programs, and the libraries of
+//! `benches/manifests`. A test whose compiler or library is missing says so and passes.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use protocol_core::patient;
+use serde_json::Value;
+
+use crate::place::{Place, text};
+
+const MANIFEST: &str = "./protocol.toml";
+
+/// Whether a command works here; if not, one line says what to install.
+fn has(words: &[&str], packages: &str) -> bool {
+    let works = Command::new(words[0]).args(&words[1..]).output().is_ok_and(|output| output.status.success());
+    if !works {
+        writeln!(std::io::stderr(), "skipped: `apt install {packages}` installs what this test needs")
+            .unwrap();
+    }
+    works
+}
+
+fn has_python() -> bool {
+    has(&["python3", "--version"], "python3")
+}
+
+/// The example of a language, in the place's own folder, with the name `example`.
+fn example(language: &str) -> Place {
+    let place = Place::new();
+    place.says(&format!("new example --language {language}"));
+    for entry in place.path().join("example").read_dir().unwrap().map(Result::unwrap) {
+        std::fs::rename(entry.path(), place.path().join(entry.file_name())).unwrap();
+    }
+    place
+}
+
+fn edit(place: &Place, file: &str, old: &str, new: &str) {
+    let path = place.path().join(file);
+    let text = std::fs::read_to_string(&path).unwrap();
+    assert!(text.contains(old), "{file} has no {old}");
+    std::fs::write(path, text.replace(old, new)).unwrap();
+}
+
+fn metric(run: &Value, name: &str) -> Option<f64> {
+    let metrics = run["results"][0]["metrics"].as_array().unwrap();
+    metrics.iter().find(|metric| metric["name"] == name).and_then(|metric| metric["value"].as_f64())
+}
+
+#[test]
+fn the_example_of_each_language_conforms_and_sends_four_messages_per_commit() {
+    for (language, tool, package) in [
+        ("go", ["go", "version"], "golang-go"),
+        ("c", ["cc", "--version"], "gcc"),
+        ("python", ["python3", "-V"], "python3"),
+    ] {
+        if !has(&tool, package) {
+            continue;
+        }
+        let place = example(language);
+        let said = place.says(&format!("conformance {MANIFEST}"));
+        assert!(
+            said.contains("ok       what_replicas_count_adds_up\n") && said.contains(" 0 failed"),
+            "{said}"
+        );
+        assert!(said.contains("skipped  promises_outlast_power_failures: it tolerates no fault"), "{said}");
+        let run = place.json(&format!("run --protocol {MANIFEST} --scenario cost --format json"));
+        assert_eq!(metric(&run, "lan_replicas_3_clients_1_messages_per_commit"), Some(4.0), "{language}");
+    }
+}
+
+#[test]
+fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    // Each replica spins for 100 µs of CPU time per command, and the harness needs a small part of that.
+    let spin = "        host = self.host\n        end = time.process_time() + 1e-4 * (len(event.data) > 8)\n        \
+                while time.process_time() < end:\n            pass\n";
+    edit(&place, "main.py", "        host = self.host\n", spin);
+    edit(&place, "main.py", "from collections", "import time\nfrom collections");
+    let scenario = "[[scenario]]\nname = \"short\"\n[[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 200\n";
+    std::fs::write(place.path().join("short.toml"), scenario).unwrap();
+    let said = place.says(&format!("run --protocol {MANIFEST},raft-rs --file short.toml"));
+    assert!(said.contains("example: times and rates include a pipe"), "{said}");
+    let run = place.json(&format!("run --protocol {MANIFEST} --file short.toml --format json"));
+    assert!(metric(&run, "cpu_ns_per_commit").unwrap() >= 290_000.0, "{run}");
+    assert_eq!([metric(&run, "through_pipe"), metric(&run, "allocations_per_commit")], [Some(1.0), None]);
+}
+
+#[test]
+fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    let git = |words: &str| {
+        let mut git = Command::new("git");
+        git.current_dir(place.path()).args(["-c", "user.name=test", "-c", "user.email=test@localhost"]);
+        assert!(git.args(words.split(' ')).output().unwrap().status.success(), "git {words}");
+    };
+    let policy = "[exact]\nscenarios = [\"cost\"]\nseeded_scenarios = []\n";
+    std::fs::create_dir(place.path().join("ci")).unwrap();
+    std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
+    edit(&place, ".gitignore", "/target", "/home");
+    place.says(&format!("baseline exact --protocol {MANIFEST}"));
+    ["init --quiet", "add .", "commit --quiet -m base"].into_iter().for_each(git);
+    let gate = format!("gate --protocol {MANIFEST} --tier exact");
+    place.says(&gate);
+    let reply = "            host.send(PRIMARY, ACCEPTED, event.data[:8])\n";
+    edit(&place, "main.py", reply, &[reply, reply].concat());
+    edit(&place, "main.py", "== self.host.replicas - 1", "== 2 * (self.host.replicas - 1)");
+    git("commit --quiet -am doubled");
+    // The second form builds and counts the base.
+    for arguments in [gate.clone(), format!("{gate} --base HEAD^ --counts-of-base")] {
+        let output = place.run(&arguments);
+        let said = text(&output.stdout);
+        assert_eq!(output.status.code(), Some(3), "{said}{}", text(&output.stderr));
+        assert!(said.contains("Accepted: 2 → 4 per commit"), "{said}");
+        assert!(!said.contains("--protocol example"), "{said}");
+    }
+}
+
+/// The example in Python, with a mistake. `arguments` are those of `broken_replica.py`.
+fn broken(arguments: &str) -> Place {
+    let place = example("python");
+    std::fs::write(place.path().join("broken.py"), include_str!("broken_replica.py")).unwrap();
+    let arguments = Vec::from_iter(arguments.split(' ').map(|word| format!(", \"{word}\"")));
+    edit(&place, "protocol.toml", "\"main.py\"", &format!("\"broken.py\"{}", arguments.concat()));
+    place
+}
+
+#[test]
+fn a_broken_program_is_named_with_its_last_output() {
+    if !has_python() {
+        return;
+    }
+    for (mistake, expected) in [
+        ("rubbish", "wrote \"hi\\n"),
+        ("huge", "announced a frame of 4294967295 bytes"),
+        ("exit", "ended (exit status: 7)"),
+        ("nobody", "to replica 99"),
+        ("random", "is not deterministic"),
+    ] {
+        let error = broken(mistake).refuses(&format!("explore --protocol {MANIFEST}"), 1);
+        assert!(error.contains(expected) && error.ends_with("about to fail\n"), "{error}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_program_that_hangs_is_killed_with_what_it_started() {
+    if !has_python() {
+        return;
+    }
+    let place = broken("hang");
+    let error = place.refuses(&format!("run --protocol {MANIFEST} --scenario cost"), 1);
+    assert!(
+        error.contains("did not answer a frame within 8s") && error.ends_with("about to fail\n"),
+        "{error}"
+    );
+    let runs = |pid: &str| std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty());
+    let (pids, began) =
+        (std::fs::read_to_string(place.path().join("pids")).unwrap(), std::time::Instant::now());
+    while pids.split_whitespace().any(runs) {
+        assert!(began.elapsed() < patient(std::time::Duration::from_secs(10)), "{pids} still run");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+}
+
+#[test]
+fn a_program_that_fails_later_is_an_error_in_both_clocks_and_no_violation() {
+    if !has_python() {
+        return;
+    }
+    let place = broken("exit 5");
+    for command in ["explore --replicas 5", "run --scenario cost", "run --scenario low_load --replicas 5"] {
+        let output = place.run(&format!("{command} --protocol {MANIFEST}"));
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{command}: {said}");
+        assert!(said.contains("the program of example ended (exit status: 7)"), "{command}: {said}");
+        assert!(!said.to_lowercase().contains("violat") && !said.contains("panicked"), "{command}: {said}");
+    }
+}
+
+#[test]
+fn what_a_program_can_not_do_is_refused() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    for (command, expected) in [
+        ("run --scenario low_load --place processes --protocol MANIFEST", "without a place"),
+        ("run --scenario groups --protocol MANIFEST", "generators or groups"),
+        ("profile low_load MANIFEST", "a profiler of the program's language"),
+        ("prove --protocol MANIFEST", "needs a Rust adapter"),
+        ("compare raft-rs MANIFEST", "not comparable"),
+        ("conformance raft-rs", "not the path of a manifest"),
+        ("list ./absent.toml", "./absent.toml: No such file"),
+    ] {
+        let output = place.run(&command.replace("MANIFEST", MANIFEST));
+        assert_eq!(output.status.code(), Some(2), "{command}: {}", text(&output.stderr));
+        assert!(text(&output.stderr).contains(expected), "{command}: {}", text(&output.stderr));
+    }
+    edit(&place, "protocol.toml", "\"example\"", "\"raft-rs\"");
+    assert!(place.refuses(&format!("list {MANIFEST}"), 2).contains("another protocol is called `raft-rs`"));
+}
+
+#[test]
+fn a_manifest_reads_the_same_however_it_is_saved() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    let (path, list) = (place.path().join(MANIFEST), format!("list {MANIFEST}"));
+    let (clean, expected) = (std::fs::read_to_string(&path).unwrap(), place.says(&list));
+    let utf_16 = format!("\u{feff}{clean}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for saved in [format!("\u{feff}{}", clean.replace('\n', "\r\n")).into_bytes(), utf_16] {
+        std::fs::write(&path, saved).unwrap();
+        assert_eq!(place.says(&list), expected);
+    }
+}
+
+#[test]
+fn a_receipt_starts_only_a_program_that_the_user_names() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    edit(&place, "protocol.toml", "[replica]", "build = [\"touch\", \"started\"]\n[replica]");
+    place.says(&format!("run --protocol {MANIFEST} --scenario cost"));
+    place.says("receipt latest --output receipt.json");
+    let (started, receipt) = (place.path().join("started"), place.path().join("receipt.json"));
+    std::fs::remove_file(&started).unwrap();
+    let honest = std::fs::read_to_string(&receipt).unwrap();
+    std::fs::write(place.path().join("forged.json"), honest.replace("\"example\"", "\"protocol.toml\""))
+        .unwrap();
+    for file in ["receipt.json", "forged.json"] {
+        assert!(place.refuses(&format!("reproduce {file}"), 2).contains("no protocol"));
+        assert!(!started.exists(), "{file}");
+    }
+    assert!(place.says(&format!("reproduce receipt.json --protocol {MANIFEST}")).contains("reproduced: all"));
+}
+
+/// A copy of a folder of `benches/manifests`, so that tests build side by side.
+fn library(name: &str) -> Place {
+    let (place, folder): (_, PathBuf) =
+        (Place::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests").join(name));
+    for entry in folder.read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(entry.path(), place.path().join(entry.file_name())).unwrap();
+    }
+    place
+}
+
+#[test]
+fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
+    if !has(&["test", "-d", "/usr/share/gocode/src/go.etcd.io/etcd/raft"], "golang-go golang-etcd-server-dev")
+    {
+        return;
+    }
+    let place = library("etcd-raft");
+    let output = place.run(&format!("conformance {MANIFEST}"));
+    assert!(
+        text(&output.stdout).ends_with(" 0 failed, 2 skipped\n"),
+        "{}{}",
+        text(&output.stdout),
+        text(&output.stderr)
+    );
+    assert!(
+        place.says(&format!("explore --protocol {MANIFEST} --varied --seeds 20")).contains("no violations")
+    );
+    let count = || place.json(&format!("run --protocol {MANIFEST} --scenario cost --format json"));
+    let (first, again) = (count(), count());
+    assert_eq!(first["results"][0]["metrics"], again["results"][0]["metrics"]);
+    assert_eq!(metric(&first, "lan_replicas_3_clients_1_messages_per_commit"), Some(8.0));
+}
+
+#[test]
+fn libraft_acknowledges_two_commands_for_one_slot_unless_its_replies_are_capped() {
+    const SEED: u64 = 704;
+    // Later versions have changed this code.
+    if !has(&["sh", "-c", "dpkg-query --show libraft-dev | grep -qF 0.15."], "gcc libraft-dev=0.15.0-1") {
+        return;
+    }
+    let place = library("libraft");
+    let explore = format!("explore --protocol {MANIFEST} --first-seed {SEED} --seeds 1");
+    let output = place.run(&explore);
+    let said = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(6), "{said}{}", text(&output.stderr));
+    assert!(
+        said.contains("  agreement: ") && said.contains(&format!("explore --protocol {MANIFEST} ")),
+        "{said}"
+    );
+    assert!(place.says(&format!("{explore} --set cap_replies_flag=1")).contains("no violations"));
+}
