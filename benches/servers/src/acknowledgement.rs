@@ -21,9 +21,9 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let commands = if args.test { COMMANDS_OF_TRIAL } else { COMMANDS };
-    println!("What an acknowledgement is worth: {NODES} nodes, {commands} commands, one at a time");
+    println!("Durability of acknowledged commands: {NODES} nodes, {commands} commands, one at a time");
     println!("Bytes between nodes per command, beside the fewest that take it to all of them\n");
-    println!("{:<12}{:<24}{:<20}{:<18}worth", "", "flushes/command", "bytes", "others paused");
+    println!("{:<12}{:<24}{:<20}{:<18}durability", "", "flushes/command", "bytes", "others paused");
     let mut as_said = true;
     for one in systems {
         match observe(&*one.protocol, commands) {

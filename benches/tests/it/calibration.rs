@@ -142,7 +142,7 @@ fn check_cost_per_commit(place: &Workspace, cells: &Value) {
     assert!(open["cpu_ns"]["value"].as_f64().unwrap() > 0.0 && open["cpu_ns"]["lower"].is_null(), "{open}");
     assert!(open["note"].as_str().unwrap().contains("no interval"), "{open}");
     let free = cost("raft-rs", "--predict clients=32", 1);
-    assert!(free["cpu_ns"].is_null() && free["note"].as_str().unwrap().contains("free"), "{free}");
+    assert!(free["cpu_ns"].is_null() && free["note"].as_str().unwrap().contains("takes no time"), "{free}");
 }
 
 #[test]

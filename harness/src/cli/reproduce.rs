@@ -156,7 +156,7 @@ impl Reproduce {
                 None => "the suite that has this protocol".into(),
             };
             self.refused(&format!(
-                "{error}. Reproduce it with {suite}, or name its manifest or other rows with --protocol"
+                "{error}. Reproduce it with {suite}, or use --protocol to choose other rows or to name a manifest"
             ))
         })?;
         let mut job = jobs_of(&one.with_settings(&row.settings)?, &[plan], Limits::default())?.remove(0);

@@ -103,6 +103,6 @@ mod tests {
             (MANNERS_FIT.broken)(&Situation { replicas: 3, timing: Default::default(), settings: &settings })
         };
         assert_eq!(broken(40.0), None);
-        assert!(broken(41.0).unwrap().contains("101 together"));
+        assert!(broken(41.0).unwrap().contains("add up to 101"));
     }
 }

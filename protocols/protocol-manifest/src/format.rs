@@ -138,11 +138,7 @@ impl Manifest {
             ));
         }
         check_name("name", &self.name, '-')?;
-        let command = match (&self.replica, &self.server) {
-            (Some(replica), None) => &replica.command,
-            (None, Some(server)) => &server.command,
-            _ => return Err("write either a `[replica]` or a `[server]` table".into()),
-        };
+        let command = self.command().ok_or("write either a `[replica]` or a `[server]` table")?;
         for (key, words) in
             [("command", Some(command)), ("build", self.build.as_ref()), ("version", self.version.as_ref())]
         {
@@ -180,6 +176,14 @@ impl Manifest {
     /// The tunables whose effect the conformance checks do not expect to see.
     pub fn quiet_tunables(&self) -> Vec<&str> {
         self.tunable.iter().filter(|one| one.quiet).map(|one| one.name.as_str()).collect()
+    }
+
+    /// What starts a replica or a node; none unless the manifest describes exactly one of them.
+    pub(crate) fn command(&self) -> Option<&Vec<String>> {
+        self.replica
+            .as_ref()
+            .map(|table| &table.command)
+            .xor(self.server.as_ref().map(|table| &table.command))
     }
 
     pub(crate) fn tunables(&self) -> Vec<Tunable> {

@@ -26,9 +26,19 @@ pub struct Located {
 }
 
 impl Located {
-    /// Runs the build command, if there is one.
+    /// Runs the build command, if there is one, and checks that the program of `command` exists then.
     pub fn build(&self) -> Result<(), String> {
-        let Some(words) = &self.manifest.build else { return Ok(()) };
+        self.manifest.build.iter().try_for_each(|words| self.run_build(words))?;
+        let Some(words) = self.manifest.command() else { return Ok(()) };
+        let (program, path) = (self.invocation(words).program, std::env::var_os("PATH").unwrap_or_default());
+        // Joined to a folder, an absolute path stays as it is.
+        match std::env::split_paths(&path).any(|folder| folder.join(&program).is_file()) {
+            true => Ok(()),
+            false => Err(self.with_remedy(format!("the program `{}` of `command` was not found", words[0]))),
+        }
+    }
+
+    fn run_build(&self, words: &[String]) -> Result<(), String> {
         let output = self.invocation(words).command().stdin(Stdio::null()).output();
         let output =
             output.map_err(|error| self.with_remedy(format!("`{}` can't be started: {error}", words[0])))?;
@@ -61,7 +71,7 @@ impl Located {
     }
 
     /// Adds the manifest's advice on what to install to a failure.
-    pub fn with_remedy(&self, failure: String) -> String {
+    fn with_remedy(&self, failure: String) -> String {
         match &self.manifest.install {
             Some(install) => format!("{failure}; if something is missing: {install}"),
             None => failure,
@@ -112,7 +122,7 @@ mod tests {
 
     const TOP: &str = "format = 1\nname = \"x\"\nfamily = \"raft\"\n";
     const REPLICA: &str =
-        "[replica]\ncommand = [\"x\"]\nguarantee = \"total-order\"\ntolerates = \"minority\"\n";
+        "[replica]\ncommand = [\"true\"]\nguarantee = \"total-order\"\ntolerates = \"minority\"\n";
     const SERVER: &str = "[server]\ncommand = [\"x\", \"{id}\"]\nclient = \"lines\"\nacknowledged = \"one-node\"\n\
                           heartbeat_ms = 10\nelection_ms = 100\n";
 
@@ -133,8 +143,8 @@ mod tests {
             ([TOP, REPLICA, SERVER].concat(), "either a `[replica]` or a `[server]`"),
             ([TOP, REPLICA].concat().replace("format = 1", "format = 2"), "it has format 2"),
             ([TOP, REPLICA].concat().replace("name = \"x\"", "name = \"a/b\""), "name \"a/b\" is not valid"),
-            ([TOP, REPLICA].concat().replace("[\"x\"]", "[]"), "`command` names no program"),
-            ([TOP, REPLICA].concat().replace("[\"x\"]", "\"x -v\""), "expected a sequence"),
+            ([TOP, REPLICA].concat().replace("[\"true\"]", "[]"), "`command` names no program"),
+            ([TOP, REPLICA].concat().replace("[\"true\"]", "\"x -v\""), "expected a sequence"),
             ([TOP, "library = \"a\\u001b[2J\"\n", REPLICA].concat(), "one line of plain text"),
             ([TOP, REPLICA, "sizes = [3, 2]"].concat(), "`sizes` must be"),
             ([TOP, REPLICA, &tunable("a_ms", "[nan, 2]", "1")].concat(), "two ascending numbers"),
@@ -165,5 +175,10 @@ mod tests {
         assert_eq!(build("[\"test\", \"$HOME\", \"!=\", \"\"]"), Ok(()));
         assert!(build("[\"true && true\"]").unwrap_err().starts_with("`true && true` can't be started"));
         assert!(build("[\"false\"]").unwrap_err().starts_with("its build failed"));
+        let absent = located(&[TOP, "install = \"get it\"\n", SERVER].concat()).unwrap().build();
+        assert_eq!(
+            absent.unwrap_err(),
+            "the program `x` of `command` was not found; if something is missing: get it"
+        );
     }
 }

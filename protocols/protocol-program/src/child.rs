@@ -168,11 +168,11 @@ impl Output {
     fn kill(&mut self, why: Option<String>) -> String {
         let status = self.end();
         let why = why.unwrap_or_else(|| match status {
-            _ if self.watch.hung.load(Relaxed) => format!(
+            Some(status) => format!("ended ({status})"),
+            None if self.watch.hung.load(Relaxed) => format!(
                 "did not answer a frame within {:?}: it hangs, or does not flush its standard output",
                 CHECK_EVERY * CHECKS_UNTIL_HUNG
             ),
-            Some(status) => format!("ended ({status})"),
             None => "closed its standard output".into(),
         });
         self.errors_read.recv_timeout(5 * CHECK_EVERY).ok();

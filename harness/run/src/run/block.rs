@@ -116,19 +116,21 @@ pub fn launch_serving(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result
 pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<MeasuredBlock, RunError> {
     let BlockShape { clients, commands, limit, .. } = shape;
     let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
-    let waited_before = run_delay_ns();
+    let mut waited = Some(0);
     for _ in 0..shape.rounds {
-        let before = CpuReading::of(closed);
+        // A replay between the rounds is no part of their run delay.
+        let (before, waited_before) = (CpuReading::of(closed), run_delay_ns());
         let (took, times) = match shape.with_latencies {
             true => closed.timed_round(clients, commands, limit)?,
             false => (closed.round(clients, commands, limit)?, Vec::new()),
         };
+        let in_round = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before));
+        waited = waited.zip(in_round).map(|(so_far, more)| so_far + more);
         let cpu_ns = CpuReading::of(closed).since(&before);
         is_of_processes |= matches!(before, CpuReading::Processes(_));
         rounds.push(MeasuredRound { commits: commands, took, cpu_ns });
         latencies_ns.extend(times.iter().map(|took| took.as_nanos() as u64));
     }
-    let waited = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before));
     let lasted: Duration = rounds.iter().map(|round| round.took).sum();
     let run_delay = waited.map(|waited| waited as f64 / lasted.as_nanos().max(1) as f64);
     latencies_ns.sort_unstable();

@@ -10,7 +10,7 @@ use protocol_core::{
 
 use super::failure::brief;
 use super::virtual_time::{crash, leader, lossy, restart, run_for, settle, submit};
-use super::{agree, size};
+use super::{agree, bears_faults, size};
 
 /// Values to try, of those in a tunable's range, beside its ends and the size of the cluster.
 pub const TRIED: [f64; 3] = [1.0, 2.0, 16.0];
@@ -100,8 +100,8 @@ fn differs(
     })
 }
 
-/// Bursts of commands, a leader that crashes and one that is cut off; none where the values contradict each
-/// other.
+/// Bursts of commands, and, where faults are tolerated, a leader that crashes and one that is cut off. None where the
+/// values contradict each other.
 fn run(protocol: &dyn Protocol, values: BTreeMap<String, f64>) -> Option<Seen> {
     let replicas = size(protocol);
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), 1);
@@ -124,14 +124,16 @@ fn run(protocol: &dyn Protocol, values: BTreeMap<String, f64>) -> Option<Seen> {
     };
     let mut seen = Vec::new();
     burst(&mut *simulation, 0, &mut seen);
-    let victim = leader(&*simulation);
-    crash(&mut *simulation, [victim]);
+    let victim = |simulation: &dyn Simulation| bears_faults(protocol).then(|| leader(simulation));
+    let crashed = victim(&*simulation);
+    crash(&mut *simulation, crashed);
     burst(&mut *simulation, 1, &mut seen);
-    restart(&mut *simulation, [victim]);
-    let victim = leader(&*simulation);
-    for peer in ReplicaId::all(replicas).filter(|&peer| peer != victim) {
-        simulation.inject(Fault::Cut { from: victim, to: peer }).unwrap();
-        simulation.inject(Fault::Cut { from: peer, to: victim }).unwrap();
+    restart(&mut *simulation, crashed);
+    if let Some(victim) = victim(&*simulation) {
+        for peer in ReplicaId::all(replicas).filter(|&peer| peer != victim) {
+            simulation.inject(Fault::Cut { from: victim, to: peer }).unwrap();
+            simulation.inject(Fault::Cut { from: peer, to: victim }).unwrap();
+        }
     }
     burst(&mut *simulation, 2, &mut seen);
     simulation.inject(Fault::Heal).unwrap();
