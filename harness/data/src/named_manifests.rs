@@ -48,8 +48,8 @@ pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]
         let lacks_them = !manifests.is_empty() && !command.contains("--protocol");
         match OF_ALL_PROTOCOLS.iter().find(|start| lacks_them && command.starts_with(**start)) {
             Some(start) => {
-                let paths = Vec::from_iter(manifests.iter().map(|one| one.typed.as_str())).join(",");
-                format!("{start} --protocol {paths}{}", &text[start.len()..])
+                let flags = String::from_iter(manifests.iter().flat_map(|one| [" --protocol ", &one.typed]));
+                format!("{start}{flags}{}", &text[start.len()..])
             }
             // The history knows protocols only by name.
             None if command.starts_with("history") => text.into(),

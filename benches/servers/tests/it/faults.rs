@@ -60,6 +60,12 @@ fn one_lost_command_in_ten_thousand_is_found() {
 const FEW_KEYS: [(&str, f64); 1] = [("keys", 20.0)];
 
 #[test]
+fn a_command_that_a_node_applies_late_is_not_lost() {
+    let result = run(Mock::ordering(Slip::AppliesLate), &load(50, 1.0));
+    assert_eq!((result.outcome, result.safety.lost), (Outcome::Completed, 0));
+}
+
+#[test]
 fn a_stale_read_is_found() {
     let result = run_with(Mock::registers(Slip::ReadsStale), &FEW_KEYS, &load(2_000, 1.5));
     assert_eq!(result.outcome, Outcome::Unsafe, "{:?}", result.safety);

@@ -38,6 +38,8 @@ pub enum Slip {
     Flushes,
     /// One command in 10,000 is acknowledged and nowhere.
     LosesOneIn10000,
+    /// The first node that is read back has not applied the last command yet, although its status counts it.
+    AppliesLate,
     /// One read in 100 sees the register as it was before all writes.
     ReadsStale,
     /// The same, but its documents say that a command is acknowledged when one node has it.
@@ -193,8 +195,13 @@ impl Client for Connection {
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
+        static WAS_READ: AtomicBool = AtomicBool::new(false);
         let all = self.ask("all".into()).await?;
-        for (index, command) in all.split_ascii_whitespace().enumerate() {
+        let mut commands = all.split_ascii_whitespace();
+        if self.slip == Slip::AppliesLate && !WAS_READ.swap(true, Relaxed) {
+            commands.next_back();
+        }
+        for (index, command) in commands.enumerate() {
             take(Slot(index as u64 + 1), decoded(command)?);
         }
         Ok(())

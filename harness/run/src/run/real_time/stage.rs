@@ -20,6 +20,9 @@ use crate::host::{Host, HostError};
 use crate::place::is_server;
 use crate::safety::{Claims, Settling, check, check_unless_behind, settle, stopped};
 
+/// Longer than the heartbeat with which the followers of a server learn of the last commit.
+const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
 /// A launched cluster. Dropping it stops the cluster and removes its logs.
 pub struct Stage {
     // Before the logs: fields are dropped in this order.
@@ -120,7 +123,7 @@ impl Stage {
     /// The same when other generators sent commands again, this many times.
     pub(crate) fn check_of_generators(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
         let limit = self.limits.settle + self.limits.grace;
-        let mut deliveries = 0;
+        let (mut deliveries, mut lost_before) = (0, u64::MAX);
         loop {
             // The logs of a replica program that has failed say nothing about its protocol.
             if let Some(why) = self.cluster().refuses().filter(|_| !self.is_server) {
@@ -130,7 +133,7 @@ impl Stage {
             let may_go_on = match self.call("safety check", limit, settling)? {
                 Settling::Progresses => continue,
                 Settling::Interrupted => return Ok(Safety::default()),
-                Settling::Level => !self.is_server,
+                Settling::Level => true,
                 Settling::Over => false,
             };
             let cluster = self.cluster().clone();
@@ -143,8 +146,15 @@ impl Stage {
             let lengths = || logs.iter().map(|(_, log)| log.delivered());
             let next = lengths().max().max(lengths().min().map(|least| least + 1)).unwrap_or(0);
             let possible = claims.submitted.saturating_add(observation.resubmissions);
-            if may_go_on && safety.lost > 0 && deliveries < next && next <= possible {
+            let may_catch_up = may_go_on && safety.lost > 0;
+            if may_catch_up && !self.is_server && deliveries < next && next <= possible {
                 deliveries = next;
+                continue;
+            }
+            // A server's count of commands need not be the length of its log, so it is read again until that stops helping.
+            if may_catch_up && self.is_server && safety.lost < lost_before && !interrupt::requested() {
+                lost_before = safety.lost;
+                std::thread::sleep(READ_AGAIN_AFTER);
                 continue;
             }
             // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
