@@ -4,6 +4,7 @@
 //! back. The contract's drivers supply the network, the log, the clock and the faults, as they do for Rust libraries.
 
 mod answer;
+mod binding;
 mod child;
 mod cluster;
 pub mod frame;

@@ -6,6 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use protocol_core::{LaunchError, Time, locked};
 
+use crate::binding::Binding;
 use crate::child::{Child, Invocation};
 use crate::frame::{self, input};
 use crate::message::MessageType;
@@ -45,6 +46,8 @@ impl Children {
 /// A child with the numbers by which it knows its replicas.
 struct Connection {
     child: Child,
+    /// The core that the child is bound to, if any.
+    core: Option<usize>,
     /// Whether each handle is in use.
     handles: Vec<bool>,
     /// Replicas that are gone, which the child learns with the next frame.
@@ -61,18 +64,21 @@ pub(crate) struct Link {
     recording: Option<Mutex<Recording>>,
     replay: Mutex<Replay>,
     failure: OnceLock<String>,
+    _binding: Option<Arc<Binding>>,
     pub(crate) types: &'static [MessageType],
 }
 
 impl Link {
     pub(crate) fn open(children: &Arc<Children>, is_recorded: bool) -> Result<Arc<Link>, LaunchError> {
-        let idle = if is_recorded { None } else { locked(&children.idle).pop() };
+        let binding = if is_recorded { None } else { Binding::of_this_thread() };
+        let core = binding.as_ref().map(|binding| binding.core);
+        let idle = locked(&children.idle).extract_if(.., |idle| !is_recorded && idle.core == core).next();
         let mut connection = match idle {
             Some(connection) => connection,
             None => {
                 let child = Child::start(&children.invocation)
                     .map_err(|why| LaunchError::Library(children.failed(&why)))?;
-                Connection { child, handles: Vec::new(), dropped: Vec::new(), frame: Vec::new() }
+                Connection { child, core, handles: Vec::new(), dropped: Vec::new(), frame: Vec::new() }
             }
         };
         Ok(Arc::new(Link {
@@ -82,6 +88,7 @@ impl Link {
             recording: is_recorded.then(Mutex::default),
             replay: Mutex::default(),
             failure: OnceLock::new(),
+            _binding: binding,
         }))
     }
 

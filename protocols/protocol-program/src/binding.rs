@@ -1,0 +1,77 @@
+//! Keeps a simulation's thread and its child on one core. They never run at the same time, and waking a process on another,
+//! idle core takes several times as long as a round, above all in a virtual machine.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use protocol_core::locked;
+
+/// How many threads are bound to each core.
+static BOUND: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
+
+thread_local! {
+    /// Simulations of one thread share a binding.
+    static OWN: RefCell<Weak<Binding>> = const { RefCell::new(Weak::new()) };
+}
+
+/// A thread that is bound to a core until this is dropped. Processes that it starts meanwhile stay on that core.
+pub(crate) struct Binding {
+    pub(crate) core: usize,
+    release: Box<dyn Fn() + Send + Sync>,
+}
+
+impl Binding {
+    /// Binds the calling thread; none where the system can't.
+    pub(crate) fn of_this_thread() -> Option<Arc<Binding>> {
+        OWN.with_borrow_mut(|own| {
+            let binding = own.upgrade().or_else(|| Binding::new().map(Arc::new))?;
+            *own = Arc::downgrade(&binding);
+            Some(binding)
+        })
+    }
+
+    /// Takes the allowed core with the fewest bound threads, and prefers the core that the scheduler chose.
+    #[cfg(target_os = "linux")]
+    fn new() -> Option<Binding> {
+        use rustix::thread::{CpuSet, gettid, sched_getaffinity, sched_getcpu, sched_setaffinity};
+        let (allowed, current, thread) = (sched_getaffinity(None).ok()?, sched_getcpu(), gettid());
+        let mut bound = locked(&BOUND);
+        let cores = (0..CpuSet::MAX_CPU).filter(|&core| allowed.is_set(core));
+        let core = cores.min_by_key(|core| (bound.get(core).copied().unwrap_or(0), *core != current))?;
+        let mut one = CpuSet::new();
+        one.set(core);
+        sched_setaffinity(None, &one).ok()?;
+        *bound.entry(core).or_default() += 1;
+        let release = move || sched_setaffinity(Some(thread), &allowed).unwrap_or_default();
+        Some(Binding { core, release: Box::new(release) })
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn new() -> Option<Binding> {
+        None
+    }
+}
+
+impl Drop for Binding {
+    fn drop(&mut self) {
+        (self.release)();
+        locked(&BOUND).entry(self.core).and_modify(|threads| *threads -= 1);
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_gets_its_cores_back_with_its_last_simulation() {
+        let cores = || rustix::thread::sched_getaffinity(None).unwrap().count();
+        let before = cores();
+        let (first, second) = (Binding::of_this_thread().unwrap(), Binding::of_this_thread().unwrap());
+        drop(first);
+        assert_eq!(cores(), 1);
+        drop(second);
+        assert_eq!(cores(), before);
+    }
+}
