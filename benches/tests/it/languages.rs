@@ -124,6 +124,14 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
         assert!(said.contains("Accepted: 2 → 4 per commit"), "{said}");
         assert!(!said.contains("--protocol example"), "{said}");
     }
+    // The paired tier starts each side's own program, although both sides are copies of one harness.
+    edit(&place, "main.py", "if __name__", "raise SystemExit(\"the base ran\")\nif __name__");
+    git("commit --quiet -am broken");
+    git("tag broken");
+    git("revert --no-edit HEAD");
+    let output = run(&format!("gate --protocol {MANIFEST} --tier paired --base broken"));
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert!(!output.status.success() && said.contains("the base ran"), "{said}");
 }
 
 /// The example in Python, with a mistake. `arguments` are those of `broken_replica.py`.

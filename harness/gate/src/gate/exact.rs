@@ -399,6 +399,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_counts_of_a_program_are_kept_when_one_of_its_scenarios_fails() {
+        let folder = tempfile::tempdir().unwrap();
+        let (program, results) = (folder.path().join("program"), folder.path().join("program.json"));
+        // Written by another process: a file that this one has open for writing can't be started by a child of another test.
+        let script = r#"printf '#!/bin/sh\ncat "$0.json"\necho FAILED >&2\nexit 1\n' >"$0" && chmod +x "$0""#;
+        assert!(Command::new("sh").args(["-c", script]).arg(&program).status().unwrap().success());
+        let counted = || run_of(&program, None, &["cost"], 1, &[]);
+        assert!(matches!(counted(), Err(GateError::BaseCounts(why)) if why == "FAILED"));
+        std::fs::write(results, SAMPLE).unwrap();
+        assert!(!counted().unwrap().is_empty());
+    }
+
+    #[test]
     fn a_scenario_that_has_always_failed_for_a_protocol_warns_and_one_that_fails_now_blocks() {
         let mut failed = parse_results(Path::new("sample"), SAMPLE).unwrap().results.remove(0);
         failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };

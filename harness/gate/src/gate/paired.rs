@@ -8,6 +8,7 @@ mod unmeasured;
 use std::path::Path;
 use std::process::Command;
 
+use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
 use consensus_bench_run::run::{stoppable, time_limit};
@@ -80,8 +81,11 @@ pub struct Outcome {
 impl Gate<'_> {
     pub(super) fn paired(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         match self.built(progress)? {
-            Some(built) if is_same_program(&built.base, &built.head) => {
-                let judged = protocols_of(&built.head, HEAD)?.len() * PAIRED_METRICS.len();
+            // Equal copies of this program start different programs by their manifests.
+            Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
+                let protocols = protocols_of(&built.head, HEAD)?;
+                let judged =
+                    protocols.iter().filter(|name| self.asks_for(name)).count() * PAIRED_METRICS.len();
                 let notes =
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..ran(Tier::Paired) })
