@@ -59,7 +59,7 @@ pub struct MeasuredBlock {
     /// How long each command took, in nanoseconds, ascending; empty unless the shape asked for it.
     pub latencies_ns: Vec<u64>,
     /// Share of the time in which a thread of this process was ready to run and had no core; none where the system does not
-    /// report it.
+    /// report it, and for a replica program.
     pub run_delay: Option<f64>,
     /// Whether the CPU time is that of other processes, which is counted in hundredths of a second.
     pub is_of_processes: bool,
@@ -116,21 +116,21 @@ pub fn launch_serving(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result
 pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<MeasuredBlock, RunError> {
     let BlockShape { clients, commands, limit, .. } = shape;
     let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
-    let mut waited = Some(0);
+    let mut waited_before = run_delay_ns();
     for _ in 0..shape.rounds {
-        // A replay between the rounds is no part of their run delay.
-        let (before, waited_before) = (CpuReading::of(closed), run_delay_ns());
+        let before = CpuReading::of(closed);
         let (took, times) = match shape.with_latencies {
             true => closed.timed_round(clients, commands, limit)?,
             false => (closed.round(clients, commands, limit)?, Vec::new()),
         };
-        let in_round = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before));
-        waited = waited.zip(in_round).map(|(so_far, more)| so_far + more);
         let cpu_ns = CpuReading::of(closed).since(&before);
+        // The thread of a replica program also waits for its own child, so its run delay says nothing about other work.
+        waited_before = waited_before.filter(|_| !matches!(before, CpuReading::Replayed(_)));
         is_of_processes |= matches!(before, CpuReading::Processes(_));
         rounds.push(MeasuredRound { commits: commands, took, cpu_ns });
         latencies_ns.extend(times.iter().map(|took| took.as_nanos() as u64));
     }
+    let waited = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before));
     let lasted: Duration = rounds.iter().map(|round| round.took).sum();
     let run_delay = waited.map(|waited| waited as f64 / lasted.as_nanos().max(1) as f64);
     latencies_ns.sort_unstable();
