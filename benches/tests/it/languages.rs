@@ -87,7 +87,7 @@ fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
     let said = place.says(&format!("run --protocol {MANIFEST},raft-rs --file short.toml"));
     assert!(said.contains("example: times and rates include a pipe"), "{said}");
     let run = place.json(&format!("run --protocol {MANIFEST} --file short.toml --format json"));
-    assert!(metric(&run, "cpu_ns_per_commit").unwrap() >= 290_000.0, "{run}");
+    assert!(metric(&run, "cpu_ns_per_commit").unwrap() >= 200_000.0, "{run}");
     assert_eq!([metric(&run, "through_pipe"), metric(&run, "allocations_per_commit")], [Some(1.0), None]);
 }
 

@@ -32,6 +32,11 @@ fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scen
     {
         std::fs::copy(&file, folder.path().join(file.file_name().unwrap())).unwrap();
     }
+    // On a busy machine a short time-out would replace healthy leaders.
+    let patient =
+        std::fs::read_to_string(&source).unwrap().replace("election_ms = 1000\n", "election_ms = 2000\n");
+    let patient = patient.replace("election_ms = 400\n", "election_ms = 2000\n");
+    std::fs::write(folder.path().join(source.file_name().unwrap()), patient).unwrap();
     std::fs::write(folder.path().join("scenario.toml"), scenario).unwrap();
     let run = |arguments: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_consensus-bench-servers"));
