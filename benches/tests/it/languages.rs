@@ -17,8 +17,7 @@ const MANIFEST: &str = "./protocol.toml";
 fn has(words: &[&str], packages: &str) -> bool {
     let works = Command::new(words[0]).args(&words[1..]).output().is_ok_and(|output| output.status.success());
     if !works {
-        writeln!(std::io::stderr(), "skipped: `apt install {packages}` installs what this test needs")
-            .unwrap();
+        writeln!(std::io::stderr(), "skipped: `apt install {packages}` installs what this test needs").ok();
     }
     works
 }

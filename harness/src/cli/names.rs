@@ -7,7 +7,6 @@ use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Command, Error};
 use consensus_bench_run::suite::Suite;
 
-use super::gate::Gate;
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
 const ALL: &str = "all";
@@ -76,7 +75,11 @@ pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
         Subcommands::Compare(compare) => {
             [&mut compare.a, &mut compare.b].into_iter().chain(&mut compare.judging.protocol).collect()
         }
-        Subcommands::Gate(Gate { base: Some(base), head: Some(head), .. }) => vec![base, head],
+        Subcommands::Gate(gate) => {
+            // Without `--head`, the base is a commit.
+            let base = gate.base.as_mut().filter(|_| gate.head.is_some());
+            base.into_iter().chain(&mut gate.head).chain(&mut gate.judging.protocol).collect()
+        }
         Subcommands::Conformance(conformance) => vec![&mut conformance.manifest],
         Subcommands::Model(model) => vec![&mut model.protocol],
         Subcommands::Profile(profile) => profile.make.protocol.iter_mut().collect(),

@@ -15,8 +15,8 @@ const CRASH: &str = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\nnetwork = { 
 /// Checks the manifest's claim about acknowledgements, and runs a scenario, which ends by reading every node back.
 fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scenario: &str) {
     if !Path::new(installed).exists() {
-        return writeln!(std::io::stderr(), "skipped: `apt install {package}` installs what this test needs")
-            .unwrap();
+        writeln!(std::io::stderr(), "skipped: `apt install {package}` installs what this test needs").ok();
+        return;
     }
     let (source, folder) = (
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests").join(manifest),
