@@ -51,23 +51,20 @@ impl OutsideStalls {
         }
     }
 
-    /// Decides about those that ended before all stalls were known.
+    /// Decides about those that ended before all stalls were known. Requests wait in the order in which they ended, so
+    /// those that have to go on waiting are not looked at: their number has no limit while a control thread gets no core.
     fn settle(&mut self, stalls: &Stalls, known_until_ns: u64) {
-        let Some(first) = self.waiting.iter().map(|one| one.intended_ns).min() else { return };
+        let known = self.waiting.iter().take_while(|one| one.ended_ns <= known_until_ns).count();
+        let Some(first) = self.waiting[..known].iter().map(|one| one.intended_ns).min() else { return };
         let recent = stalls.after(first);
-        let OutsideStalls { response, left_out, waiting } = self;
-        waiting.retain(|one| {
-            if one.ended_ns > known_until_ns {
-                return true;
-            }
+        for one in self.waiting.drain(..known) {
             // Failing must not improve a percentile, whatever the machine did.
             if one.acknowledged && matter(&recent, one.intended_ns, one.ended_ns) {
-                *left_out += 1;
+                self.left_out += 1;
             } else {
-                response.saturating_record(one.counts_as_ns);
+                self.response.saturating_record(one.counts_as_ns);
             }
-            false
-        });
+        }
     }
 }
 
@@ -151,6 +148,24 @@ mod tests {
             found.iter().map(|window| (window.response.len(), window.left_out)).collect();
         assert_eq!(counts, [(3, 1), (1, 0)]);
         assert!(windows.take().is_empty());
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn requests_do_not_pile_up_once_the_watch_has_ended() {
+        let watch =
+            crate::machine::stall_watch::StallWatch::start(&crate::pacer::Pacer::start(), None).unwrap();
+        let mut windows = Windows::new(watch.stalls().clone(), Duration::from_secs(1));
+        drop(watch);
+        let next_day_ns = 86_400_000 * MS;
+        for _ in 0..10 * PORTION {
+            let (intended_ns, ended_ns) = (next_day_ns, next_day_ns + 9);
+            windows.enter(Response { intended_ns, ended_ns, counts_as_ns: 9, acknowledged: true });
+        }
+        assert_eq!(
+            (windows.windows[0].waiting.len(), windows.windows[0].response.len()),
+            (0, 10 * PORTION as u64)
+        );
     }
 
     #[test]

@@ -101,6 +101,7 @@ impl Drop for StallWatch {
         for thread in self.threads.drain(..) {
             thread.join().ok();
         }
+        self.stalls.end();
     }
 }
 

@@ -109,6 +109,11 @@ impl Stalls {
         self.woke_ns.iter().map(|woke| woke.load(Relaxed)).min().unwrap_or(u64::MAX)
     }
 
+    /// The control threads have ended, so no request needs to wait for them any more.
+    pub(super) fn end(&self) {
+        self.woke_ns.iter().for_each(|woke| woke.store(u64::MAX, Relaxed));
+    }
+
     /// Those that end after an instant.
     pub fn after(&self, from_ns: u64) -> Vec<Stall> {
         let found = self.found();
