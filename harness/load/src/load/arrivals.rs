@@ -51,6 +51,11 @@ impl Schedule {
         }
     }
 
+    /// The next offset, if it is due by `now_ns`.
+    pub(super) fn next_by(&mut self, now_ns: u64) -> Option<u64> {
+        if self.next_ns <= now_ns as f64 { self.next() } else { None }
+    }
+
     fn gap(&mut self) -> f64 {
         let spacing_ns = 1e9 / self.rate_per_s;
         match self.arrivals {

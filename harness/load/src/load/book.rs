@@ -122,6 +122,7 @@ pub struct Book {
     /// None when all requests are sent here.
     share: Option<Share>,
     spin: Mutex<Option<Arc<Spin>>>,
+    records_parts: bool,
 }
 
 impl Book {
@@ -146,6 +147,7 @@ impl Book {
             stalls: None,
             share: None,
             spin: Mutex::default(),
+            records_parts: true,
         }
     }
 
@@ -153,6 +155,13 @@ impl Book {
     pub fn of_share(mut self, share: Share) -> Self {
         self.share = Some(share);
         self
+    }
+
+    /// Whether the parts of each service time are recorded. Their six histograms are a fifth of what the harness takes from
+    /// the cluster's thread for a request.
+    #[doc(hidden)]
+    pub fn recording_parts(self, records_parts: bool) -> Self {
+        Book { records_parts, ..self }
     }
 
     /// Has the next phases spin before each request, or not.
@@ -250,7 +259,16 @@ impl Book {
     /// Enters a request that is sent now; none when too many are in flight, and then it counts as
     /// failed. Times in nanoseconds since the epoch.
     pub fn send(&self, intended: u64, now: u64) -> Option<CommandId> {
+        self.enter(&mut self.pages(), intended, now)
+    }
+
+    /// The same for several requests, whose ids are appended. The lock passes between two cores, so it is taken once.
+    pub(super) fn send_all(&self, intended: &[u64], now: u64, ids: &mut Vec<CommandId>) {
         let mut pages = self.pages();
+        ids.extend(intended.iter().filter_map(|&intended| self.enter(&mut pages, intended, now)));
+    }
+
+    fn enter(&self, pages: &mut Pages, intended: u64, now: u64) -> Option<CommandId> {
         let late = now.saturating_sub(intended);
         pages.recorder.queue_delay.saturating_record(late);
         if pages.window.open >= self.max_in_flight {
@@ -371,7 +389,10 @@ impl Answers for Book {
         let in_time = now.saturating_sub(sent) <= self.timeout_ns();
         match outcome {
             Ok(committed) if in_time => {
-                pages.recorder.succeed(intended, sent, now, &committed.phases);
+                match self.records_parts {
+                    true => pages.recorder.succeed(intended, sent, now, &committed.phases),
+                    false => pages.recorder.succeed_without_parts(intended, sent, now),
+                }
                 let end = Ended { intended_ns: intended, ended_ns: now, acknowledged: true };
                 pages.ended(Some(id), end, response);
             }

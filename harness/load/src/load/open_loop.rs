@@ -21,6 +21,8 @@ const BLOCKS: f64 = 12.0;
 const BLOCKS_OF_REQUESTS: f64 = 20.0;
 /// Recovery is looked for in time, so its intervals are short.
 const BLOCKS_OF_RECOVERY: f64 = 40.0;
+/// Requests that are due together are sent together, this many at most.
+const BURST: usize = 64;
 /// Time-outs are looked for this often, and the generator's own CPU time.
 const LOOK_EVERY_NS: u64 = 1_000_000;
 /// The cluster is asked this often whether it takes more.
@@ -324,6 +326,8 @@ impl Sending<'_> {
         let answers: Arc<dyn Answers> = load.book.clone();
         let spin = load.book.spin();
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
+        let (mut burst, mut ids) = (Vec::with_capacity(BURST), Vec::with_capacity(BURST));
+        let mut requests = Vec::with_capacity(BURST);
         let mut look_at_ns = pacer.now_ns() + LOOK_EVERY_NS;
         while let Some(offset) = schedule.next() {
             *due += 1;
@@ -355,13 +359,28 @@ impl Sending<'_> {
                 schedule.leave_out_rest();
                 return offset.saturating_sub(from_ns);
             }
-            lateness.saturating_record(now.saturating_sub(intended));
-            if let Some(id) = load.book.send(intended, now) {
-                let sent = pacer.epoch() + Duration::from_nanos(now);
-                let command = commands.command(id, load.payload);
-                let reply = Reply::new(id, answers.clone());
-                load.cluster.submit(Request::new(command, sent, sent + load.timeout, reply));
+            burst.push(intended);
+            while burst.len() < BURST
+                && let Some(offset) = schedule.next_by(now.saturating_sub(*origin_ns))
+            {
+                *due += 1;
+                burst.extend(load.book.sends(*due - 1).then_some(*origin_ns + offset));
             }
+            load.book.send_all(&burst, now, &mut ids);
+            let sent = pacer.epoch() + Duration::from_nanos(now);
+            let deadline = sent + load.timeout;
+            // Each step is done for all requests before the next, so that the counts which the cluster's thread shares
+            // stay in this core's cache meanwhile.
+            requests.extend(ids.drain(..).map(|id| {
+                Request::new(
+                    commands.command(id, load.payload),
+                    sent,
+                    deadline,
+                    Reply::new(id, answers.clone()),
+                )
+            }));
+            requests.drain(..).for_each(|request| load.cluster.submit(request));
+            burst.drain(..).for_each(|intended| lateness.saturating_record(now.saturating_sub(intended)));
             spin.iter().for_each(|spin| spin.handed_over());
         }
         to_ns - from_ns

@@ -65,12 +65,17 @@ impl Recorder {
 
     /// Records a request that was acknowledged; nanoseconds on one clock.
     pub fn succeed(&mut self, intended: u64, sent: u64, now: u64, phases: &Phases) {
+        self.succeed_without_parts(intended, sent, now);
+        self.parts.record(phases, now.saturating_sub(sent));
+    }
+
+    /// The same without the parts of its service time.
+    pub(crate) fn succeed_without_parts(&mut self, intended: u64, sent: u64, now: u64) {
         self.succeeded += 1;
         let service = now.saturating_sub(sent);
         self.response.saturating_record(now.saturating_sub(intended));
         self.service.saturating_record(service);
         self.service_total_ns += service;
-        self.parts.record(phases, service);
     }
 
     /// Adds what another generator recorded of the same load.
