@@ -12,6 +12,7 @@ pub mod phase;
 pub mod progress;
 pub mod quantity;
 mod recorder;
+pub mod reference;
 pub mod resources;
 pub mod safety;
 pub mod spin;

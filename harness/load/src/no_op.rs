@@ -1,19 +1,28 @@
 //! A protocol that does nothing. Its response time and CPU time are the instrument's own, and are part of every other
 //! row: the generator, the hand-over to the cluster's thread, the driver and the application. It is in this crate
 //! because its driver has to be optimised like those of the protocols.
+//!
+//! Where a scenario has sockets or a log, it uses them as little as a replicated commit can: one round trip to a second
+//! replica, and one flush beside it.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use protocol_core::{
     Boot, Cluster, Command, Descriptor, DriverOptions, Effects, Family, Input, LaunchError, LaunchSpec,
-    Message, Protocol, Replica, ReplicaId, Replicas, Slot, Time, View, Wire, WireError,
+    Message, NetworkKind, Protocol, Replica, ReplicaId, Replicas, Slot, StorageSpec, SyncToken, Time, View,
+    Wire, WireError,
 };
 
 /// The name of the protocol that does nothing, whose row is the instrument's floor.
 pub const NO_OP: &str = "no-op";
 
-/// One replica that applies each command at once, whatever size a scenario asks for.
+const LEADER: ReplicaId = ReplicaId(0);
+const FOLLOWER: ReplicaId = ReplicaId(1);
+
+/// One replica that applies each command at once, or two over sockets, whatever size a scenario asks for.
 pub struct NoOp;
 
 #[async_trait]
@@ -31,46 +40,97 @@ impl Protocol for NoOp {
     }
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
-        let replicas = Replicas::new(DriverOptions::of(&self.descriptor()), |_: Boot<Command>| Ok(Alone(0)));
-        replicas.launch(&LaunchSpec { replicas: 1, ..spec }).await
+        let has_socket = spec.network.kind != NetworkKind::Channel;
+        let has_log = spec.storage != StorageSpec::Memory;
+        let make = move |_: Boot<Command>| Ok(Floor { has_socket, has_log, ..Floor::default() });
+        let replicas = Replicas::new(DriverOptions::of(&self.descriptor()), make);
+        replicas.launch(&LaunchSpec { replicas: 1 + usize::from(has_socket), ..spec }).await
     }
 }
 
-/// The replica, with its next slot.
-struct Alone(u64);
+/// The replica. Its numbers count commands since the launch.
+#[derive(Default)]
+struct Floor {
+    has_socket: bool,
+    has_log: bool,
+    /// Commands that wait for the follower's answer or for the flush.
+    waiting: VecDeque<Command>,
+    answered: u64,
+    flushed: u64,
+    applied: u64,
+}
 
-impl Replica for Alone {
-    type Message = NoMessage;
-    type Record = Command;
+impl Floor {
+    fn apply(&mut self, command: Command, effects: &mut Effects<Self>) {
+        effects.deliver(Slot(self.applied), command);
+        self.applied += 1;
+    }
 
-    fn step(&mut self, _now: Time, input: Input<NoMessage>, effects: &mut Effects<Self>) {
-        match input {
-            Input::Start => effects.new_view(View(0), Some(ReplicaId(0))),
-            Input::Requests(commands) => {
-                effects.proposed();
-                for command in commands {
-                    effects.deliver(Slot(self.0), command);
-                    self.0 += 1;
-                }
+    fn take_up(&mut self, commands: Vec<Command>, effects: &mut Effects<Self>) {
+        effects.proposed();
+        if !self.has_socket && !self.has_log {
+            return commands.into_iter().for_each(|command| self.apply(command, effects));
+        }
+        for command in commands {
+            if self.has_socket {
+                effects.send(FOLLOWER, RoundTrip(Some(command.clone())));
             }
-            _ => {}
+            if self.has_log {
+                effects.persist(command.clone());
+            }
+            self.waiting.push_back(command);
+        }
+        if self.has_log {
+            effects.sync(SyncToken(self.applied + self.waiting.len() as u64));
         }
     }
 }
 
+impl Replica for Floor {
+    type Message = RoundTrip;
+    type Record = Command;
+    const FIFO: bool = true;
+
+    fn step(&mut self, _now: Time, input: Input<RoundTrip>, effects: &mut Effects<Self>) {
+        match input {
+            Input::Start => effects.new_view(View(0), Some(LEADER)),
+            Input::Requests(commands) => self.take_up(commands, effects),
+            Input::Message { message: RoundTrip(Some(command)), .. } => {
+                self.apply(command, effects);
+                effects.send(LEADER, RoundTrip(None));
+            }
+            Input::Message { message: RoundTrip(None), .. } => self.answered += 1,
+            Input::Synced(token) => self.flushed = token.0,
+            _ => {}
+        }
+    }
+
+    fn flush(&mut self, _now: Time, effects: &mut Effects<Self>) {
+        while (!self.has_socket || self.applied < self.answered)
+            && (!self.has_log || self.applied < self.flushed)
+            && let Some(command) = self.waiting.pop_front()
+        {
+            self.apply(command, effects);
+        }
+    }
+}
+
+/// A command on its way to the follower, or the empty answer.
 #[derive(Clone)]
-struct NoMessage;
+pub(crate) struct RoundTrip(Option<Command>);
 
-impl Message for NoMessage {}
+impl Message for RoundTrip {}
 
-impl Wire for NoMessage {
-    fn encode(&self, _buffer: &mut Vec<u8>) {}
+impl Wire for RoundTrip {
+    fn encode(&self, buffer: &mut Vec<u8>) {
+        self.0.iter().for_each(|command| command.encode(buffer));
+    }
 
-    fn decode(_bytes: bytes::Bytes) -> Result<Self, WireError> {
-        Ok(NoMessage)
+    fn decode(bytes: Bytes) -> Result<Self, WireError> {
+        (!bytes.is_empty()).then(|| Command::decode(bytes)).transpose().map(RoundTrip)
     }
 
     fn encoded_len(&self) -> usize {
-        0
+        self.0.as_ref().map_or(0, Command::encoded_len)
     }
 }

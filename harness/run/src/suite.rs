@@ -8,6 +8,7 @@ use std::time::Duration;
 use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of};
 use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, Sweep, TransportKind};
 use consensus_bench_load::no_op::{NO_OP, NoOp};
+use consensus_bench_load::reference::{REFERENCE, Reference};
 use protocol_core::{
     Descriptor, LaunchError, Operation, Order, Protocol, Settings, SimulationSpec, check_payload, check_size,
 };
@@ -88,9 +89,11 @@ pub struct Suite {
 }
 
 impl Default for Suite {
-    /// No protocols. The one that does nothing is found by its name in every suite.
+    /// No protocols. `no-op` and `reference`, which measure the instrument, are found by their names in every suite.
     fn default() -> Suite {
-        Suite { registered: Vec::new(), variants: Vec::new(), clients: Vec::new() }.knowing(NO_OP, NoOp)
+        Suite { registered: Vec::new(), variants: Vec::new(), clients: Vec::new() }
+            .knowing(NO_OP, NoOp)
+            .knowing(REFERENCE, Reference)
     }
 }
 

@@ -1,0 +1,73 @@
+//! A protocol whose CPU time, response times, memory and outage are planted by its settings. It runs through the same
+//! driver, load and statistics as any library, so the instrument can be checked against known answers.
+//!
+//! It is no consensus protocol: its replicas share their log and their view in memory, and send no messages.
+
+mod replica;
+
+use std::sync::Arc;
+
+use protocol_core::{
+    Boot, ClusterSpec, Command, Descriptor, DriverOptions, Family, LaunchError, Protocol, Replicas, Tunable,
+};
+
+use replica::{Planted, ReferenceReplica};
+
+/// The name of the protocol with planted properties.
+pub const REFERENCE: &str = "reference";
+
+/// CPU time per command.
+pub const WORK: Tunable = Tunable::logarithmic("work_us", (0.0, 1e4), 0.0)
+    .about("CPU time that the leader spends on each command, in real time");
+/// Response time of most commands.
+pub const DELAY: Tunable =
+    Tunable::logarithmic("delay_us", (0.0, 5e5), 0.0).about("how long a command is held back");
+/// Response time of the others.
+pub const TAIL: Tunable = Tunable::logarithmic("tail_us", (0.0, 5e5), 0.0)
+    .about("how long a command of the tail is held back instead");
+/// How many those are.
+pub const TAIL_SHARE: Tunable =
+    Tunable::linear("tail_percent", (0.0, 100.0), 0.0).about("the share of commands that are in the tail");
+/// Memory per command.
+pub const KEPT: Tunable = Tunable::logarithmic("kept_bytes", (0.0, 65_536.0), 0.0)
+    .about("memory that the leader keeps of each command");
+/// The outage.
+pub const SILENCE: Tunable = Tunable::logarithmic("silence_ms", (0.0, 5_000.0), 0.0)
+    .about("how long nothing is committed after the leader's crash");
+/// How the outage recurs.
+pub const SILENCE_PERIOD: Tunable = Tunable::logarithmic("silence_period_ms", (0.0, 10_000.0), 0.0)
+    .about("the time after which the silence begins again while the former leader is down; 0 for never");
+
+/// The protocol with planted properties.
+pub struct Reference;
+
+impl Protocol for Reference {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor {
+            implementation: "planted properties",
+            commit_means: "applied by the leader after the planted work and delay",
+            tolerates: |replicas, _| (replicas - 1) / 2,
+            tunables: &[WORK, DELAY, TAIL, TAIL_SHARE, KEPT, SILENCE, SILENCE_PERIOD],
+            ..Descriptor::new(REFERENCE, Family::Quorum)
+        }
+    }
+
+    fn promise(&self) -> &'static str {
+        "nothing: this row has known answers"
+    }
+
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let ns = |tunable: &Tunable, unit_ns: f64| (spec.settings.get(tunable) * unit_ns).round() as u64;
+        let planted = Planted {
+            work_ns: if spec.virtual_time { 0 } else { ns(&WORK, 1e3) },
+            delays_ns: [ns(&DELAY, 1e3), ns(&TAIL, 1e3)],
+            tail_share: spec.settings.get(&TAIL_SHARE) / 100.0,
+            kept_bytes: spec.settings.get(&KEPT) as usize,
+            silence_ns: ns(&SILENCE, 1e6),
+            silence_period_ns: ns(&SILENCE_PERIOD, 1e6),
+        };
+        let shared = Arc::default();
+        let make = move |boot: Boot<Command>| Ok(ReferenceReplica::new(&boot, planted, Arc::clone(&shared)));
+        Ok(Replicas::new(DriverOptions::of(&self.descriptor()), make))
+    }
+}

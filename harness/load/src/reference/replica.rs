@@ -1,0 +1,214 @@
+//! The replica of the reference protocol.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+use protocol_core::{
+    Boot, Command, Effects, Input, Rejection, Replica, ReplicaId, Slot, Time, TimerId, View, locked,
+};
+
+use crate::machine::thread_cpu_ns;
+use crate::no_op::RoundTrip;
+
+/// Followers read the shared log this often.
+const CATCH_UP_EVERY: Duration = Duration::from_millis(10);
+const CATCH_UP: TimerId = TimerId(0);
+const RELEASE: TimerId = TimerId(1);
+/// Timers of real time are up to 2 ms late, so the end of a wait is polled for.
+const POLLED_NS: u64 = 3_000_000;
+
+/// The planted properties.
+#[derive(Clone, Copy)]
+pub(super) struct Planted {
+    pub(super) work_ns: u64,
+    /// Of ordinary commands, and of those in the tail.
+    pub(super) delays_ns: [u64; 2],
+    pub(super) tail_share: f64,
+    pub(super) kept_bytes: usize,
+    pub(super) silence_ns: u64,
+    /// 0 for a single silence.
+    pub(super) silence_period_ns: u64,
+}
+
+/// What all replicas of a cluster know at once.
+#[derive(Default)]
+pub(super) struct Shared {
+    view: u64,
+    /// Stays empty with a single replica, whose memory is only the planted one.
+    log: Vec<Command>,
+}
+
+pub(super) struct ReferenceReplica {
+    id: ReplicaId,
+    replicas: u64,
+    planted: Planted,
+    shared: Arc<Mutex<Shared>>,
+    /// None in virtual time, whose timers are exact.
+    waker: Option<Waker>,
+    /// Ordinary commands and those in the tail, each with the time from which it may be applied.
+    held: [VecDeque<(u64, Command)>; 2],
+    taken_up: u64,
+    applied: u64,
+    /// The former leader while it is down, with the time of its crash.
+    crashed: Option<(ReplicaId, u64)>,
+    kept: Vec<Vec<u8>>,
+}
+
+impl ReferenceReplica {
+    pub(super) fn new(boot: &Boot<Command>, planted: Planted, shared: Arc<Mutex<Shared>>) -> Self {
+        ReferenceReplica {
+            id: boot.id,
+            replicas: boot.replicas as u64,
+            planted,
+            shared,
+            waker: None,
+            held: Default::default(),
+            taken_up: 0,
+            applied: 0,
+            crashed: None,
+            kept: Vec::new(),
+        }
+    }
+
+    fn leader_of(&self, view: u64) -> ReplicaId {
+        ReplicaId((view % self.replicas) as u32)
+    }
+
+    fn leader(&self) -> ReplicaId {
+        self.leader_of(locked(&self.shared).view)
+    }
+
+    /// Enters the shared view, and applies what the shared log has more.
+    fn catch_up(&mut self, effects: &mut Effects<Self>) {
+        let shared = locked(&self.shared);
+        effects.new_view(View(shared.view), Some(self.leader_of(shared.view)));
+        for command in shared.log.iter().skip(self.applied as usize) {
+            effects.deliver(Slot(self.applied), command.clone());
+            self.applied += 1;
+        }
+    }
+
+    /// The next replica leads at once, so that the outage is the planted silence and not the clients' search for a leader.
+    fn succeed(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
+        let view = locked(&self.shared).view;
+        if (self.leader_of(view), self.leader_of(view + 1)) == (peer, self.id) {
+            locked(&self.shared).view += 1;
+            self.crashed = Some((peer, now.0));
+            self.catch_up(effects);
+        }
+    }
+
+    fn take_up(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
+        let leader = self.leader();
+        if leader != self.id {
+            let rejection = |command: Command| Rejection { command: command.id(), leader: Some(leader) };
+            return commands.into_iter().for_each(|command| effects.reject(rejection(command)));
+        }
+        effects.proposed();
+        work(self.planted.work_ns * commands.len() as u64);
+        if self.planted.kept_bytes > 0 {
+            self.keep(self.planted.kept_bytes * commands.len());
+        }
+        for command in commands {
+            // The tail is spread evenly, so that every stretch of commands has its exact share.
+            let in_tail = |commands: u64| (commands as f64 * self.planted.tail_share) as usize;
+            let class = (in_tail(self.taken_up + 1) - in_tail(self.taken_up)).min(1);
+            self.held[class].push_back((now.0 + self.planted.delays_ns[class], command));
+            self.taken_up += 1;
+        }
+    }
+
+    /// Keeps bytes in pages, whose bookkeeping is negligible beside them.
+    fn keep(&mut self, mut bytes: usize) {
+        const PAGE_BYTES: usize = 4096;
+        while bytes > 0 {
+            match self.kept.last_mut().filter(|page| page.len() < PAGE_BYTES) {
+                Some(page) => {
+                    let added = bytes.min(PAGE_BYTES - page.len());
+                    page.resize(page.len() + added, 1);
+                    bytes -= added;
+                }
+                None => self.kept.push(Vec::with_capacity(PAGE_BYTES)),
+            }
+        }
+    }
+
+    /// The end of the silence, if there is one now.
+    fn silent_until(&self, now: Time) -> Option<u64> {
+        let since_crash = now.0 - self.crashed?.1;
+        let since_start = since_crash.checked_rem(self.planted.silence_period_ns).unwrap_or(since_crash);
+        (since_start < self.planted.silence_ns).then(|| now.0 - since_start + self.planted.silence_ns)
+    }
+
+    fn release(&mut self, now: Time, effects: &mut Effects<Self>) {
+        for held in &mut self.held {
+            let due = held.iter().take_while(|(due_ns, _)| *due_ns <= now.0).count();
+            for (_, command) in held.drain(..due) {
+                if self.replicas > 1 {
+                    locked(&self.shared).log.push(command.clone());
+                }
+                effects.deliver(Slot(self.applied), command);
+                self.applied += 1;
+            }
+        }
+    }
+
+    fn wake_in(&self, wait_ns: u64, effects: &mut Effects<Self>) {
+        match &self.waker {
+            Some(waker) if wait_ns <= POLLED_NS => waker.wake_by_ref(),
+            Some(_) => effects.set_timer(RELEASE, Duration::from_nanos(wait_ns - POLLED_NS)),
+            None => effects.set_timer(RELEASE, Duration::from_nanos(wait_ns)),
+        }
+    }
+}
+
+impl Replica for ReferenceReplica {
+    type Message = RoundTrip;
+    type Record = Command;
+
+    fn step(&mut self, now: Time, input: Input<RoundTrip>, effects: &mut Effects<Self>) {
+        match input {
+            Input::Start | Input::Timer(CATCH_UP) => {
+                self.catch_up(effects);
+                if self.replicas > 1 {
+                    effects.set_timer(CATCH_UP, CATCH_UP_EVERY);
+                }
+            }
+            Input::Requests(commands) => self.take_up(now, commands, effects),
+            Input::Link { peer, up: false } => self.succeed(now, peer, effects),
+            Input::Link { peer, up: true } => self.crashed = self.crashed.filter(|(down, _)| *down != peer),
+            _ => {}
+        }
+    }
+
+    fn wake_with(&mut self, waker: Waker) {
+        self.waker = Some(waker);
+    }
+
+    fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
+        // A leader that was cut off has lost its commands to its successor.
+        if self.replicas > 1 && self.leader() != self.id {
+            return self.held.iter_mut().for_each(VecDeque::clear);
+        }
+        let silent_until = self.silent_until(now);
+        if silent_until.is_none() {
+            self.release(now, effects);
+        }
+        if let Some(due_ns) = self.held.iter().filter_map(|held| Some(held.front()?.0)).min() {
+            self.wake_in(silent_until.unwrap_or(due_ns) - now.0, effects);
+        }
+    }
+}
+
+/// Spends CPU time. Time without a core does not count, where the system reports the thread's CPU time.
+fn work(cpu_ns: u64) {
+    if cpu_ns == 0 {
+        return;
+    }
+    let start = Instant::now();
+    let clock = || thread_cpu_ns().unwrap_or_else(|| start.elapsed().as_nanos() as u64);
+    let until = clock() + cpu_ns;
+    while clock() < until {}
+}
