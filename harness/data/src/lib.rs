@@ -26,6 +26,7 @@ pub mod receipt;
 pub mod results;
 pub mod scenario;
 pub mod store;
+pub mod summary;
 pub mod text;
 pub mod threshold;
 pub mod topology;

@@ -39,6 +39,7 @@ pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
 pub use headline::{guarantee_in_words, outside_or_all, shown_as};
 pub use knob::Knob;
+pub(crate) use metrics::RUNG_CPU;
 pub use metrics::{
     KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_PROGRAMS, OF_SIZES, THROUGH_PIPE, head_of,
 };

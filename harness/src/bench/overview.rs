@@ -10,9 +10,9 @@ use crate::call::Call;
 
 /// Faults of a list that run in real time, and sizes of a sweep.
 const FIRST: usize = 3;
-/// The phases before a search for the highest rate, in seconds. Each of its clusters repeats the warm-up.
-const WARM_UP_S: f64 = 0.2;
-const RAMP_S: f64 = 1.0;
+/// The phases before the ladder of rates, in seconds. Each of its clusters repeats the warm-up.
+const WARM_UP_S: f64 = 0.1;
+const RAMP_S: f64 = 0.5;
 
 /// Whether nobody has chosen targets, benchmarks, protocols, scenarios or a baseline.
 pub(super) fn is_plain(args: &BenchArgs) -> bool {

@@ -2,13 +2,15 @@
 
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ScenarioResult, ThroughputSummary};
 use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::summary::cpu_at;
 
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
 const SUMMARY_HEADS: [&str; 6] =
     ["protocol", "average", "maximum", "optimal", "sustainable", "next rate tried,\nand its result"];
-const CURVE_HEADS: [&str; 7] = ["protocol", "offered", "achieved", "success", "p50", "p99", "target"];
+const CURVE_HEADS: [&str; 8] =
+    ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
 /// What ended the search for the highest rate, if not the system; none where it was the system.
 pub fn search_ended_by(result: &ScenarioResult) -> Option<&'static str> {
@@ -36,12 +38,11 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
     let mut curve = Table::new(&CURVE_HEADS);
     for (result, found) in &rows {
         let name = &result.row_name();
-        curve.add_rows(found.curve.iter().map(|point| curve_row(name, point)));
+        curve.add_rows(found.curve.iter().map(|point| curve_row(name, point, cpu_at(result, point))));
     }
     format!(
-        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, as the median of \
-         searches on fresh clusters;\nthe knee lies within their range. Optimal: the best interval of the ramp that \
-         reached this success ratio.\n\nLatency against throughput\n{}",
+        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, without a growing queue.\nOptimal: the best interval of \
+         the ramp that reached this success ratio.\n\nLatency against throughput\n{}",
         summary.terminal(),
         first.knee.target_p99_ms,
         quantity::share(first.knee.target_success),
@@ -56,7 +57,7 @@ fn summary_row(result: &ScenarioResult, found: &ThroughputSummary) -> Vec<String
             result.metric(name).cloned().or(value.map(|value| Metric::measured(name, value, None, 1)));
         metric.map_or_else(|| NOTHING.into(), |metric| result.number_of(&metric).to_string())
     };
-    let broke = |rate| format!("{}: target broke", quantity::count(rate));
+    let broke = |rate| format!("{}: not sustained", quantity::count(rate));
     let why_not = match search_ended_by(result) {
         Some(why) => why.into(),
         None => knee.broke_at_per_s.map_or_else(|| NOTHING.into(), broke),
@@ -71,7 +72,7 @@ fn summary_row(result: &ScenarioResult, found: &ThroughputSummary) -> Vec<String
     ]
 }
 
-fn curve_row(name: &str, point: &CurvePoint) -> Vec<String> {
+fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String> {
     let time = |nanos: u64| quantity::in_unit(nanos as f64, "ns");
     let verdict = match point {
         CurvePoint { generator_kept_up: false, .. } => "not sent",
@@ -86,6 +87,7 @@ fn curve_row(name: &str, point: &CurvePoint) -> Vec<String> {
         quantity::share(point.success),
         time(point.p50_ns),
         time(point.p99_ns),
+        cpu_ns.map_or_else(|| NOTHING.into(), |cpu_ns| quantity::in_unit(cpu_ns, "ns")),
         verdict.into(),
     ]
 }

@@ -1,5 +1,6 @@
 //! The value that stands for a metric where results are shown first, judged or ranked.
 
+use super::metrics::RUNG_CPU;
 use super::{Knob, Metric, PhaseResult, ScenarioResult};
 
 /// What the name of a latency ends in that leaves out requests which were under way while the machine itself stood
@@ -75,11 +76,12 @@ impl ScenarioResult {
         Some(self.metric(THROTTLED_SHARE)?.value).filter(|share| *share > 0.0)
     }
 
-    /// All metrics but those of runs with a knob doubled, and the latencies that leave out too many requests, which earlier
-    /// versions wrote.
+    /// All metrics but those of runs with a knob doubled, those of single points of the curve, and the latencies that leave out
+    /// too many requests, which earlier versions wrote.
     pub fn sound_metrics(&self) -> impl Iterator<Item = &Metric> {
         let too_many = left_out(&self.metrics).is_some_and(|share| !may_leave_out(share));
         let own = self.metrics.iter().filter(|metric| Knob::in_name(&metric.name).is_none());
+        let own = own.filter(|metric| !metric.name.starts_with(RUNG_CPU));
         own.filter(move |metric| !(too_many && metric.name.ends_with(OUTSIDE_STALLS)))
     }
 }

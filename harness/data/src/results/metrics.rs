@@ -8,6 +8,9 @@ pub const THROUGH_PIPE: &str = "through_pipe";
 /// What a reader has to know about such a row.
 pub const OF_PROGRAMS: &str = "times and rates include a pipe to its program; CPU time is that of the program alone, measured by replay";
 
+/// The CPU time per commit of one point of the curve, whose offered rate follows the name.
+pub(crate) const RUNG_CPU: &str = "curve_cpu_ns_per_commit";
+
 /// What all values of one metric have in common.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct KnownMetric {
@@ -108,6 +111,8 @@ pub const OF_PHASES: &[KnownMetric] = &[
     describes("heartbeats_per_s", "1/s"),
     // Rates that hold, and where the load breaks them.
     higher("sustainable_per_s", "1/s").head("sustained"),
+    lower("saturated_cpu_ns_per_commit", "ns").of_cpu().head("CPU/commit"),
+    describes(RUNG_CPU, "ns").of_cpu(),
     higher("maximum_per_s", "1/s"),
     higher("optimal_per_s", "1/s"),
     higher("breaking_point_per_s", "1/s"),
@@ -135,7 +140,8 @@ pub const OF_PHASES: &[KnownMetric] = &[
     describes("cpu_pressure_share", "1"),
     describes("io_pressure_share", "1"),
     describes("memory_pressure_share", "1"),
-    lower("rss_bytes_max", "bytes").head("memory"),
+    lower("own_heap_bytes", "bytes").head("memory"),
+    lower("rss_bytes_max", "bytes").head("resident memory"),
     lower("heap_live_bytes_max", "bytes"),
     lower("memory_used_bytes_max", "bytes"),
     lower("memory_growth_bytes_per_s", "bytes/s"),

@@ -26,8 +26,14 @@ const ALL_OFFERED: f64 = 0.99;
 /// At this utilisation a single queue with random arrivals and equal work (M/D/1) holds a request twice as long as its work takes.
 const SATURATED: f64 = 0.8;
 /// Metrics whose bounds are two observations with the true value between them.
-const BRACKETED: [&str; 5] =
-    ["breaking_point_per_s", "recovery_ns", "host_round_trip_ns", "host_bandwidth_per_s", "host_flush_ns"];
+const BRACKETED: [&str; 6] = [
+    "breaking_point_per_s",
+    "saturated_cpu_ns_per_commit",
+    "recovery_ns",
+    "host_round_trip_ns",
+    "host_bandwidth_per_s",
+    "host_flush_ns",
+];
 /// What stands behind a number that changed when a setting of the benchmark was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 

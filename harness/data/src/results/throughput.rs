@@ -14,18 +14,18 @@ pub struct ThroughputSummary {
     pub optimal_per_s: Option<f64>,
     /// The highest rate that holds the target.
     pub knee: Knee,
-    /// Latency against throughput: every probe of the search, by offered rate.
+    /// Latency against throughput: a point for each rate of the ladder, by offered rate.
     pub curve: Vec<CurvePoint>,
 }
 
-/// The highest rate that holds a target, by bisection.
+/// The highest rate of the ladder that holds a target.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Knee {
     /// The 99th percentile of the response time that had to hold, in milliseconds.
     pub target_p99_ms: f64,
     /// The share of requests that had to succeed.
     pub target_success: f64,
-    /// The highest rate that held in a probe and again in a confirming one; none when no rate held.
+    /// The highest rate that held in most of its confirming probes; none when no rate held.
     pub sustainable_per_s: Option<f64>,
     /// The lowest rate above it that did not hold: the other end of the bracket.
     pub broke_at_per_s: Option<f64>,
@@ -45,7 +45,7 @@ pub enum KneeLimit {
     HighestRate,
 }
 
-/// One probe: a fixed rate for a while.
+/// One rate, with the medians of its probes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CurvePoint {
     /// Requests per second that were to be sent.
@@ -58,10 +58,10 @@ pub struct CurvePoint {
     pub p50_ns: u64,
     /// 99th percentile of the response time.
     pub p99_ns: u64,
-    /// Whether the target held.
+    /// Whether the target held, without a growing queue.
     pub held: bool,
     /// Whether the generator kept up; a probe where it did not says nothing about the system.
     pub generator_kept_up: bool,
-    /// Whether it was the longer probe that confirms the knee.
+    /// Whether its probes were the longer ones that confirm the knee.
     pub confirming: bool,
 }

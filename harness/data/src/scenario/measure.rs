@@ -120,13 +120,13 @@ impl Target {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KneeSearch {
-    /// First rate to probe; doubled until it breaks.
+    /// First rate to probe; doubled until it breaks, to estimate the capacity.
     pub start_per_s: f64,
     /// Highest rate to probe.
     pub highest_per_s: f64,
     /// Length of a probe.
     pub probe_s: f64,
-    /// Length of the probe that confirms the result.
+    /// Length of the probes near the knee, which confirm the result.
     pub confirm_s: f64,
     /// The bracket is narrowed until its ends differ by less than this share.
     pub precision: f64,

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::{
-    CurvePoint, ExactCell, ExactResult, Metric, Number, OF_PROGRAMS, Outcome, ScenarioResult, THROUGH_PIPE,
-    head_of,
+    CurvePoint, ExactCell, ExactResult, Number, OF_PROGRAMS, Outcome, ScenarioResult, THROUGH_PIPE, head_of,
 };
 use consensus_bench_data::scenario::{Measure, PhaseKind};
+use consensus_bench_data::summary::{HIGHEST_RATE, SATURATED_CPU};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
     DiskSights, QUEUEING_MARK, Table, election_time_out, faults_not_measured, held_back, legend,
@@ -161,11 +161,13 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             metrics(&["response_ns_p50", "response_ns_p99", "success_ratio", "cpu_ns_per_commit"]),
         ),
         Measure::Throughput(_) => (
-            "the highest rate that meets the target, and response times at that rate".into(),
+            "the highest rate that meets the target, and the CPU time of all replicas at saturation".into(),
             vec![
-                metric("highest rate", "sustainable_per_s"),
-                at_highest_rate("p50", |probe| probe.p50_ns),
-                at_highest_rate("p99", |probe| probe.p99_ns),
+                metric("highest rate", HIGHEST_RATE),
+                metric(head_of(SATURATED_CPU), SATURATED_CPU),
+                near_half_load("near half of it", |point| quantity::in_unit(point.offered_per_s, "1/s")),
+                near_half_load("p50 there", |point| quantity::in_unit(point.p50_ns as f64, "ns")),
+                near_half_load("p99 there", |point| quantity::in_unit(point.p99_ns as f64, "ns")),
             ],
         ),
         Measure::Resources => (
@@ -284,25 +286,17 @@ fn offered(head: &str) -> Column {
     (head.into(), Box::new(shown))
 }
 
-/// A response time of the probe that confirmed the highest rate.
-fn at_highest_rate(percentile: &'static str, of: fn(&CurvePoint) -> u64) -> Column {
-    derived(percentile, move |result| {
-        let (found, Measure::Throughput(search)) = (result.throughput.as_ref()?, &result.scenario.measure)
-        else {
-            return None;
-        };
-        let confirms = |probe: &&CurvePoint| {
-            probe.held && probe.confirming && Some(probe.offered_per_s) == found.knee.sustainable_per_s
-        };
-        let probe = found.curve.iter().find(confirms)?;
-        let samples = (probe.achieved_per_s * search.confirm_s).max(2.0) as u64;
-        Some(Number::of(&Metric::measured(
-            &format!("response_ns_{percentile}"),
-            of(probe) as f64,
-            None,
-            samples,
-        )))
-    })
+/// A value of the curve near half of the highest rate. At the highest rate itself response times are those of a queue, and
+/// depend on how close to the capacity the last probes came.
+fn near_half_load(head: &str, of: fn(&CurvePoint) -> String) -> Column {
+    let shown = move |result: &ScenarioResult| {
+        let found = result.throughput.as_ref()?;
+        let half = found.knee.sustainable_per_s? / 2.0;
+        let distance = |point: &&CurvePoint| (point.offered_per_s - half).abs();
+        let held = found.curve.iter().filter(|point| point.held);
+        Some(of(held.min_by(|a, b| distance(a).total_cmp(&distance(b)))?).into())
+    };
+    (head.into(), Box::new(shown))
 }
 
 /// The smallest cluster with the fewest clients at one place.

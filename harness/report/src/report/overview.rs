@@ -81,6 +81,7 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
         html! {
             (table.scrolling("Families").html())
             p.note { "Measured: " (sources) "." }
+            @for line in story::disagreements(material, &families) { p.note { (line.replace('`', "")) } }
             ul.brief {
                 @for step in families.iter().flat_map(|family| &family.steps) {
                     @let (change, command) = story::step_in_words(material, step);

@@ -13,11 +13,13 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use super::material::Material;
 
 mod boards;
+mod disagreements;
 mod families;
 mod matrix;
 mod targets;
 
 use boards::Boards;
+pub(super) use disagreements::disagreements;
 #[doc(hidden)]
 pub use families::{Family, families, family_table, step_in_words};
 pub use matrix::{Cell, Column, Matrix};

@@ -11,7 +11,8 @@ use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, Group, ProtocolStory, Story, documented_losses, families, family_table, step_in_words,
+    Board, Group, ProtocolStory, Story, disagreements, documented_losses, families, family_table,
+    step_in_words,
 };
 
 /// Width of the summary.
@@ -85,6 +86,7 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let (table, sources) = family_table(&families);
     let mut lines = vec![table.compact().terminal()];
     lines.extend(paragraph(&format!("{}.", capitalised(&sources)), 1));
+    lines.extend(disagreements(material, &families).iter().flat_map(|line| paragraph(&printable(line), 1)));
     lines.extend(crash_sparklines(material, paint));
     // Targets of the others are on the page; their failures belong here.
     let is_shown = |one: &&ProtocolStory| {

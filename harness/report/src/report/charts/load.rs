@@ -1,47 +1,57 @@
 //! Latency against throughput: how much a protocol holds before its latency leaves the ground.
 
-use consensus_bench_data::results::{CurvePoint, ThroughputSummary};
+use consensus_bench_data::results::{CurvePoint, ScenarioResult, ThroughputSummary};
+use consensus_bench_data::summary::cpu_at;
 use consensus_bench_stats::median;
 
 use super::chart::{Axis, Card, ChartData, Point, Reference, Scale, Series, Style};
 use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
-const ABOUT: &str = "Each mark is the median of the probes near one rate; right is more, and lower is faster. The last \
-                     full mark of a line is its knee: the highest rate that met the target.";
-
+const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; right is more, and lower is better. The last \
+                     full mark of a line is its knee: the highest rate that met the target without a growing queue.";
 /// Rates within this factor of each other are one mark.
-const ALIKE: f64 = 1.4;
+const ALIKE: f64 = 1.1;
+
+/// A value of a result's curve at one of its points.
+type Value = fn(&ScenarioResult, &CurvePoint) -> Option<f64>;
+
+/// The views: a name, what the axis measures, and its values.
+const VIEWS: [(&str, &str, Value); 3] = [
+    ("p99", "p99 of the response time", |_, point| Some(point.p99_ns as f64)),
+    ("p50", "p50 of the response time", |_, point| Some(point.p50_ns as f64)),
+    ("CPU time", "CPU time per commit", cpu_at),
+];
 
 fn views_of(rows: &Rows) -> Vec<View> {
-    let found: Vec<(String, &str, &ThroughputSummary)> = rows
-        .shown()
-        .filter_map(|result| {
-            Some((rows.name_of(result), result.protocol.as_str(), result.throughput.as_ref()?))
-        })
-        .collect();
-    let Some((_, _, first)) = found.first() else { return Vec::new() };
+    let found = Vec::from_iter(rows.shown().filter_map(|result| Some((result, result.throughput.as_ref()?))));
+    let Some((_, first)) = found.first() else { return Vec::new() };
     let target = first.knee.target_p99_ms;
     let mut views = Vec::new();
-    for (metric, of) in [("p99", p99 as fn(&CurvePoint) -> u64), ("p50", |point| point.p50_ns)] {
-        let series =
-            found.iter().map(|(name, protocol, summary)| series(name, protocol, summary, of)).collect();
+    for (metric, label, of) in VIEWS {
+        let series = found.iter().map(|(result, summary)| Series {
+            name: rows.name_of(result),
+            protocol: Some(result.protocol.clone()),
+            style: Style::Line,
+            points: points(summary, |point| of(result, point)),
+        });
         let mut chart = ChartData::lines(
-            format!("{}: {metric} of the response time against the offered rate", rows.scenario),
+            format!("{}: {label} against the offered rate", rows.scenario),
             Axis::of("requests offered per second", "1/s", Scale::Log),
-            Axis::of(&format!("{metric} of the response time"), "ns", Scale::Log),
-            series,
+            Axis::of(label, "ns", Scale::Log),
+            series.collect(),
         );
-        if metric == "p99" {
-            chart.references.push(Reference {
-                of_x: false,
-                at: target * 1e6,
-                label: format!("target: {target} ms"),
-            });
+        match metric {
+            "p99" => {
+                let label = format!("target: {target} ms");
+                chart.references.push(Reference { of_x: false, at: target * 1e6, label });
+            }
+            "CPU time" => chart.notes.push("At low rates most of it is the waking of threads.".into()),
+            _ => {}
         }
-        chart
-            .notes
-            .push("A hollow mark missed the target, or was more than the generator could send.".into());
+        chart.notes.push(
+            "At a hollow mark the queue grew, the target was missed, or the generator fell behind.".into(),
+        );
         views.extend(both_scales(rows.scenario, metric, chart));
     }
     views
@@ -58,39 +68,35 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     )
 }
 
-fn p99(point: &CurvePoint) -> u64 {
-    point.p99_ns
-}
-
-/// The curve of all searches: probes at nearly the same rate are one mark, at their medians. It rises to the knee, and ends
-/// with the first rate beyond it that broke the target.
-fn series(name: &str, protocol: &str, summary: &ThroughputSummary, of: fn(&CurvePoint) -> u64) -> Series {
+/// The marks of a curve. It rises to the knee, and ends with the first rate that is clearly beyond it. Rates that
+/// held close together are one mark, at their median.
+fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) -> Vec<Point> {
     let knee = summary.knee.sustainable_per_s.unwrap_or(0.0);
-    let mut probes = Vec::from_iter(&summary.curve);
-    probes.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
-    let holds = |probe: &CurvePoint| probe.held && probe.generator_kept_up;
+    let mut rates = Vec::from_iter(&summary.curve);
+    rates.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
+    let holds = |point: &CurvePoint| point.held && point.generator_kept_up;
     let value =
-        |probes: &[&CurvePoint]| median(&mut Vec::from_iter(probes.iter().map(|probe| of(probe) as f64)));
+        |alike: &[&CurvePoint]| median(&mut Vec::from_iter(alike.iter().filter_map(|point| of(point))));
     let mut held =
-        Vec::from_iter(probes.iter().copied().filter(|one| holds(one) && one.offered_per_s <= knee));
+        Vec::from_iter(rates.iter().copied().filter(|one| holds(one) && one.offered_per_s <= knee));
     let mut points = Vec::new();
     while let Some(rate) = held.last().map(|highest| highest.offered_per_s) {
-        let alike = held.split_off(held.partition_point(|probe| probe.offered_per_s * ALIKE < rate));
+        let alike = held.split_off(held.partition_point(|point| point.offered_per_s * ALIKE < rate));
         let note = if points.is_empty() { "the knee" } else { "held" }.into();
         points.extend(value(&alike).map(|value| Point { note, ..Point::at(rate, value) }));
     }
     points.reverse();
-    probes.retain(|probe| !holds(probe) && probe.offered_per_s > knee);
-    if let Some(first) = probes.first().copied() {
-        probes.retain(|probe| probe.offered_per_s <= ALIKE * first.offered_per_s);
-        let note = if first.generator_kept_up {
-            "the target was missed"
+    rates.retain(|point| !holds(point) && point.offered_per_s > knee);
+    let clearly_beyond = rates.iter().find(|point| point.offered_per_s > ALIKE * knee);
+    if let Some(beyond) = clearly_beyond.or(rates.last()) {
+        let note = if beyond.generator_kept_up {
+            "more than it sustains"
         } else {
             "more than the generator could send"
         };
         let point =
-            |value| Point { hollow: true, note: note.into(), ..Point::at(first.offered_per_s, value) };
-        points.extend(value(&probes).map(point));
+            |value| Point { hollow: true, note: note.into(), ..Point::at(beyond.offered_per_s, value) };
+        points.extend(of(beyond).map(point));
     }
-    Series { name: name.into(), protocol: Some(protocol.into()), style: Style::Line, points }
+    points
 }

@@ -1,11 +1,14 @@
-//! The answer for each family of protocols: highest rate, response times, CPU time, outage, and the best next step.
+//! The answer for each family of protocols: highest rate, CPU time, response times, memory, outage, and the best next step.
 
 use consensus_bench_data::advice::{GENERATOR_LIMITED, UNBATCHED};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{
     Change, NO_OP, Number, NumberKind, Recommendation, ScenarioResult, Status,
 };
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::scenario::{Measure, StorageConfig};
+use consensus_bench_data::summary::{
+    AVAILABILITY, HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU,
+};
 use consensus_bench_profile::ProfiledLoad;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, shows_numbers};
@@ -15,13 +18,17 @@ use crate::report::material::Material;
 /// A column: its head, its metric, and which results it prefers; none for those that it does not take.
 type Column = (&'static str, &'static str, fn(&ScenarioResult) -> Option<u8>);
 
-const COLUMNS: [Column; 5] = [
-    ("highest rate", "sustainable_per_s", |_| Some(0)),
+const COLUMNS: [Column; 7] = [
+    ("highest rate", HIGHEST_RATE, |_| Some(0)),
+    ("CPU/commit", SATURATED_CPU, |_| Some(0)),
     ("p50", "response_ns_p50", |result| under_constant_load(result, Measure::Load)),
     ("p99", "response_ns_p99", |result| under_constant_load(result, Measure::Load)),
-    ("CPU per commit", "cpu_ns_per_commit", |result| under_constant_load(result, Measure::Resources)),
-    ("outage", "crash_leader_unavailability_ns", |result| Some(result.scenario.measure.is_virtual().into())),
+    ("memory", OWN_MEMORY, |result| Some((result.scenario.storage != StorageConfig::Memory).into())),
+    ("outage", OUTAGE, |result| Some(result.scenario.measure.is_virtual().into())),
+    ("available", AVAILABILITY, |result| Some(result.scenario.measure.is_virtual().into())),
 ];
+/// A family with this many numbers is answered.
+const ANSWERED: usize = 4;
 
 /// A family with the protocol that stands for it.
 #[derive(Clone, Debug)]
@@ -88,14 +95,14 @@ impl<'a> Family<'a> {
 
     /// Whether it has a number for most questions, and so says more than the tables of single scenarios.
     pub fn is_answered(&self) -> bool {
-        self.numbers.iter().flatten().count() >= COLUMNS.len() - 1
+        self.numbers.iter().flatten().count() >= ANSWERED
     }
 }
 
 /// A row for each family, and the sentence that says where its numbers are from.
 pub fn family_table(families: &[Family]) -> (Table, String) {
     let heads = ["family", "protocol"].into_iter().chain(COLUMNS.map(|(head, ..)| head));
-    let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&[2, 3, 4, 5, 6]);
+    let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&Vec::from_iter(2..2 + COLUMNS.len()));
     for family in families {
         let cell = |found: &Option<(Number, &ScenarioResult)>| match found {
             Some((number, result)) if result.disturbed.is_empty() || number.kind == NumberKind::Absent => {
@@ -126,10 +133,17 @@ fn sources(families: &[Family]) -> String {
         each(0, "highest rate with p99 ≤", |result| {
             Some(format!("{} ms", result.scenario.target.response_p99_ms))
         }),
-        each(1, "response times at", rate),
-        each(3, "CPU time of all replicas at", rate),
-        each(4, "outage after", |_| {
+        each(1, "CPU time of all replicas", |_| Some("at saturation".into())),
+        each(2, "response times at", rate),
+        each(4, "heap of all replicas after", |_| {
+            Some(format!("{} commands", quantity::count(MEMORY_COMMANDS as f64)))
+        }),
+        each(5, "longest gap between commits after", |_| {
             Some("a crash of the leader (of any replica where there is no leader)".into())
+        }),
+        each(6, "share of the time with commits while it is down for", |result| {
+            let fault = result.faults.iter().find(|fault| fault.fault == "crash_leader")?;
+            Some(format!("{:.1} s", fault.cycles.first()?.fault_ns as f64 / 1e9))
         }),
     ];
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());

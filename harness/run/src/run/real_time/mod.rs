@@ -5,10 +5,12 @@ mod closed;
 mod first_commit;
 mod generator;
 mod generators;
-mod knee;
+mod ladder;
 mod machine_record;
+mod own_memory;
 pub(crate) mod phases;
 mod probes;
+mod rung;
 mod stage;
 pub(crate) mod sweep;
 

@@ -1,4 +1,4 @@
-//! Phases of open-loop load on one cluster, and after them the search for the knee on fresh ones.
+//! Phases of open-loop load on one cluster, and after them the ladder of rates on fresh ones.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,9 +22,10 @@ use protocol_core::{Cluster, Floors};
 use super::super::{Pair, RunError};
 use super::first_commit::await_first_commit;
 use super::generators::Generators;
-use super::knee;
+use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
-use super::probes::{LONGEST_CALM, Probes};
+use super::own_memory;
+use super::probes::{LONGEST_CALM, Probing};
 use super::stage::Stage;
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
@@ -60,29 +61,45 @@ pub(crate) struct Phases<'a> {
 }
 
 impl Phases<'_> {
-    /// Runs the scenario's phases, then its search, and fills the result with what came of them.
+    /// Runs the scenario's phases, then its ladder, and fills the result with what came of them.
     pub(crate) fn run(
         &self,
-        turns: Option<Box<dyn Turns + Send>>,
+        mut turns: Option<Box<dyn Turns + Send>>,
         result: &mut ScenarioResult,
     ) -> Result<(), RunError> {
         let pair = &self.job.pair;
         let mut scenario = pair.scenario.clone();
         if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
-            knee::keep_below(&mut scenario, most_per_s);
+            ladder::keep_below(&mut scenario, most_per_s);
         }
-        let mut load = self.on_fresh_cluster(&scenario, turns, None, result)?;
-        if let Measure::Throughput(search) = scenario.measure {
-            scenario.phases.retain(|phase| phase.kind == PhaseKind::WarmUp);
-            load.probes = Some(Probes::new(search));
-        }
-        while load.probes.as_ref().and_then(Probes::next).is_some()
+        let Measure::Throughput(search) = scenario.measure else {
+            report(pair, self.on_fresh_cluster(&scenario, turns, None, result)?, self.folder, result)?;
+            let has_numbers = result.safety.violations.is_empty() && !interrupt::requested();
+            if has_numbers && scenario.measure == Measure::Resources && self.is_in_this_process() {
+                own_memory::measure(pair, self.folder, result)?;
+            }
+            return Ok(());
+        };
+        // A ramp may end in an overload, which must not pause, so all phases are one turn.
+        turns.iter_mut().for_each(|turns| turns.wait());
+        let mut load = self.on_fresh_cluster(&scenario, None, None, result)?;
+        scenario.phases.retain(|phase| phase.kind == PhaseKind::WarmUp);
+        load.ladder = Some(Ladder::new(search, scenario.target, scenario.seed));
+        while load.ladder.as_ref().and_then(Ladder::next).is_some()
             && result.safety.violations.is_empty()
             && !interrupt::requested()
         {
-            load.probes = self.on_fresh_cluster(&scenario, None, load.probes.take(), result)?.probes;
+            let probed = self.on_fresh_cluster(&scenario, turns, load.ladder.take(), result)?;
+            (turns, load.ladder) = (probed.turns, probed.ladder);
         }
         report(pair, load, self.folder, result)
+    }
+
+    /// Whether replicas and generator are threads of this process.
+    fn is_in_this_process(&self) -> bool {
+        let Job { pair, placement, .. } = self.job;
+        let is_library = !is_server(&*pair.protocol) && !is_program(&*pair.protocol);
+        is_library && placement.place.is_none() && placement.generators.is_none()
     }
 
     /// Launches a cluster, gives it the phases and then the probes, and adds its safety check to the result.
@@ -90,7 +107,7 @@ impl Phases<'_> {
         &self,
         scenario: &Scenario,
         turns: Option<Box<dyn Turns + Send>>,
-        probes: Option<Probes>,
+        ladder: Option<Ladder>,
         result: &mut ScenarioResult,
     ) -> Result<LoadRecord, RunError> {
         let Job { pair, placement, .. } = self.job;
@@ -99,13 +116,8 @@ impl Phases<'_> {
         let hosts = stage.hosts();
         // Who gives the turns also notices when one does not end.
         let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
-        let is_here =
-            !is_server(&*pair.protocol) && placement.place.is_none() && placement.generators.is_none();
         // Samples of the cores that a run takes would include the spinning.
-        let spins = self.waiting == Waiting::Spins
-            && is_here
-            && !is_program(&*pair.protocol)
-            && !is_sampled(scenario);
+        let spins = self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(scenario);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let driver = Driver {
             scenario: scenario.clone(),
@@ -116,7 +128,8 @@ impl Phases<'_> {
             turns,
             generators: Generators::start(pair, placement, &**stage.cluster())?,
             spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
-            probes,
+            ladder,
+            measures_cpu: !is_program(&*pair.protocol),
         };
         let load = stage.start_load(move |cluster| drive(cluster, driver))?;
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
@@ -128,13 +141,13 @@ impl Phases<'_> {
         if let Some(registers) = load.book.take_registers() {
             registers.judge(&mut safety);
         }
-        match load.probes {
+        match load.ladder {
             // An interrupted check says nothing against the clusters before.
             Some(_) if !safety.checked && interrupt::requested() => {}
             Some(_) => result.safety.include(safety),
             None => result.safety = safety,
         }
-        if is_program(&*pair.protocol) {
+        if is_program(&*pair.protocol) && load.ladder.is_none() {
             load.take_cpu_from_replay(&**stage.cluster());
         }
         load.hosts = hosts;
@@ -149,7 +162,7 @@ pub(crate) fn limit(pair: &Pair) -> Duration {
     let search = match &pair.scenario.measure {
         Measure::Throughput(search) => {
             let after_probe_s = (pair.scenario.timeout() + LONGEST_CALM).as_secs_f64();
-            2.0 * knee::SEARCHES as f64 * search.longest_s(after_probe_s)
+            ladder::longest_s(search, after_probe_s)
         }
         _ => 0.0,
     };
@@ -169,7 +182,8 @@ struct LoadRecord {
     /// Of the generators.
     metrics: Vec<Metric>,
     phases: Vec<DrivenPhase>,
-    probes: Option<Probes>,
+    ladder: Option<Ladder>,
+    turns: Option<Box<dyn Turns + Send>>,
     /// What the hosts of the cluster were like.
     hosts: Vec<Metric>,
     /// What the run took from the machine; empty when it was not sampled.
@@ -218,21 +232,24 @@ struct Driver {
     turns: Option<Box<dyn Turns + Send>>,
     generators: Generators,
     spin: Option<Arc<Spin>>,
-    probes: Option<Probes>,
+    ladder: Option<Ladder>,
+    /// Whether probes read the CPU time of the replicas.
+    measures_cpu: bool,
 }
 
 /// Everything that the load does, on its own thread.
 fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunError> {
     let Driver {
-        cluster_thread, registers, start_limit, mut turns, mut generators, spin, mut probes, ..
+        cluster_thread, registers, start_limit, mut turns, mut generators, spin, mut ladder, ..
     } = driver;
     let (scenario, progress) = (&driver.scenario, &driver.progress);
     let pacer = Pacer::start();
     // Before this thread keeps to its core: the other threads would inherit that.
     let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
     let sampler =
-        (is_sampled(scenario) && probes.is_none()).then(sample).transpose().map_err(HostError::Thread)?;
-    let watch = StallWatch::start(&pacer, cluster_thread);
+        (is_sampled(scenario) && ladder.is_none()).then(sample).transpose().map_err(HostError::Thread)?;
+    // The control threads would take some percent of a saturated core from the probes.
+    let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
     keep_to_cores_of(Side::Generator);
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
     let book = Book::new(pacer.epoch(), scenario.timeout(), scenario.max_in_flight);
@@ -240,7 +257,7 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         Some(share) => book.of_share(share),
         None => book,
     };
-    let book = Arc::new(book.watched(registers).beside(stalls));
+    let book = Arc::new(book.watched(registers).beside(stalls).recording_parts(ladder.is_none()));
     let payload = vec![0x5A; scenario.payload_bytes];
     await_first_commit(&pacer, cluster, &book, &payload, start_limit)?;
     let load = |seed_offset: u64| OpenLoop {
@@ -261,7 +278,7 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         if let Some(watch) = &watch {
             MachineRecord::begin(watch);
         }
-        let turns = turns.as_deref_mut().map(|turns| turns as &mut dyn Turns);
+        let turns = turns.as_deref_mut().filter(|_| ladder.is_none()).map(|turns| turns as &mut dyn Turns);
         let spin = spin.clone().filter(|_| is_low_and_constant(phase));
         let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
         let spun_before = spun_so_far();
@@ -287,9 +304,11 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         }
     }
     drop(watch);
-    if let Some(probes) = &mut probes {
-        let first_seed = scenario.phases.len() as u64;
-        probes.run(&pacer, scenario, &mut generators, |probe| load(first_seed + probe))?;
+    if let Some(ladder) = &mut ladder {
+        let (first_seed, measures_cpu) = (scenario.phases.len() as u64, driver.measures_cpu);
+        let turns = turns.as_deref_mut().map(|turns| turns as &mut (dyn Turns + Send));
+        Probing { pacer: &pacer, scenario, generators: &mut generators, turns, measures_cpu }
+            .run(ladder, |probe| load(first_seed + probe))?;
     }
     let own = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
     let (claims, sent_again) = generators.claims(own)?;
@@ -301,7 +320,8 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         sent_again,
         metrics: generators.metrics(),
         phases,
-        probes,
+        ladder,
+        turns,
         hosts: Vec::new(),
         samples,
     })
@@ -367,10 +387,9 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
             result.resources = resource_use(scenario, record, &load.samples, &mut result.metrics);
         }
     }
-    derived_metrics(scenario, load.probes.as_ref().map(|probes| probes.knee(scenario.target)), result);
-    let highest_rate = result.metrics.iter_mut().find(|metric| metric.name == "sustainable_per_s");
-    if let Some((probes, highest_rate)) = load.probes.zip(highest_rate) {
-        probes.set_range(highest_rate);
+    match &load.ladder {
+        Some(ladder) => ladder.report(scenario, result),
+        None => derived_metrics(scenario, None, result),
     }
     result.metrics.extend(load.hosts);
     let found = bottlenecks(result, Some(&pair.protocol.descriptor()));

@@ -1,122 +1,171 @@
-//! The probes of the search for the highest rate, and what they come to. A cluster is probed until a probe fails; the
-//! next probe gets a fresh one, because an overload leaves queues, long logs and new leaders behind.
+//! Runs the probes of a ladder on one cluster. A cluster serves one round, or until a probe misses the target: such an
+//! overload leaves queues, long logs and new leaders behind.
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::results::{CurvePoint, Knee, Metric};
-use consensus_bench_data::scenario::{KneeSearch, Phase, PhaseKind, Ramp, Scenario, Target};
+use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp, Scenario};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, Recorder, drain};
+use consensus_bench_load::load::{OpenLoop, Pacer, Recorder, Schedule, Turns, drain};
+use consensus_bench_load::machine::{CpuTimes, Threads};
 
 use super::super::RunError;
 use super::first_commit::await_first_commit;
 use super::generators::Generators;
-use super::knee::{Probe, Searches, Verdict};
+use super::ladder::{Ladder, Step};
+use super::rung::Probe;
 use crate::measure::Steadiness;
+use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
 
 /// How long a system that broke down may take to answer in time again.
 pub(super) const LONGEST_CALM: Duration = Duration::from_secs(10);
-/// Rates that are probed besides those of the searches, as shares of the knee: the curve below it.
-const CURVE_SHARES: [f64; 4] = [0.1, 0.25, 0.5, 0.75];
+/// The time of the last commit is known this precisely.
+const LOOK_EVERY_NS: u64 = 100_000;
+/// A probe has at most this share more requests than its rate says.
+const SURPLUS: f64 = 0.005;
+/// The number of Poisson arrivals varies by less than that from this many on.
+const MANY_REQUESTS: f64 = 200_000.0;
+const MOST_SEEDS: u64 = 1_000;
 
-/// The searches of a row with all their probes. They pass from cluster to cluster.
-pub(super) struct Probes {
-    limits: KneeSearch,
-    searches: Searches,
-    curve: Vec<CurvePoint>,
-    /// How many rates below the knee were probed.
-    below_knee: usize,
+/// The load of one cluster.
+pub(super) struct Probing<'a> {
+    pub(super) pacer: &'a Pacer,
+    pub(super) scenario: &'a Scenario,
+    pub(super) generators: &'a mut Generators,
+    /// Where several protocols are interleaved, each probe is a turn.
+    pub(super) turns: Option<&'a mut (dyn Turns + Send)>,
+    /// False for a replica program, whose CPU time is only known by replay.
+    pub(super) measures_cpu: bool,
 }
 
-impl Probes {
-    pub(super) fn new(limits: KneeSearch) -> Probes {
-        Probes { limits, searches: Searches::new(limits), curve: Vec::new(), below_knee: 0 }
-    }
-
-    /// The probe to run next; none when all have run.
-    pub(super) fn next(&self) -> Option<Probe> {
-        self.searches.next().or_else(|| {
-            let rate_per_s = (self.searches.median().held? * CURVE_SHARES.get(self.below_knee)?).max(1.0);
-            Some(Probe { rate_per_s, confirming: false })
-        })
-    }
-
-    /// Probes one cluster until a probe fails, or none is left. `load` gives the load of each probe, by its number.
+impl Probing<'_> {
+    /// Probes until the ladder needs a fresh cluster, or has ended. `load` gives the load of each probe, by its number.
     pub(super) fn run<'a>(
         &mut self,
-        pacer: &Pacer,
-        scenario: &Scenario,
-        generators: &mut Generators,
+        ladder: &mut Ladder,
         load: impl Fn(u64) -> OpenLoop<'a>,
     ) -> Result<(), RunError> {
-        while let Some(probe) = self.next() {
-            let load = load(self.curve.len() as u64);
+        let mut is_fresh = true;
+        while let Some(step) = ladder.next().filter(|step| is_fresh || !step.begins_round) {
+            is_fresh = false;
+            let mut load = load(ladder.probes_so_far());
+            load.seed = seed_with_exact_count(load.arrivals, step, load.seed);
+            self.turns.iter_mut().for_each(|turns| turns.wait());
             if load.cluster.refuses().is_some() {
                 break;
             }
-            let duration_s = if probe.confirming { self.limits.confirm_s } else { self.limits.probe_s };
-            // In one piece: parts of a probe are not reported, and each would end a little late.
-            let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
-            let phase = Phase {
-                kind: PhaseKind::Stress,
-                duration_s,
-                requests: None,
-                rate_per_s: probe.rate_per_s,
-                ramp,
-            };
-            let mut record = generators.run_phase(pacer, &load, &phase, None)?;
-            if record.tail.is_none() {
-                // The next probe must find the system idle.
-                drain(pacer, load.book);
-                record.tail = Some(load.book.turn(Recorder::new(load.timeout)));
-            }
+            let probe = self.probe(&load, step)?;
             if interrupt::requested() {
                 break;
             }
-            if self.note(point_of(&record, probe, scenario)) != Verdict::Held {
-                await_calm(pacer, &load, scenario);
+            ladder.note(probe);
+            if !self.scenario.target.holds(probe.p99_ns as u64, probe.success) {
+                await_calm(self.pacer, &load, self.scenario);
                 break;
             }
         }
         Ok(())
     }
 
-    fn note(&mut self, point: CurvePoint) -> Verdict {
-        let verdict = match point {
-            CurvePoint { generator_kept_up: false, .. } => Verdict::NotSent,
-            CurvePoint { held: true, .. } => Verdict::Held,
-            _ => Verdict::Broke,
+    fn probe(
+        &mut self,
+        load: &OpenLoop<'_>,
+        Step { rate_per_s, duration_s, .. }: Step,
+    ) -> Result<Probe, RunError> {
+        // In one piece: parts of a probe are not reported, and each would end a little late.
+        let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
+        let phase = Phase { kind: PhaseKind::Stress, duration_s, requests: None, rate_per_s, ramp };
+        let before = Usage::now(load);
+        let mut record = self.generators.run_phase(self.pacer, load, &phase, None)?;
+        let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
+        let draining_ns = match &record.tail {
+            // Other generators have waited for their own answers, and report only how long these took.
+            Some(tail) => tail.service.max(),
+            None => self.await_last_commit(load).saturating_sub(sent_until_ns),
         };
-        self.curve.push(point);
-        match self.searches.next() {
-            Some(_) => self.searches.note(verdict),
-            None => self.below_knee += 1,
+        let after = Usage::now(load);
+        record.tail.get_or_insert_with(|| load.book.turn(Recorder::new(load.timeout)));
+
+        let recorders = || record.intervals.iter().map(|interval| &interval.recorder).chain(&record.tail);
+        let commits: u64 = recorders().map(|recorder| recorder.succeeded).sum();
+        let failed: u64 = recorders().map(Recorder::failed).sum();
+        let sending_ns: u64 = record.intervals.iter().map(|interval| interval.duration_ns).sum();
+        let cpu_ns = after.cpu.zip(before.cpu).map(|(after, before)| (after - before).others_ns());
+        let cpu_ns = cpu_ns.filter(|&cpu_ns| self.measures_cpu && cpu_ns > 0 && commits > 0);
+        let Steadiness { p50_ns, p99_ns, .. } = Steadiness::of(&record);
+        Ok(Probe {
+            planned_s: duration_s,
+            sending_s: sending_ns as f64 / 1e9,
+            draining_s: draining_ns as f64 / 1e9,
+            commits,
+            success: commits as f64 / (commits + failed).max(1) as f64,
+            p50_ns: p50_ns as f64,
+            p99_ns: p99_ns as f64,
+            cpu_ns_per_commit: cpu_ns.map(|cpu_ns| cpu_ns as f64 / commits as f64),
+            waited_share: after.waited_since(&before) as f64 / (sending_ns + draining_ns).max(1) as f64,
+        })
+    }
+
+    /// Waits until every request has ended, and returns when the last one succeeded; 0 if none did meanwhile.
+    fn await_last_commit(&self, load: &OpenLoop<'_>) -> u64 {
+        let (mut commits, mut last_commit_ns) = (0, 0);
+        loop {
+            let (is_over, (_, succeeded, _)) = (load.book.open() == 0, load.book.counts());
+            if succeeded > commits {
+                (commits, last_commit_ns) = (succeeded, self.pacer.now_ns());
+            }
+            if is_over || interrupt::requested() {
+                drain(self.pacer, load.book);
+                return last_commit_ns;
+            }
+            self.pacer.sleep_until(self.pacer.now_ns() + LOOK_EVERY_NS);
+            load.book.give_up_overdue();
         }
-        verdict
+    }
+}
+
+/// What the cluster has had of the cores so far.
+struct Usage {
+    cpu: Option<CpuTimes>,
+    /// How long the cluster's thread was ready and had no core.
+    run_delay_ns: u64,
+    /// The CPU time of the threads that share its cores, such as those of logs.
+    neighbours_ns: u64,
+}
+
+impl Usage {
+    fn now(load: &OpenLoop<'_>) -> Usage {
+        let (mut threads, processes) = (Threads::default(), load.cluster.processes());
+        let (mut run_delay_ns, mut neighbours_ns) = (0, 0);
+        for thread in threads.read(None) {
+            match thread.name.as_str() {
+                // Where the replicas are other processes, the clients on this thread wait for them too.
+                CLUSTER_THREAD if processes.is_empty() => run_delay_ns += thread.run_delay_ns,
+                CLUSTER_THREAD | GENERATOR_THREAD => {}
+                _ => neighbours_ns += thread.cpu_ns,
+            }
+        }
+        Usage { cpu: CpuTimes::now().map(|cpu| cpu.with_processes(&processes)), run_delay_ns, neighbours_ns }
     }
 
-    /// The knee of the median search, and all probes by their rates.
-    pub(super) fn knee(&self, target: Target) -> (Knee, Vec<CurvePoint>) {
-        let (median, mut curve) = (self.searches.median(), self.curve.clone());
-        curve.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
-        let knee = Knee {
-            target_p99_ms: target.response_p99_ms,
-            target_success: target.success,
-            sustainable_per_s: median.held,
-            broke_at_per_s: median.broke,
-            limit: median.limit,
-        };
-        (knee, curve)
+    /// How long other programs kept the cluster's thread from its core.
+    fn waited_since(&self, before: &Usage) -> u64 {
+        let waited_ns = self.run_delay_ns.saturating_sub(before.run_delay_ns);
+        waited_ns.saturating_sub(self.neighbours_ns.saturating_sub(before.neighbours_ns))
     }
+}
 
-    /// Gives the highest rate the range of all searches: from the lowest rate that held to the highest that broke.
-    pub(super) fn set_range(&self, highest_rate: &mut Metric) {
-        let brackets = self.searches.brackets();
-        highest_rate.lower = brackets.first().map(|lowest| lowest.held.unwrap_or(0.0));
-        let broke = brackets.iter().map(|bracket| bracket.broke.unwrap_or(f64::INFINITY));
-        highest_rate.upper = broke.max_by(f64::total_cmp).filter(|rate| rate.is_finite());
-        highest_rate.n = brackets.len() as u64;
+/// The first seed from `seed` on whose schedule has as many requests as the rate says. A short probe would otherwise pass
+/// a rate that is too high whenever chance sends fewer.
+pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: Step, seed: u64) -> u64 {
+    let wanted = (step.rate_per_s * step.duration_s).ceil();
+    if arrivals == Arrivals::Constant || wanted >= MANY_REQUESTS {
+        return seed;
     }
+    let is_exact = |&seed: &u64| {
+        let count = Schedule::new(arrivals, step.rate_per_s, step.duration_s, seed).count();
+        (wanted..=wanted * (1.0 + SURPLUS)).contains(&(count as f64))
+    };
+    (0..MOST_SEEDS).map(|later| seed.wrapping_add(later)).find(is_exact).unwrap_or(seed)
 }
 
 /// Waits until a request is answered in time again, though not for ever: some systems go on with what nobody waits for
@@ -135,16 +184,19 @@ fn await_calm(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
     }
 }
 
-fn point_of(record: &PhaseRecord, probe: Probe, scenario: &Scenario) -> CurvePoint {
-    let steadiness = Steadiness::of(record);
-    CurvePoint {
-        offered_per_s: probe.rate_per_s,
-        achieved_per_s: steadiness.achieved_per_s,
-        success: steadiness.success_within,
-        p50_ns: steadiness.p50_ns,
-        p99_ns: steadiness.p99_ns,
-        held: scenario.target.holds(steadiness.p99_ns, steadiness.success_within),
-        generator_kept_up: steadiness.generator_kept_up,
-        confirming: probe.confirming,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_has_the_number_of_requests_that_its_rate_says() {
+        for (rate_per_s, counts) in [(8.0, 2..=2), (1_000.0, 250..=251), (50_000.0, 12_500..=12_562)] {
+            for probe in 0..20 {
+                let step = Step { rate_per_s, duration_s: 0.25, begins_round: false };
+                let seed = seed_with_exact_count(Arrivals::Poisson, step, probe << 32);
+                let count = Schedule::new(Arrivals::Poisson, rate_per_s, 0.25, seed).count();
+                assert!(counts.contains(&count), "{count} requests at {rate_per_s}/s");
+            }
+        }
     }
 }

@@ -1,0 +1,108 @@
+//! Other scenarios also yield a rate that a protocol reaches. Where that differs from the highest rate of its curve, a
+//! reader has to know which difference of method is behind it.
+
+use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::summary::HIGHEST_RATE;
+use consensus_bench_table::{quantity, shows_numbers};
+
+use super::families::Family;
+use crate::report::material::Material;
+
+/// Rates within this factor of each other agree.
+const AGREE_WITHIN: f64 = 1.15;
+
+/// Another way to measure the rate, with the reasons for a higher and for a lower result.
+struct Method {
+    rate_of: fn(&ScenarioResult, replicas: usize) -> Option<Number>,
+    higher: &'static str,
+    lower: &'static str,
+}
+
+const METHODS: [Method; 2] = [
+    Method {
+        rate_of: |result, replicas| {
+            let is_sweep = matches!(result.scenario.measure, Measure::Scalability(_));
+            result.number(&format!("replicas_{replicas}_peak_per_s")).filter(|_| is_sweep)
+        },
+        higher: "closed loops, also those of `commit`, run their clients on the cluster's thread, so no request crosses cores",
+        lower: "closed loops, also those of `commit`, have few requests in flight, and so smaller batches",
+    },
+    Method {
+        rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
+        higher: "a ramp passes the capacity before the queue has grown long enough to miss the target",
+        lower: "a ramp ends at the first interval that misses the target, on a cluster that has served all earlier phases",
+    },
+];
+
+/// A sentence for each scenario and direction in which rates differ from the highest rates of these families.
+pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
+    let mut found: Vec<(&str, &str, Vec<String>)> = Vec::new();
+    for method in &METHODS {
+        for family in families {
+            let results =
+                || material.results().filter(|one| one.protocol == family.protocol && shows_numbers(one));
+            let Some((curve, highest)) = results().find_map(|one| Some((one, one.number(HIGHEST_RATE)?)))
+            else {
+                continue;
+            };
+            for result in results().filter(|one| is_alike(one, curve)) {
+                let Some(rate) = (method.rate_of)(result, curve.scenario.replicas) else { continue };
+                let Some(why) = reason(method, &rate, &highest) else { continue };
+                let ratio = format!(
+                    "{} {}×",
+                    family.protocol,
+                    quantity::count(rate.metric.value / highest.metric.value)
+                );
+                let scenario = result.scenario.name.as_str();
+                match found.iter_mut().find(|(name, reason, _)| (*name, *reason) == (scenario, why)) {
+                    Some((.., ratios)) => ratios.push(ratio),
+                    None => found.push((scenario, why, vec![ratio])),
+                }
+            }
+        }
+    }
+    let sentence = |(scenario, why, ratios): (&str, &str, Vec<String>)| {
+        format!("`{scenario}` differs from the highest rate ({}): {why}.", ratios.join(", "))
+    };
+    found.into_iter().map(sentence).collect()
+}
+
+/// Whether both have the same network, storage and commands, so that they measure one quantity.
+fn is_alike(a: &ScenarioResult, b: &ScenarioResult) -> bool {
+    let (a, b) = (&a.scenario, &b.scenario);
+    (&a.network, a.storage, a.payload_bytes) == (&b.network, b.storage, b.payload_bytes)
+}
+
+/// None where the two agree, or where a bound leaves that open.
+fn reason(method: &Method, rate: &Number, highest: &Number) -> Option<&'static str> {
+    let ratio = rate.metric.value / highest.metric.value;
+    if ratio > AGREE_WITHIN && highest.kind.is_value() {
+        Some(method.higher)
+    } else {
+        (ratio < 1.0 / AGREE_WITHIN && rate.kind.is_value()).then_some(method.lower)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::results::{Metric, NumberKind};
+
+    use super::*;
+
+    #[test]
+    fn only_rates_that_are_known_to_differ_get_a_reason() {
+        let rate = |value| Number::of(&Metric::measured("peak_per_s", value, None, 5));
+        let at_least = |value| {
+            let mut number = rate(value);
+            number.kind = NumberKind::AtLeast;
+            number
+        };
+        let method = &METHODS[0];
+        assert_eq!(reason(method, &rate(110.0), &rate(100.0)), None);
+        assert_eq!(reason(method, &rate(130.0), &rate(100.0)), Some(method.higher));
+        assert_eq!(reason(method, &rate(70.0), &at_least(100.0)), Some(method.lower));
+        assert_eq!(reason(method, &rate(130.0), &at_least(100.0)), None);
+        assert_eq!(reason(method, &at_least(70.0), &rate(100.0)), None);
+    }
+}

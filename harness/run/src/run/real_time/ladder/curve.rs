@@ -1,0 +1,120 @@
+//! What a ladder has measured: the curve, the highest rate that holds, and the CPU time at saturation.
+
+use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::summary::{HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
+use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_load::quantity;
+
+use super::super::rung::{Probe, Rung};
+use super::Ladder;
+use crate::measure::derived_metrics;
+
+/// Replicas that take this much of a core are saturated, even if the generator ended the ladder.
+const BUSY_CORES: f64 = 0.9;
+
+impl Ladder {
+    /// Adds its numbers to the result of the scenario's phases.
+    pub(in super::super) fn report(&self, scenario: &Scenario, result: &mut ScenarioResult) {
+        derived_metrics(scenario, Some((self.knee(), self.curve())), result);
+        if let Some(highest_rate) = result.metrics.iter_mut().find(|metric| metric.name == HIGHEST_RATE) {
+            self.set_range(highest_rate);
+        }
+        result.metrics.extend(self.saturated_cpu());
+        let cpu =
+            |rung: &Rung| Some(cpu_of_rung(rung.rate_per_s, rung.cpu_ns_per_commit()?, rung.probes.len()));
+        result.metrics.extend(self.rungs.iter().filter_map(cpu));
+        result.disturbed.extend(self.disturbance());
+    }
+
+    /// The index of the rung with the highest rate. A ladder that was stopped, or has confirmed no rate, claims nothing.
+    fn confirmed(&self) -> Option<usize> {
+        let is_confirmed = |&index: &usize| self.rungs[index].confirming && self.holds(index);
+        (0..self.rungs.len()).rev().find(is_confirmed).filter(|_| self.steps.is_empty())
+    }
+
+    pub(super) fn knee(&self) -> Knee {
+        let (judge, held) = (self.judge(), self.confirmed());
+        let failed = Vec::from_iter(
+            (held.map_or(0, |index| index + 1)..self.rungs.len())
+                .filter(|&index| !self.holds(index) && self.steps.is_empty())
+                .map(|index| &self.rungs[index]),
+        );
+        // The rung just above the knee is decided by little more than noise, so a saturated one says who is the limit.
+        let saturated = failed.iter().find(|rung| rung.mostly(|probe| judge.is_saturated(probe)));
+        let misses_target =
+            failed.first().is_some_and(|rung| !rung.mostly(|probe| judge.meets_target(probe)));
+        let limit = match saturated {
+            Some(rung) if !misses_target && rung.mostly(|probe| judge.blames_generator(probe)) => {
+                KneeLimit::Generator
+            }
+            _ if held.is_some() && failed.is_empty() => KneeLimit::HighestRate,
+            _ => KneeLimit::Target,
+        };
+        Knee {
+            target_p99_ms: self.target.response_p99_ms,
+            target_success: self.target.success,
+            sustainable_per_s: held.map(|index| self.rungs[index].rate_per_s),
+            broke_at_per_s: failed.first().map(|rung| rung.rate_per_s).filter(|_| limit == KneeLimit::Target),
+            limit,
+        }
+    }
+
+    /// A point for each rung, from the medians of its probes.
+    pub(super) fn curve(&self) -> Vec<CurvePoint> {
+        let judge = self.judge();
+        let point = |(index, rung): (usize, &Rung)| CurvePoint {
+            offered_per_s: rung.rate_per_s,
+            achieved_per_s: rung.median(|probe| judge.achieved_per_s(probe)),
+            success: rung.median(|probe| probe.success),
+            p50_ns: rung.median(|probe| probe.p50_ns) as u64,
+            p99_ns: rung.median(|probe| probe.p99_ns) as u64,
+            held: self.holds(index),
+            generator_kept_up: !rung.mostly(|probe| judge.blames_generator(probe)),
+            confirming: rung.confirming,
+        };
+        self.rungs.iter().enumerate().filter(|(_, rung)| !rung.probes.is_empty()).map(point).collect()
+    }
+
+    /// The range covers the capacities that single probes measured, or else reaches up to the rate that missed the target.
+    fn set_range(&self, highest_rate: &mut Metric) {
+        let (Some(index), judge) = (self.confirmed(), self.judge()) else { return };
+        let probes = self.rungs[index..].iter().flat_map(|rung| &rung.probes);
+        let capacities = probes.filter(|probe| judge.is_saturated(probe) && judge.meets_target(probe));
+        let capacities = Vec::from_iter(capacities.map(|probe| judge.achieved_per_s(probe)));
+        let (held, broke) = (highest_rate.value, self.knee().broke_at_per_s);
+        highest_rate.lower = Some(capacities.iter().copied().fold(held, f64::min));
+        let highest = capacities.into_iter().reduce(f64::max).filter(|&highest| highest > held);
+        highest_rate.upper = broke.map(|broke| highest.unwrap_or(broke));
+        highest_rate.n = self.rounds() as u64;
+    }
+
+    /// The rung with the most commits per second among those that kept the replicas busy.
+    fn busiest(&self) -> Option<&Rung> {
+        let judge = self.judge();
+        let achieved = |rung: &Rung| rung.median(|probe| judge.achieved_per_s(probe));
+        let is_busy = |rung: &&Rung| {
+            rung.mostly(|probe| judge.is_saturated(probe) && !judge.blames_generator(probe))
+                || rung.cpu_ns_per_commit().is_some_and(|cpu_ns| cpu_ns * achieved(rung) >= BUSY_CORES * 1e9)
+        };
+        self.rungs.iter().filter(is_busy).max_by(|a, b| achieved(a).total_cmp(&achieved(b)))
+    }
+
+    pub(super) fn saturated_cpu(&self) -> Option<Metric> {
+        let rung = self.busiest().filter(|_| self.steps.is_empty())?;
+        let all = || rung.probes.iter().filter_map(|probe| probe.cpu_ns_per_commit);
+        let range = all().reduce(f64::min).zip(all().reduce(f64::max));
+        Some(Metric::measured(SATURATED_CPU, rung.cpu_ns_per_commit()?, range, all().count() as u64))
+    }
+
+    pub(super) fn disturbance(&self) -> Option<String> {
+        let deciding = self.rungs[self.confirmed().unwrap_or(0)..].iter();
+        let waited = deciding.map(|rung| rung.median(|probe: &Probe| probe.waited_share)).fold(0.0, f64::max);
+        (waited > RUN_DELAY_AT_MOST).then(|| {
+            format!(
+                "near the highest rate, other programs had the cluster's core for {} of the time",
+                quantity::share(waited)
+            )
+        })
+    }
+}

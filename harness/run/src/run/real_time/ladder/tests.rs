@@ -1,0 +1,178 @@
+//! The ladder against simulated queues, whose true capacity is known.
+
+use consensus_bench_data::results::KneeLimit;
+use consensus_bench_data::scenario::{Arrivals, parse};
+use consensus_bench_load::load::Schedule;
+use consensus_bench_stats::nearest_rank;
+
+use super::*;
+
+const QUICK: KneeSearch =
+    KneeSearch { start_per_s: 5_000.0, highest_per_s: 5e6, probe_s: 0.25, confirm_s: 0.5, precision: 0.03 };
+
+/// One thread that takes up all waiting requests, works on each, and answers them together after a delay.
+#[derive(Clone, Copy)]
+struct Queue {
+    work_s: f64,
+    delay_s: f64,
+    /// The time that the generator needs for a request.
+    sending_s: f64,
+}
+
+impl Queue {
+    fn of(capacity_per_s: f64) -> Queue {
+        Queue { work_s: 1.0 / capacity_per_s, delay_s: 0.0, sending_s: 0.0 }
+    }
+
+    fn probe(self, step: Step, seed: u64) -> Probe {
+        let seed = super::super::probes::seed_with_exact_count(Arrivals::Poisson, step, seed << 32);
+        let due = Schedule::new(Arrivals::Poisson, step.rate_per_s, step.duration_s, seed);
+        let mut sent_s = 0.0_f64;
+        let requests = Vec::from_iter(due.map(|due_ns| {
+            sent_s = (sent_s + self.sending_s).max(due_ns as f64 / 1e9);
+            (due_ns as f64 / 1e9, sent_s)
+        }));
+        let (mut responses_ns, mut free_s, mut waiting) = (Vec::new(), 0.0_f64, &requests[..]);
+        while let Some(&(_, first_s)) = waiting.first() {
+            let start_s = free_s.max(first_s);
+            let batch;
+            (batch, waiting) = waiting.split_at(waiting.partition_point(|one| one.1 <= start_s).min(1024));
+            free_s = start_s + batch.len() as f64 * self.work_s;
+            responses_ns.extend(batch.iter().map(|one| ((free_s + self.delay_s - one.0) * 1e9) as u64));
+        }
+        responses_ns.sort_unstable();
+        let quantile = |share| nearest_rank(&responses_ns, share).unwrap_or(0) as f64;
+        let sending_s = sent_s.max(step.duration_s);
+        Probe {
+            planned_s: step.duration_s,
+            sending_s,
+            draining_s: (free_s + self.delay_s - sending_s).max(0.0),
+            commits: requests.len() as u64,
+            success: 1.0,
+            p50_ns: quantile(0.5),
+            p99_ns: quantile(0.99),
+            cpu_ns_per_commit: Some(self.work_s * 1e9),
+            waited_share: 0.0,
+        }
+    }
+}
+
+fn climb(limits: KneeSearch, target: Target, seed: u64, mut probe: impl FnMut(Step, u64) -> Probe) -> Ladder {
+    let mut ladder = Ladder::new(limits, target, seed);
+    while let Some(step) = ladder.next() {
+        assert!(step.rate_per_s <= limits.highest_per_s && ladder.probes_so_far() < 150, "{step:?}");
+        ladder.note(probe(step, 1_000 * seed + ladder.probes_so_far()));
+    }
+    ladder
+}
+
+fn of_queue(limits: KneeSearch, queue: Queue, seed: u64) -> Ladder {
+    climb(limits, Target::default(), seed, |step, seed| queue.probe(step, seed))
+}
+
+fn highest(ladder: &Ladder) -> f64 {
+    ladder.knee().sustainable_per_s.unwrap()
+}
+
+#[test]
+fn the_highest_rate_is_just_below_the_true_capacity_whatever_the_length_of_a_probe() {
+    for (capacity, probe_s) in
+        [(2_000.0, 0.25), (2_000.0, 4.0), (7_300.0, 0.25), (7_300.0, 1.0), (21_000.0, 0.25)]
+    {
+        for seed in 0..3 {
+            let limits = KneeSearch { probe_s, confirm_s: 2.0 * probe_s, ..QUICK };
+            let ladder = of_queue(limits, Queue::of(capacity), seed);
+            let ratio = highest(&ladder) / capacity;
+            assert!((0.95..=1.0).contains(&ratio), "{capacity}/s, {probe_s} s, seed {seed}: {ratio}");
+            assert!(ladder.curve().iter().all(|point| !point.held || point.offered_per_s <= capacity));
+            assert_eq!(ladder.knee().limit, KneeLimit::Target);
+            assert_eq!(ladder.saturated_cpu().unwrap().value, 1.0 / capacity * 1e9);
+        }
+    }
+}
+
+#[test]
+fn the_curve_has_one_point_for_each_rate_and_rises() {
+    let curve = of_queue(QUICK, Queue::of(10_000.0), 1).curve();
+    assert!(curve.len() > SHARES.len(), "{curve:?}");
+    assert!(
+        curve.is_sorted_by(|a, b| a.offered_per_s < b.offered_per_s && a.p99_ns <= b.p99_ns),
+        "{curve:?}"
+    );
+}
+
+#[test]
+fn a_long_way_is_not_taken_for_a_growing_queue() {
+    let far = Queue { delay_s: 0.05, ..Queue::of(10_000.0) };
+    assert!((9_500.0..=10_000.0).contains(&highest(&of_queue(QUICK, far, 1))));
+}
+
+#[test]
+fn a_tight_target_ends_the_ladder_below_the_capacity() {
+    let (queue, target) = (Queue::of(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
+    let ladder = climb(QUICK, target, 1, |step, seed| queue.probe(step, seed));
+    let (held, broke) = (highest(&ladder), ladder.knee().broke_at_per_s.unwrap());
+    assert!((4_000.0..8_000.0).contains(&held) && broke <= 1.03 * held, "{held} to {broke}");
+}
+
+#[test]
+fn single_stalls_change_nothing() {
+    let queue = Queue::of(10_000.0);
+    let ladder = climb(QUICK, Target::default(), 1, |step, number| match number % 7 {
+        0 => Probe { draining_s: 0.2, p99_ns: 2e8, ..queue.probe(step, number) },
+        _ => queue.probe(step, number),
+    });
+    assert!((9_500.0..=10_000.0).contains(&highest(&ladder)), "{:?}", ladder.curve());
+}
+
+#[test]
+fn a_limit_that_is_not_the_cluster_is_named_and_gives_no_saturated_cpu_time() {
+    let slow_generator = of_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::of(1e6) }, 1);
+    assert_eq!((slow_generator.knee().limit, slow_generator.saturated_cpu()), (KneeLimit::Generator, None));
+    assert!((9_500.0..=10_000.0).contains(&highest(&slow_generator)));
+    let capped = of_queue(KneeSearch { highest_per_s: 12_345.6, ..QUICK }, Queue::of(1e6), 1);
+    assert_eq!((capped.knee().limit, capped.saturated_cpu()), (KneeLimit::HighestRate, None));
+    assert_eq!(highest(&capped), 12_345.6);
+}
+
+#[test]
+fn a_cluster_that_never_meets_the_target_has_no_highest_rate() {
+    let ladder = of_queue(QUICK, Queue { delay_s: 0.2, ..Queue::of(1e6) }, 1);
+    assert_eq!((ladder.knee().sustainable_per_s, ladder.knee().broke_at_per_s), (None, Some(1.0)));
+}
+
+#[test]
+fn a_core_that_other_programs_share_is_a_disturbance() {
+    let queue = Queue::of(10_000.0);
+    assert_eq!(of_queue(QUICK, queue, 1).disturbance(), None);
+    let shared = climb(QUICK, Target::default(), 1, |step, seed| Probe {
+        waited_share: 0.3,
+        ..queue.probe(step, seed)
+    });
+    assert!(shared.disturbance().unwrap().contains("30"));
+}
+
+#[test]
+fn a_stopped_ladder_claims_nothing() {
+    let (queue, mut ladder) = (Queue::of(10_000.0), Ladder::new(QUICK, Target::default(), 1));
+    for number in 0..20 {
+        ladder.note(queue.probe(ladder.next().unwrap(), number));
+    }
+    assert_eq!((ladder.knee().sustainable_per_s, ladder.knee().broke_at_per_s), (None, None));
+    assert_eq!(ladder.saturated_cpu(), None);
+}
+
+#[test]
+fn nothing_is_asked_beyond_the_limit_of_a_cluster() {
+    let text = "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 1, rate_per_s = 1000 }]";
+    let scenario =
+        || Scenario { measure: Measure::Throughput(QUICK), ..parse("test", text).unwrap().remove(0) };
+    let mut limited = scenario();
+    keep_below(&mut limited, 550.0);
+    assert_eq!(limited.phases[0].rate_per_s.round(), 500.0);
+    let Measure::Throughput(search) = limited.measure else { panic!("{limited:?}") };
+    assert_eq!(highest(&of_queue(search, Queue::of(1e6), 1)).round(), 500.0);
+    let mut unlimited = scenario();
+    keep_below(&mut unlimited, 1e9);
+    assert_eq!(unlimited, scenario());
+}

@@ -1,0 +1,69 @@
+//! The memory of a library's replicas, without that of the harness in the same process. A fresh cluster commits a fixed
+//! number of commands, and the heap is read before its launch and after the load's own records are gone.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind};
+use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Book, OpenLoop, Pacer, drain, run_phase};
+use consensus_bench_load::progress::Progress;
+
+use super::super::{Pair, RunError};
+use super::first_commit::await_first_commit;
+use super::stage::Stage;
+use crate::resources::HeapCounts;
+use crate::safety::Claims;
+
+/// The commands may take this many times as long as the measured phase.
+const LONGEST: f64 = 2.0;
+/// The share of the commands that has to be committed.
+const COMMITTED: f64 = 0.99;
+
+/// Adds the metric to the result. There is none if no allocator counts, or if the scenario's rate is too low or too high.
+pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
+    let Some(measured) = pair.scenario.measured_phase().map(|index| &pair.scenario.phases[index]) else {
+        return Ok(());
+    };
+    let (rate_per_s, duration_s) = (measured.rate_per_s, MEMORY_COMMANDS as f64 / measured.rate_per_s);
+    let Some(before) = HeapCounts::now().filter(|_| duration_s <= LONGEST * measured.duration_s) else {
+        return Ok(());
+    };
+    let stage = Stage::launch(pair, &pair.scenario, folder)?;
+    let (scenario, limits, registers) = (pair.scenario.clone(), pair.limits, pair.registers()?);
+    let load = stage.start_load(move |cluster| {
+        let pacer = Pacer::start();
+        keep_to_cores_of(Side::Generator);
+        let (timeout, seed) = (scenario.timeout(), scenario.seed);
+        let book = Arc::new(Book::new(pacer.epoch(), timeout, scenario.max_in_flight).watched(registers));
+        let (payload, progress) = (&vec![0x5A; scenario.payload_bytes], &Progress::default());
+        await_first_commit(&pacer, cluster, &book, payload, limits.start)?;
+        let load =
+            OpenLoop { cluster, book: &book, arrivals: Arrivals::Constant, payload, timeout, seed, progress };
+        run_phase(
+            &pacer,
+            &load,
+            &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None },
+        );
+        drain(&pacer, &book);
+        Ok(book)
+    })?;
+    let book = load.wait(pair.longest() * 2).map_err(|error| stage.cause_of(error))?;
+    if interrupt::requested() {
+        return Ok(());
+    }
+    let mut safety =
+        stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
+    book.take_registers().into_iter().for_each(|registers| registers.judge(&mut safety));
+    let is_complete = safety.acknowledged as f64 >= COMMITTED * MEMORY_COMMANDS as f64;
+    // A request that the cluster still holds would keep the book alive, which would then count as the cluster's.
+    let is_alone = Arc::into_inner(book).is_some();
+    let after = HeapCounts::now().filter(|_| is_complete && is_alone);
+    let bytes = after.map(|after| after.live_bytes.saturating_sub(before.live_bytes) as f64);
+    result.metrics.extend(bytes.map(|bytes| Metric::measured(OWN_MEMORY, bytes, None, 1)));
+    result.safety.include(safety);
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! The repeated probes of one rate, and what their medians say.
+
+use consensus_bench_data::scenario::Target;
+use consensus_bench_stats::median;
+
+/// A cluster keeps pace if it commits this share of the offered rate.
+const KEEPS_PACE: f64 = 0.98;
+
+/// What one probe showed: a fixed rate for a while, and then the wait for the last answer.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Probe {
+    /// The length of its schedule.
+    pub(super) planned_s: f64,
+    /// Until its last request was sent, or its schedule ended.
+    pub(super) sending_s: f64,
+    /// From then until its last commit.
+    pub(super) draining_s: f64,
+    pub(super) commits: u64,
+    /// The share of its requests that were acknowledged.
+    pub(super) success: f64,
+    pub(super) p50_ns: f64,
+    pub(super) p99_ns: f64,
+    /// None where the CPU time of the replicas is not known.
+    pub(super) cpu_ns_per_commit: Option<f64>,
+    /// The share of the time in which the cluster's thread was ready and other programs had its core.
+    pub(super) waited_share: f64,
+}
+
+/// What probes are judged by.
+#[derive(Clone, Copy)]
+pub(super) struct Judge {
+    pub(super) target: Target,
+    /// How long an answer may take without any queue. The wait for the last commit is that long at every rate.
+    pub(super) unloaded_s: f64,
+}
+
+impl Judge {
+    /// The time by which the queue has prolonged the probe.
+    fn overtime_s(&self, probe: &Probe) -> f64 {
+        probe.sending_s + (probe.draining_s - self.unloaded_s).max(0.0) - probe.planned_s
+    }
+
+    /// Whether the work took longer than the schedule, so that a queue was growing.
+    pub(super) fn is_saturated(&self, probe: &Probe) -> bool {
+        probe.planned_s < KEEPS_PACE * (probe.planned_s + self.overtime_s(probe))
+    }
+
+    /// Commits per second. Those of a saturated probe count over the time until the last of them, so neither a backlog nor a
+    /// large batch makes the rate exceed the capacity. The first commit falls into the unloaded response time.
+    pub(super) fn achieved_per_s(&self, probe: &Probe) -> f64 {
+        match self.is_saturated(probe) {
+            true => probe.commits.saturating_sub(1) as f64 / (probe.planned_s + self.overtime_s(probe)),
+            false => probe.commits as f64 / probe.planned_s,
+        }
+    }
+
+    pub(super) fn meets_target(&self, probe: &Probe) -> bool {
+        self.target.holds(probe.p99_ns as u64, probe.success)
+    }
+
+    pub(super) fn passes(&self, probe: &Probe) -> bool {
+        self.meets_target(probe) && !self.is_saturated(probe)
+    }
+
+    /// Whether the queue was mostly in the generator, so that the probe says little about the cluster.
+    pub(super) fn blames_generator(&self, probe: &Probe) -> bool {
+        self.is_saturated(probe) && probe.sending_s - probe.planned_s > self.overtime_s(probe) / 2.0
+    }
+}
+
+/// One rate of the ladder.
+#[derive(Clone, Debug)]
+pub(super) struct Rung {
+    pub(super) rate_per_s: f64,
+    /// Whether its probes are the longer ones, which the highest rate has to pass.
+    pub(super) confirming: bool,
+    pub(super) probes: Vec<Probe>,
+}
+
+impl Rung {
+    pub(super) fn count(&self, is: impl Fn(&Probe) -> bool) -> usize {
+        self.probes.iter().filter(|probe| is(probe)).count()
+    }
+
+    /// Whether it is true of more than half of the probes.
+    pub(super) fn mostly(&self, is: impl Fn(&Probe) -> bool) -> bool {
+        2 * self.count(is) > self.probes.len()
+    }
+
+    /// The median over its probes; 0 without any.
+    pub(super) fn median(&self, of: impl Fn(&Probe) -> f64) -> f64 {
+        median(&mut Vec::from_iter(self.probes.iter().map(of))).unwrap_or(0.0)
+    }
+
+    pub(super) fn cpu_ns_per_commit(&self) -> Option<f64> {
+        median(&mut Vec::from_iter(self.probes.iter().filter_map(|probe| probe.cpu_ns_per_commit)))
+    }
+}
