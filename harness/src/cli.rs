@@ -1,5 +1,6 @@
 //! The command line: everything that is not `cargo bench`.
 
+mod accuracy;
 mod admit;
 mod baseline;
 mod block;

@@ -13,6 +13,7 @@ mod explore_command;
 mod gate;
 mod history;
 mod kept_programs;
+mod known_answers;
 mod languages;
 mod measurements;
 mod model;

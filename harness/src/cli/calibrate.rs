@@ -20,6 +20,7 @@ use consensus_bench_table::quantity;
 use protocol_core::Order;
 use serde::Serialize;
 
+use super::accuracy::Accuracy;
 use super::calibrate_gate::CalibrateGate;
 use super::failure::{Failure, NOT_SIMULATED};
 use super::names::Trimmed;
@@ -55,6 +56,9 @@ pub(super) struct Calibrate {
 
 #[derive(Subcommand)]
 pub(super) enum CalibrateCommand {
+    /// Checks every column of the summary against a protocol with known answers
+    #[command(after_help = "Example: cargo consensus-bench calibrate accuracy --set work_us=100")]
+    Accuracy(Accuracy),
     /// Measures this machine's noise, which determines the benchmarks that may block the gate
     #[command(after_help = "Example: cargo consensus-bench calibrate noise --protocol raft-rs")]
     Noise(CalibrateGate),
@@ -77,6 +81,7 @@ struct Report<'a> {
 impl Calibrate {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         match &self.command {
+            Some(CalibrateCommand::Accuracy(accuracy)) => accuracy.run(),
             Some(CalibrateCommand::Noise(noise)) => noise.run(suite),
             Some(CalibrateCommand::Validate(validate)) => validate.run(suite),
             None => self.measure_costs(suite),

@@ -55,6 +55,7 @@ fn selection_of(command: &mut Subcommands) -> Option<&mut Vec<String>> {
         Subcommands::Reproduce(reproduce) => &mut reproduce.protocol,
         Subcommands::Explore(explore) => &mut explore.protocol,
         Subcommands::Calibrate(calibrate) => match &mut calibrate.command {
+            Some(CalibrateCommand::Accuracy(_)) => return None,
             Some(CalibrateCommand::Noise(noise)) => &mut noise.protocol,
             Some(CalibrateCommand::Validate(validate)) => &mut validate.protocol,
             None => &mut calibrate.protocol,

@@ -1,0 +1,103 @@
+//! The instrument against the planted properties of `reference`, as far as the answers hold on every machine. `calibrate
+//! accuracy` checks the rest.
+
+use consensus_bench::results::{RunResults, ScenarioResult};
+
+use crate::place::Place;
+
+const SCENARIOS: &str = r#"
+[[scenario]]
+name = "ladder"
+replicas = 1
+timeout_ms = 60000
+target = { response_p99_ms = 30000 }
+phase = [{ kind = "steady", duration_s = 0.1, rate_per_s = 100 }]
+measure = { kind = "throughput", start_per_s = 500, probe_s = 0.2, confirm_s = 0.2, precision = 0.3 }
+
+[[scenario]]
+name = "memory"
+replicas = 1
+timeout_ms = 60000
+phase = [{ kind = "steady", duration_s = 1.5, rate_per_s = 4000 }]
+measure = { kind = "resources" }
+
+[[scenario]]
+name = "delays"
+replicas = 1
+measure = { kind = "exact", topologies = ["lan"], replicas = [1], clients = [1], commits = 2000, recovery = false }
+
+[[scenario]]
+name = "silence"
+storage = "wal"
+timeout_ms = 5000
+measure = { kind = "virtual_fault_tolerance", topology = "lan", rate_per_s = 2000, clients = 10, for_s = 1, seeds = 1, fault = [{ kind = "crash", target = "leader" }] }
+
+[[scenario]]
+name = "floor"
+timeout_ms = 60000
+phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 200 }]
+"#;
+
+fn run(arguments: &str) -> ScenarioResult {
+    let json =
+        Place::with("s.toml", SCENARIOS).says(&format!("run -q --file s.toml --format json {arguments}"));
+    serde_json::from_str::<RunResults>(&json).unwrap().results.remove(0)
+}
+
+fn value(result: &ScenarioResult, name: &str) -> f64 {
+    result.metric(name).unwrap_or_else(|| panic!("no {name} in {:?}", result.metrics)).value
+}
+
+fn assert_near(measured: f64, truth: f64, tolerance: f64) {
+    assert!((measured / truth - 1.0).abs() <= tolerance, "{measured} instead of {truth}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_generous_target_passes_no_rate_above_the_capacity() {
+    let result = run("--scenario ladder --protocol reference --set work_us=500");
+    assert!(value(&result, "sustainable_per_s") <= 2_000.0, "{:?}", result.throughput);
+    assert!(value(&result, "saturated_cpu_ns_per_commit") >= 500e3);
+}
+
+#[test]
+fn memory_is_what_the_protocol_keeps_and_not_what_the_harness_records() {
+    let memory = |arguments: &str| value(&run(&format!("--scenario memory {arguments}")), "own_heap_bytes");
+    assert_near(memory("--protocol reference --set kept_bytes=5000"), 50e6, 0.1);
+    // The histograms of the measured phase alone take several times as much.
+    assert!(memory("--protocol no-op") < 4e6);
+}
+
+#[test]
+fn planted_delays_are_the_percentiles_in_virtual_time() {
+    let result = run(
+        "--scenario delays --protocol reference --set delay_us=3000 --set tail_us=20000 --set tail_percent=2",
+    );
+    let cell = &result.exact.unwrap().cells[0];
+    assert_near(cell.metric("leader_latency_ns_p50").unwrap().value, 3e6, 0.01);
+    assert_near(cell.metric("leader_latency_ns_p99").unwrap().value, 20e6, 0.01);
+}
+
+#[test]
+fn planted_silences_are_the_outage_and_the_availability_in_virtual_time() {
+    for (period_ms, available) in [(0, 0.8), (250, 0.2)] {
+        let planted = format!("--set silence_ms=200 --set silence_period_ms={period_ms}");
+        let result = run(&format!("--scenario silence --protocol reference {planted}"));
+        assert_near(value(&result, "crash_leader_unavailability_ns"), 200e6, 0.05);
+        assert_near(value(&result, "crash_leader_availability_ratio"), available, 0.1);
+    }
+}
+
+#[test]
+fn the_floor_uses_the_sockets_and_the_log_of_its_scenario() {
+    let in_memory = run("--scenario floor --protocol no-op");
+    assert_eq!((value(&in_memory, "messages_per_commit"), value(&in_memory, "syncs_per_commit")), (0.0, 0.0));
+    let with_io = run("--scenario floor --protocol no-op --network tcp --storage wal");
+    assert!(with_io.safety.checked && with_io.safety.replicas == 2, "{:?}", with_io.safety);
+    assert!(value(&with_io, "messages_per_commit") > 1.0 && value(&with_io, "syncs_per_commit") > 0.0);
+}
+
+#[test]
+fn a_value_that_can_not_be_planted_is_refused_before_anything_runs() {
+    assert!(Place::new().refuses("calibrate accuracy --set tail_percent=1", 2).contains("from 2 to 45"));
+}

@@ -1,0 +1,51 @@
+//! `consensus-bench calibrate accuracy`: the summary's numbers against known answers.
+
+use clap::Args;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_data::output::say;
+use consensus_bench_load::interrupt;
+use consensus_bench_study::accuracy::{AccuracyError, Finding, experiments, text};
+
+use super::failure::Failure;
+use super::{settings, step_line};
+
+#[derive(Args)]
+pub(super) struct Accuracy {
+    /// Plants another value, as NAME=VALUE: work_us, delay_us, tail_us, tail_percent, kept_bytes, silence_ms or
+    /// silence_period_ms
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<String>,
+}
+
+impl Accuracy {
+    pub(super) fn run(&self) -> Result<u8, Failure> {
+        let experiments = experiments(&settings::parse(&self.set)?).map_err(failure)?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose results: {error}");
+        }
+        let logs = log_folder()
+            .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
+        let (line, mut checks) = (step_line(), Vec::new());
+        for experiment in experiments.iter().take_while(|_| !interrupt::requested()) {
+            line.set_message(experiment.about());
+            checks.extend(experiment.run(logs.path()).map_err(failure)?);
+        }
+        line.finish_and_clear();
+        say!("{}", text(&checks));
+        Ok(match checks.iter().any(|check| check.finding() == Finding::Wrong) {
+            _ if interrupt::requested() => interrupt::EXIT_INTERRUPTED,
+            true => EXIT_REGRESSION,
+            false => EXIT_OK,
+        })
+    }
+}
+
+fn failure(error: AccuracyError) -> Failure {
+    match error {
+        AccuracyError::Planted(why) => Failure::usage(why),
+        AccuracyError::Scenario(error) => error.into(),
+        AccuracyError::Suite(error) => error.into(),
+        AccuracyError::Run(error) => error.into(),
+    }
+}

@@ -1,0 +1,278 @@
+//! Checks the instrument against known answers. The reference protocol runs the scenarios of the summary with one property
+//! planted at a time, and each measured number is divided by the true one.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use consensus_bench_data::plan::{Event, Plan, Plans, Work};
+use consensus_bench_data::results::{NO_OP, Number, ScenarioResult};
+use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
+use consensus_bench_data::summary::{
+    AVAILABILITY, HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU,
+};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_load::reference::{
+    DELAY, KEPT, REFERENCE, SILENCE, SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK,
+};
+use consensus_bench_run::job::job_of;
+use consensus_bench_run::run::{Limits, RunError, complete};
+use consensus_bench_run::suite::{Suite, SuiteError};
+use consensus_bench_table::Table;
+use consensus_bench_table::quantity::{self, NOTHING};
+use protocol_core::Tunable;
+use thiserror::Error;
+
+/// What can be planted: the setting, its usual value, and the range in which the true answers are plain. A tail near 1 % or
+/// 50 % of the commands would leave open on which side a percentile falls.
+const PLANTED: [(Tunable, f64, (f64, f64)); 7] = [
+    (WORK, 20.0, (0.1, 2_000.0)),
+    (DELAY, 1_000.0, (1.0, 200_000.0)),
+    (TAIL, 5_000.0, (1.0, 500_000.0)),
+    (TAIL_SHARE, 3.0, (2.0, 45.0)),
+    (KEPT, 1_000.0, (1.0, 65_536.0)),
+    (SILENCE, 200.0, (20.0, 3_000.0)),
+    (SILENCE_PERIOD, 500.0, (0.0, 10_000.0)),
+];
+/// Tolerances: of means and medians, and of tails, gaps and sizes.
+const TIGHT: f64 = 0.05;
+const LOOSE: f64 = 0.10;
+/// The leader stays down for at least this long, and for twice the silence.
+const FAULT_S: f64 = 0.9;
+/// At this rate a flush ends before the next request, so each command has its own.
+const UNBATCHED_PER_S: f64 = 100.0;
+
+/// Why the check did not come to its numbers.
+#[derive(Debug, Error)]
+#[allow(missing_docs)]
+pub enum AccuracyError {
+    /// A planted value is unknown, or has no plain true answer.
+    #[error("{0}")]
+    Planted(String),
+    #[error(transparent)]
+    Scenario(#[from] ScenarioError),
+    #[error(transparent)]
+    Suite(#[from] SuiteError),
+    #[error(transparent)]
+    Run(#[from] RunError),
+}
+
+/// One run of a protocol with known answers.
+pub struct Experiment {
+    protocol: &'static str,
+    settings: BTreeMap<String, f64>,
+    plan: Plan,
+    answers: Vec<Answer>,
+}
+
+/// A quantity, with its true value and tolerance. A floor has neither.
+#[derive(Clone, Copy, Debug)]
+struct Answer {
+    quantity: &'static str,
+    metric: &'static str,
+    truth: Option<(f64, f64)>,
+}
+
+/// A known answer with what was measured.
+pub struct Check {
+    answer: Answer,
+    measured: Option<Number>,
+    /// Why the run's numbers are not to be trusted.
+    disturbed: Vec<String>,
+}
+
+/// How a measured number relates to the true one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// It is within the tolerance, or it is a floor.
+    Holds,
+    /// It is outside, and marked as disturbed or as a bound.
+    Marked,
+    /// It is outside or missing, and nothing says so.
+    Wrong,
+}
+
+/// The experiments, with these planted values in place of the usual ones.
+pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, AccuracyError> {
+    let planted = planted_values(set)?;
+    let value = |tunable: Tunable| planted[tunable.name];
+    let plans = Plans::of_profile("quick")?;
+    let experiment = |scenario: &str, tunables: &[Tunable], answers: &[Answer]| -> Result<_, AccuracyError> {
+        let mut plan = plans.take(scenario)?;
+        plan.scenario.replicas = 1;
+        let settings = tunables.iter().map(|tunable| (tunable.name.to_string(), value(*tunable))).collect();
+        let protocol = if tunables.is_empty() { NO_OP } else { REFERENCE };
+        Ok(Experiment { protocol, settings, plan, answers: answers.to_vec() })
+    };
+    let known =
+        |quantity, metric, truth, tolerance| Answer { quantity, metric, truth: Some((truth, tolerance)) };
+    let floor = |quantity, metric| Answer { quantity, metric, truth: None };
+
+    let work_ns = value(WORK) * 1e3;
+    let rate = known("highest rate", HIGHEST_RATE, 1e9 / work_ns, TIGHT);
+    let mut work =
+        experiment("throughput", &[WORK], &[rate, known("CPU/commit", SATURATED_CPU, work_ns, TIGHT)])?;
+    // The ramp before the ladder is written for fast libraries, and would only bury a slow reference.
+    for phase in &mut work.plan.scenario.phases {
+        (phase.rate_per_s, phase.duration_s, phase.ramp) = (0.2e9 / work_ns, 0.2, None);
+    }
+
+    let p50 = known("p50", "response_ns_p50", value(DELAY) * 1e3, TIGHT);
+    let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE);
+    let delays = experiment("low_load", &[DELAY, TAIL, TAIL_SHARE], &[p50, p99])?;
+
+    let kept = known("memory", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE);
+    let memory = experiment("resources", &[KEPT], &[kept])?;
+
+    let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
+    let fault_s = FAULT_S.max(2.0 * silence_s);
+    let outage = known("outage", OUTAGE, silence_s * 1e9, LOOSE);
+    let available = known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE);
+    let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
+    let first = crash.plan.work.events().take(1).map(|event| Event { for_s: Some(fault_s), ..*event });
+    crash.plan = crash.plan.clone().with_work(Work::apart(first));
+    crash.plan.scenario.replicas = 3;
+
+    let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", "response_ns_p50")])?;
+    let with_io = [
+        floor("p50 of no-op, sockets and log", "response_ns_p50"),
+        known("its messages/commit", "messages_per_commit", 2.0, TIGHT),
+        known("its fsyncs/commit", "syncs_per_commit", 1.0, LOOSE),
+    ];
+    let mut with_io = experiment("low_load", &[], &with_io)?;
+    let scenario = &mut with_io.plan.scenario;
+    (scenario.network.kind, scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
+    scenario.arrivals = Arrivals::Constant;
+    scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
+    Ok(vec![work, delays, memory, crash, in_memory, with_io])
+}
+
+fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, f64>, AccuracyError> {
+    let refuse = |why: String| Err(AccuracyError::Planted(why));
+    let mut values = BTreeMap::from(PLANTED.map(|(tunable, usual, _)| (tunable.name, usual)));
+    for (name, &value) in set {
+        let Some((tunable, _, (low, high))) = PLANTED.iter().find(|(tunable, ..)| tunable.name == name)
+        else {
+            let names = PLANTED.map(|(tunable, ..)| tunable.name).join(", ");
+            return refuse(format!("`{name}` can't be planted; available: {names}"));
+        };
+        if !(*low..=*high).contains(&value) {
+            return refuse(format!("{name} = {value} can't be checked: plant a value from {low} to {high}"));
+        }
+        tunable.check(value).or_else(|error| refuse(error.to_string()).map(drop))?;
+        values.insert(tunable.name, value);
+    }
+    // Usual values follow those that were set, so that one setting is enough.
+    let (delay, silence) = (values[DELAY.name], values[SILENCE.name]);
+    if !set.contains_key(TAIL.name) {
+        values.insert(TAIL.name, values[TAIL.name].max(2.0 * delay));
+    }
+    if !set.contains_key(SILENCE_PERIOD.name) {
+        values.insert(SILENCE_PERIOD.name, values[SILENCE_PERIOD.name].max(2.5 * silence));
+    }
+    if values[TAIL.name] < delay {
+        return refuse(format!("{} is below {} = {delay}: plant a longer tail", TAIL.name, DELAY.name));
+    }
+    if values[SILENCE_PERIOD.name] != 0.0 && values[SILENCE_PERIOD.name] < 1.25 * silence {
+        let least = 1.25 * silence;
+        return refuse(format!(
+            "{} leaves no time for commits: plant at least {least}, or 0",
+            SILENCE_PERIOD.name
+        ));
+    }
+    Ok(values)
+}
+
+/// The share of a fault that lies outside silences, which begin with it and then once in every period.
+fn availability(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
+    let period_s = if period_s > 0.0 { period_s } else { fault_s };
+    let silent_s = (fault_s / period_s).floor() * silence_s + (fault_s % period_s).min(silence_s);
+    1.0 - silent_s / fault_s
+}
+
+impl Experiment {
+    /// What it measures, for a progress line.
+    pub fn about(&self) -> String {
+        Vec::from_iter(self.answers.iter().map(|answer| answer.quantity)).join(", ")
+    }
+
+    /// Runs it like any other job, with logs in `folder`. One that is interrupted checks nothing.
+    pub fn run(&self, folder: &Path) -> Result<Vec<Check>, AccuracyError> {
+        let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
+        job.pair.settings.clone_from(&self.settings);
+        let result = complete(job.run(folder, &Progress::default()))?;
+        Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
+    }
+
+    fn checks(&self, result: &ScenarioResult) -> Vec<Check> {
+        let check = |&answer: &Answer| Check {
+            answer,
+            measured: result.number(answer.metric),
+            disturbed: result.disturbed.clone(),
+        };
+        self.answers.iter().map(check).collect()
+    }
+}
+
+impl Check {
+    fn ratio(&self) -> Option<f64> {
+        Some(self.measured.as_ref()?.metric.value / self.answer.truth?.0)
+    }
+
+    /// Whether the measured number is right.
+    pub fn finding(&self) -> Finding {
+        let Some((truth, tolerance)) = self.answer.truth else { return Finding::Holds };
+        let is_value = self.measured.as_ref().is_some_and(|number| number.kind.is_value());
+        let is_true_bound = self.measured.as_ref().is_some_and(|number| {
+            let (lower, upper) = number.ends();
+            !is_value && (lower..=upper).contains(&truth)
+        });
+        match self.ratio() {
+            Some(ratio) if is_value && (ratio - 1.0).abs() <= tolerance => Finding::Holds,
+            _ if is_true_bound || !self.disturbed.is_empty() => Finding::Marked,
+            _ => Finding::Wrong,
+        }
+    }
+
+    fn row(&self) -> [String; 6] {
+        let unit = self.measured.as_ref().map_or("1", |number| &number.metric.unit);
+        let or_nothing = |text: Option<String>| text.unwrap_or_else(|| NOTHING.into());
+        let mark = if self.disturbed.is_empty() { "" } else { " *" };
+        let verdict = match (self.answer.truth, self.finding()) {
+            (None, _) => "floor",
+            (_, Finding::Holds) => "holds",
+            (_, Finding::Marked) => "marked",
+            (_, Finding::Wrong) => "WRONG",
+        };
+        [
+            self.answer.quantity.into(),
+            or_nothing(
+                self.answer.truth.map(|(truth, _)| quantity::of_metric(self.answer.metric, truth, unit)),
+            ),
+            or_nothing(self.measured.as_ref().map(|number| number.value_text() + mark)),
+            or_nothing(self.ratio().map(|ratio| format!("{ratio:.3}"))),
+            or_nothing(self.answer.truth.map(|(_, tolerance)| format!("{:.0} %", 100.0 * tolerance))),
+            verdict.into(),
+        ]
+    }
+}
+
+/// The table of all checks, with what disturbed them.
+pub fn text(checks: &[Check]) -> String {
+    let heads = ["quantity", "true", "measured", "measured ÷ true", "tolerance", "verdict"];
+    let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4]);
+    table.add_rows(checks.iter().map(Check::row));
+    let mut lines = vec![table.compact().terminal()];
+    for of_run in checks.chunk_by(|a, b| a.disturbed == b.disturbed) {
+        let quantities = Vec::from_iter(of_run.iter().map(|check| check.answer.quantity)).join(", ");
+        lines.extend(of_run[0].disturbed.iter().map(|why| format!("* {quantities}: {why}")));
+    }
+    lines.push(
+        "Measured values include the instrument's floor, so a planted value near the floor reads too high."
+            .into(),
+    );
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests;
