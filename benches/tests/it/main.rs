@@ -16,6 +16,7 @@ mod kept_programs;
 mod languages;
 mod measurements;
 mod model;
+mod outages;
 mod outputs;
 mod own_numbers;
 mod place;

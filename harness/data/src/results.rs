@@ -12,6 +12,7 @@ mod metrics;
 mod number;
 mod quorums;
 mod ranking;
+mod reads;
 mod resources;
 mod scalability;
 mod throughput;

@@ -28,7 +28,7 @@ const RANKED: [&str; 10] = [
 const SUSTAINABLE: &str = "sustainable_per_s";
 
 /// What else is ranked: of every fault, and of every size of the cluster.
-const RANKED_ENDINGS: [&str; 2] = [OUTAGE, "_peak_per_s"];
+const RANKED_ENDINGS: [&str; 2] = [OUTAGE, "_best_per_s"];
 const OUTAGE: &str = "_unavailability_ns";
 
 const RESAMPLES: usize = 1_000;

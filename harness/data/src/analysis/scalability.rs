@@ -23,8 +23,8 @@ pub struct Rounds {
 type Rates = BTreeMap<(usize, usize), Vec<f64>>;
 
 /// What the rounds of all combinations say together, and the same as metrics: throughput of every
-/// cell, and the peak of every size. Names of metrics start with the size, and with the clients where
-/// there is more than one number of them, so each occurs once.
+/// cell, and the best cell and the fitted peak of every size. Names of metrics start with the size, and with the clients
+/// where there is more than one number of them, so each occurs once.
 ///
 /// Rounds of the same size and clients are one cell; a cell without a round is none, and a round that
 /// is not a rate is left out. The seed makes the intervals repeatable.
@@ -55,10 +55,14 @@ pub fn scalability(measured: &[Rounds], seed: u64) -> (Scalability, Vec<Metric>)
 }
 
 fn metrics(found: &Scalability) -> Vec<Metric> {
+    let measured = |cell: &ScalabilityCell| Estimate {
+        value: cell.throughput_per_s,
+        lower: cell.lower,
+        upper: cell.upper,
+    };
     let of_cells = found.cells.iter().map(|cell| {
         let size = format!("replicas_{}_clients_{}", cell.replicas, cell.clients);
-        let estimate = Estimate { value: cell.throughput_per_s, lower: cell.lower, upper: cell.upper };
-        metric(size, "throughput_per_s", estimate, cell.rounds_per_s.len())
+        metric(size, "throughput_per_s", measured(cell), cell.rounds_per_s.len())
     });
     let of_fits = found.fits.iter().flat_map(|fit| {
         let cells = found.cells.iter().filter(|cell| cell.replicas == fit.replicas);
@@ -67,7 +71,16 @@ fn metrics(found: &Scalability) -> Vec<Metric> {
         let size = format!("replicas_{}", fit.replicas);
         peaks.into_iter().filter_map(move |(name, peak)| Some(metric(size.clone(), name, peak?, rounds)))
     });
-    of_cells.chain(of_fits).collect()
+    let best = found.cells.chunk_by(|a, b| a.replicas == b.replicas).filter_map(|cells| {
+        let cell = found.best_of(cells[0].replicas)?;
+        Some(metric(
+            format!("replicas_{}", cell.replicas),
+            "best_per_s",
+            measured(cell),
+            cell.rounds_per_s.len(),
+        ))
+    });
+    of_cells.chain(of_fits).chain(best).collect()
 }
 
 fn metric(size: String, name: &str, Estimate { value, lower, upper }: Estimate, rounds: usize) -> Metric {
@@ -242,14 +255,15 @@ mod tests {
             .into();
         let (found, metrics) = scalability(&cells, 1);
         assert_eq!((found.fits[0].peak_clients, found.fits[0].peak_per_s), (None, None));
-        assert_eq!(metrics.len(), 4, "{metrics:?}");
+        let [_, _, _, _, best] = &metrics[..] else { panic!("{metrics:?}") };
+        assert_eq!((best.name.as_str(), best.value.round()), ("replicas_3_best_per_s", 80.0));
     }
 
     #[test]
     fn metrics_have_names_that_occur_once() {
         let (_, metrics) = scalability(&sample(), 1);
         let names: BTreeSet<&str> = metrics.iter().map(|metric| metric.name.as_str()).collect();
-        assert_eq!((names.len(), metrics.len()), (12, 12));
+        assert_eq!((names.len(), metrics.len()), (14, 14));
         for expected in
             ["replicas_3_clients_64_throughput_per_s", "replicas_5_peak_clients", "replicas_3_peak_per_s"]
         {

@@ -333,7 +333,7 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
 fn what_is_0_for_all_or_has_no_better_side_is_not_ranked() {
     let of = |name: &str, syncs: f64| {
         let mut result = with(row(name), "syncs_per_commit", syncs, Some((syncs, syncs)));
-        result = with(result, "replicas_3_peak_per_s", 10.0, None);
+        result = with(result, "replicas_3_best_per_s", 10.0, None);
         result.metrics[1].better = Better::Neither;
         result
     };
@@ -405,7 +405,7 @@ fn faults_and_peaks_are_ranked_by_their_endings() {
         ("crash_leader_first_commit_ns", 5e6),
         ("crash_leader_recovered_ns", 6e6),
         ("crash_unavailability_ns", 1e6),
-        ("replicas_3_peak_per_s", 1e5),
+        ("replicas_3_best_per_s", 1e5),
         ("replicas_3_peak_clients", 64.0),
     ] {
         a = with(a, name, value, Some((0.9 * value, 1.1 * value)));
@@ -414,7 +414,7 @@ fn faults_and_peaks_are_ranked_by_their_endings() {
     b.faults = vec![fault("crash", None), fault("crash_leader", Some("it has no leader"))];
     let found = compare_protocols(&[a, b]).rankings;
     let names: Vec<&str> = found.iter().map(|ranking| ranking.metric.as_str()).collect();
-    assert_eq!(names, ["crash_leader_unavailability_ns", "crash_unavailability_ns", "replicas_3_peak_per_s"]);
+    assert_eq!(names, ["crash_leader_unavailability_ns", "crash_unavailability_ns", "replicas_3_best_per_s"]);
     assert_eq!(found[0].not_ranked[0].reason, "not measured: it has no leader");
     assert_eq!(order(&found[1]), [("a", 1, false), ("b", 2, false)]);
     assert_eq!(found[2].not_ranked[0].reason, "not measured");

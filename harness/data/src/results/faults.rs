@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Metric, Safety};
 
-/// One fault, given again and again under load: in real time to one cluster, in virtual time to one for
-/// each seed.
+/// One fault, given again and again under load: each time to a new cluster, except for servers with a log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultResult {
     /// Name: `crash_leader`.

@@ -126,6 +126,7 @@ pub const OF_PHASES: &[KnownMetric] = &[
     // The machine.
     describes("cpu_process_cores", "cores").of_cpu(),
     describes("cpu_machine_share", "1").of_cpu(),
+    describes("cpu_cluster_share", "1").of_cpu(),
     describes("cluster_thread_cores", "cores").of_cpu(),
     describes("generator_thread_cores", "cores").of_cpu(),
     describes("sampler_thread_cores", "cores").of_cpu(),
@@ -162,6 +163,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     lower("unavailability_ns", "ns"),
     lower("unavailability_ns_p90", "ns"),
     lower("unavailability_ns_max", "ns"),
+    higher("availability_ratio", "1").head("available"),
     describes("gap_before_ns", "ns"),
     lower("first_commit_ns", "ns"),
     lower("recovered_ns", "ns"),
@@ -203,7 +205,8 @@ pub const OF_GROUPS: &[KnownMetric] = &[
 ];
 
 /// Metrics of a cluster's size, which comes before them.
-pub const OF_SIZES: &[KnownMetric] = &[describes("peak_clients", "1"), higher("peak_per_s", "1/s")];
+pub const OF_SIZES: &[KnownMetric] =
+    &[higher("best_per_s", "1/s"), describes("peak_clients", "1"), higher("peak_per_s", "1/s")];
 
 /// What only virtual time tells, beside some of the above.
 const COUNTED: &[KnownMetric] = &[

@@ -14,6 +14,14 @@ pub struct Scalability {
     pub not_fitted: Vec<NotFitted>,
 }
 
+impl Scalability {
+    /// The cell with the highest measured throughput of this size.
+    pub fn best_of(&self, replicas: usize) -> Option<&ScalabilityCell> {
+        let cells = self.cells.iter().filter(|cell| cell.replicas == replicas);
+        cells.max_by(|a, b| a.throughput_per_s.total_cmp(&b.throughput_per_s))
+    }
+}
+
 /// A size of the cluster without a fit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NotFitted {

@@ -16,6 +16,7 @@ use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{LaunchError, SimulationSpec, check_size};
 
+use super::cpu_share::cluster_cpu_share;
 use super::real_time::phases::{Phases, Waiting};
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
 use crate::measure::fault_metrics_of_scenario;
@@ -187,8 +188,14 @@ impl Job {
             Outcome::Completed | Outcome::Interrupted => {}
         }
         result.disturbed.extend(self.free_flushes(folder));
-        if result.outcome == Outcome::Completed && !self.pair.scenario.measure.is_virtual() {
+        let is_real = result.outcome == Outcome::Completed && !self.pair.scenario.measure.is_virtual();
+        // Outages stand beside the election time-out, in both clocks and whatever became of other faults.
+        if is_real || result.faults.iter().any(|fault| !fault.metrics.is_empty()) {
             result.metrics.extend(self.pair.own_election_window());
+        }
+        if is_real {
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            result.metrics.extend(cluster_cpu_share(&result, cores));
             let is_piped = is_program(&*self.pair.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }

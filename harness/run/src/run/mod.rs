@@ -1,6 +1,7 @@
 //! One protocol under one scenario: launch, load, drain, safety check, numbers, clean-up.
 
 pub(crate) mod block;
+mod cpu_share;
 mod events;
 mod groups;
 mod job;
@@ -201,7 +202,11 @@ impl Pair {
             return Vec::new();
         }
         let times = ELECTION_WINDOW.into_iter().zip([shortest, longest]);
-        times.map(|(name, time)| Metric::measured(name, time.as_nanos() as f64, None, 1)).collect()
+        let metric = |(name, time): (&str, Duration)| match self.scenario.measure.is_virtual() {
+            true => Metric::exact(name, time.as_nanos() as f64),
+            false => Metric::measured(name, time.as_nanos() as f64, None, 1),
+        };
+        times.map(metric).collect()
     }
 
     fn checked_settings(&self) -> Result<Settings, RunError> {

@@ -63,7 +63,8 @@ impl FaultResult {
     fn over_cycles(&self, metric: &Metric) -> Number {
         let mut number = Number::plain(metric);
         let end = |ending: &str| self.metric(&format!("{}{ending}", metric.name)).map(|end| end.value);
-        let is_median = metric.lower.is_some() || (metric.unit == "ns" && !metric.name.ends_with("_floor"));
+        let is_time = metric.unit == "ns" && !metric.name.ends_with("_floor");
+        let is_median = metric.lower.is_some() || is_time || metric.name == "availability_ratio";
         if let (Class::Exact, Some(lowest), Some(highest)) = (metric.class, end("_min"), end("_max")) {
             (number.kind, number.metric.lower, number.metric.upper) =
                 (NumberKind::Range, Some(lowest), Some(highest));

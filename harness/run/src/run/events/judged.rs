@@ -7,6 +7,7 @@ use consensus_bench_load::load::{Ended, Trace};
 use consensus_bench_stats::nearest_rank;
 use protocol_core::Counters;
 
+use super::availability::{availability, availability_metric, virtual_availability_metrics};
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
 use crate::measure::{
@@ -24,6 +25,8 @@ pub(super) struct Judged {
     of_reads: Vec<FaultCycle>,
     /// The longest time without a commit before each cycle's events.
     gaps_before_ns: Vec<f64>,
+    /// The share of each cycle's faults with commits; empty without faults.
+    availability: Vec<f64>,
     /// The 99th percentile of the requests that were due after each cycle's events.
     p99_after_ns: Vec<u64>,
     /// What each simulated cluster did from its start to the end of its cycle.
@@ -54,7 +57,17 @@ impl Judged {
         };
         let gaps_before_ns = seen.iter().map(|one| gap_before(&judged, &one.marks)).collect();
         let p99_after_ns = seen.iter().filter_map(|one| p99_after(&judged, &one.marks)).collect();
-        Judged { cycles: cycles_of(&judged), seen, of_reads, gaps_before_ns, p99_after_ns, work: Vec::new() }
+        let with_faults = seen.iter().filter(|_| tolerance.episode.faults().next().is_some());
+        let availability = with_faults.filter_map(|one| availability(&judged, &one.marks)).collect();
+        Judged {
+            cycles: cycles_of(&judged),
+            seen,
+            of_reads,
+            gaps_before_ns,
+            availability,
+            p99_after_ns,
+            work: Vec::new(),
+        }
     }
 
     /// Takes in the cycles of another cluster.
@@ -63,6 +76,7 @@ impl Judged {
         self.cycles.extend(other.cycles);
         self.of_reads.extend(other.of_reads);
         self.gaps_before_ns.extend(other.gaps_before_ns);
+        self.availability.extend(other.availability);
         self.p99_after_ns.extend(other.p99_after_ns);
         self.work.extend(other.work);
     }
@@ -88,6 +102,7 @@ impl Judged {
         }
         if episode.load.clock == Clock::Real {
             let mut metrics = fault_metrics(&self.cycles, tolerance.tolerated, seed);
+            metrics.extend(availability_metric(&self.availability));
             metrics.extend(others);
             let gap = consensus_bench_stats::median(&mut self.gaps_before_ns.clone());
             metrics.extend(gap.map(|ns| Metric::measured("gap_before_ns", ns, None, seen.len() as u64)));
@@ -110,6 +125,7 @@ impl Judged {
         );
         let calm = self.cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
         metrics.extend(calm.map(|ns| Metric::exact("response_ns_p99_before", ns as f64)));
+        metrics.extend(virtual_availability_metrics(&self.availability));
         metrics.extend(virtual_disk_metrics(&disks));
         metrics.extend(self.costs_of_recovery());
         metrics

@@ -1,6 +1,7 @@
 //! The event runner: faults of replicas, links and disks, and an operator's procedures, under a constant load in either
 //! clock. A [`cycle`] runs on a [`scene`], which [`real_time`] or [`virtual_time`] provides.
 
+mod availability;
 mod cycle;
 mod error;
 mod failover;
@@ -20,14 +21,16 @@ use consensus_bench_data::plan::{Clock, Episode};
 use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
+use protocol_core::Order;
 
 pub use tolerance::bears_faults;
 
 use super::{Pair, RunError};
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
-use crate::place::{Place, no_fault_of};
+use crate::place::{Place, is_server, no_fault_of};
 use error::EventError;
 use judged::{ClusterRun, Judged};
+use real_time::Witness;
 use tolerance::Tolerance;
 use virtual_time::Simulated;
 
@@ -142,15 +145,7 @@ impl EpisodeRun<'_> {
         let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
         let (bandwidth, costs) = match &episode.load.clock {
             Clock::Real => {
-                // Faults leave a cluster as it was, so their cycles share one. Procedures don't.
-                let per_cluster = if episode.procedures().next().is_some() { 1 } else { episode.repeats };
-                for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested())
-                {
-                    let (cycles, fsync) = (first..first + per_cluster, &mut self.result.fsync);
-                    let run = real_time::run(pair, tolerance, cycles, (self.folder, self.progress), fsync)?;
-                    let judged = self.check(run);
-                    self.judged.include(judged);
-                }
+                self.in_real_time()?;
                 (pair.scenario.network.bandwidth_bytes_per_s, Vec::new())
             }
             Clock::Virtual { topology, clients } => {
@@ -171,6 +166,36 @@ impl EpisodeRun<'_> {
             self.found.metrics.extend(costs);
         }
         Ok(())
+    }
+
+    fn in_real_time(&mut self) -> Result<(), EventError> {
+        let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
+        // A fault leaves traces that nobody can observe, such as a broadcast tree that has not healed, so each cycle gets a
+        // new cluster. Servers take seconds to start, and those with a log show that they are whole: all have caught up.
+        let shows_its_health = pair.protocol.descriptor().order == Order::Total;
+        let is_reused =
+            is_server(&*pair.protocol) && shows_its_health && episode.procedures().next().is_none();
+        let per_cluster = if is_reused { episode.repeats } else { 1 };
+        let mut witnesses: Vec<Witness> = Vec::new();
+        for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested()) {
+            let (cycles, fsync) = (first..first + per_cluster, &mut self.result.fsync);
+            match real_time::run(pair, tolerance, cycles, (self.folder, self.progress), fsync) {
+                Ok((run, witness)) => {
+                    let judged = self.check(run);
+                    self.judged.include(judged);
+                    witnesses.push(witness);
+                }
+                // Earlier clusters keep their numbers.
+                Err(_) if interrupt::requested() => break,
+                // Seldom nothing is flushed for so long. A system that never flushes need not be tried again.
+                Err(EventError::Unseen) if !witnesses.is_empty() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        if !self.is_safe {
+            return Ok(());
+        }
+        real_time::write_failover(pair, &episode.name, self.folder, &self.judged, &witnesses)
     }
 
     /// Enters the check of a cluster at once, so that a later cycle that fails does not hide what this one lost.

@@ -17,12 +17,16 @@ use crate::safety::{Claims, Registers};
 
 /// The load is sent in phases of this length, until the last cycle is over.
 const SLICE_S: f64 = 1.0;
+/// The load stops soon after the last cycle: a phase ends this long after the cycles are planned to,
+const MARGIN_S: f64 = 0.05;
+/// and if they take longer, the further phases are short.
+const LATE_SLICE_S: f64 = 0.25;
 
 /// Does something to a cluster under so many requests per second, given the start of all times and what clients know.
-/// Returns what came of it, and what the load recorded.
+/// That is planned to take so many seconds. Returns what came of it, and what the load recorded.
 pub(super) fn under_load<T>(
     pair: &Pair,
-    rate_per_s: f64,
+    (rate_per_s, planned_s): (f64, f64),
     stage: &Stage,
     progress: &Progress,
     act: impl FnOnce(Instant, Arc<Book>) -> T,
@@ -32,6 +36,7 @@ pub(super) fn under_load<T>(
     let load = FaultLoad {
         scenario: pair.scenario.clone(),
         rate_per_s,
+        planned_s,
         start_limit: pair.limits.start,
         registers: pair.registers()?,
         started,
@@ -52,6 +57,7 @@ pub(super) fn under_load<T>(
 struct FaultLoad {
     scenario: Scenario,
     rate_per_s: f64,
+    planned_s: f64,
     /// How long the first commit may take.
     start_limit: Duration,
     registers: Option<Registers>,
@@ -79,8 +85,7 @@ impl FaultLoad {
         let payload = vec![0x5A; scenario.payload_bytes];
         await_first_commit(&pacer, cluster, &book, &payload, self.start_limit)?;
         self.started.send((pacer.epoch(), book.clone())).ok();
-        let phase =
-            Phase { kind: PhaseKind::Steady, duration_s: SLICE_S, requests: None, rate_per_s, ramp: None };
+        let began = Instant::now();
         for slice in 0.. {
             if self.over.load(Relaxed) {
                 break;
@@ -94,6 +99,11 @@ impl FaultLoad {
                 seed: scenario.seed.wrapping_add(slice << 32),
                 progress: &self.progress,
             };
+            let left_s = self.planned_s - began.elapsed().as_secs_f64();
+            let left_s = if left_s > 0.0 { left_s + MARGIN_S } else { LATE_SLICE_S };
+            // A whole number of requests keeps the rate.
+            let duration_s = ((left_s * rate_per_s).ceil() / rate_per_s).min(SLICE_S);
+            let phase = Phase { kind: PhaseKind::Steady, duration_s, requests: None, rate_per_s, ramp: None };
             run_phase(&pacer, &load, &phase);
         }
         drain(&pacer, &book);

@@ -32,6 +32,13 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Replicas that hold the same for so long without load have no more to come.
 const AT_REST: Duration = Duration::from_secs(1);
 
+/// What the trace of a failover needs to know of one cluster.
+pub(super) struct Witness {
+    cycles: usize,
+    sights: Sights,
+    requests: Vec<Ended>,
+}
+
 /// Runs cycles on one new cluster, with its logs below `folder`, and checks it.
 pub(super) fn run(
     pair: &Pair,
@@ -39,7 +46,7 @@ pub(super) fn run(
     cycles: Range<usize>,
     (folder, progress): (&Path, &Progress),
     fsync: &mut Option<FsyncCalibration>,
-) -> Result<ClusterRun, EventError> {
+) -> Result<(ClusterRun, Witness), EventError> {
     let (episode, bandwidth) = (tolerance.episode, pair.scenario.network.bandwidth_bytes_per_s);
     let pace = Pace {
         look: Duration::from_millis(2),
@@ -53,12 +60,15 @@ pub(super) fn run(
     let limits = episode.state_bytes().map_or(pair.limits, |bytes| {
         pair.limits.for_start_of(pace.limit + time_for_state(Some(bytes), bandwidth))
     });
-    let pair = &Pair { limits, ..pair.clone() };
+    // Clusters with one seed would draw the same election time-outs.
+    let seed = pair.scenario.seed.wrapping_add(cycles.start as u64);
+    let pair = &Pair { limits, scenario: Scenario { seed, ..pair.scenario.clone() }, ..pair.clone() };
     let stage =
         Stage::launch(pair, &Scenario { replicas: episode.replicas(), ..pair.scenario.clone() }, folder)?;
     *fsync = stage.fsync();
     let sights = Sights::default();
-    let (seen, load) = under_load(pair, episode.load.rate_per_s, &stage, progress, |epoch, book| {
+    let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
+    let (seen, load) = under_load(pair, planned, &stage, progress, |epoch, book| {
         let mut scene = RealScene { stage: &stage, epoch, book, sights: &sights, pace };
         scene.cycles(tolerance, cycles, bandwidth, progress)
     })?;
@@ -67,7 +77,7 @@ pub(super) fn run(
     let check =
         |claims: Claims| if may_lose { check_allowing_loss(&stage, claims) } else { stage.check(claims) };
     let mut safety = if seen.is_empty() { Safety::default() } else { check(load.claims.clone())? };
-    // An interrupt left no whole cycle, or no time for the check. Earlier clusters keep their numbers.
+    // An interrupt left no whole cycle, or no time for the check.
     if !safety.checked {
         return Err(failed("interrupted"));
     }
@@ -81,13 +91,12 @@ pub(super) fn run(
     if let Some(registers) = load.registers {
         registers.judge(&mut safety);
     }
-    let requests = load.trace.clone().together();
+    let witness = Witness { cycles: seen.len(), sights, requests: load.trace.clone().together() };
     let judged = Judged::of(tolerance, seen, load.trace, None);
     if safety.violations.is_empty() {
         stage.replica_stopped().map_or(Ok(()), Err)?;
-        write_failover(pair, &episode.name, folder, (&judged, &sights, &requests))?;
     }
-    Ok(ClusterRun { judged, safety })
+    Ok((ClusterRun { judged, safety }, witness))
 }
 
 /// Checks a system whose makers document that a fault can take acknowledged writes. Such a loss is counted, but it is no
@@ -144,17 +153,19 @@ fn restart_all(stage: &Stage, pace: Pace) -> Result<(), EventError> {
 }
 
 /// Writes the cycle with the median outage as a trace, if another replica took over in it.
-fn write_failover(
+pub(super) fn write_failover(
     pair: &Pair,
     name: &str,
     folder: &Path,
-    (judged, sights, requests): (&Judged, &Sights, &[Ended]),
+    judged: &Judged,
+    witnesses: &[Witness],
 ) -> Result<(), EventError> {
-    let mut cycles: Vec<_> = judged.cycles.iter().zip(&judged.seen).collect();
+    let witnesses = witnesses.iter().flat_map(|witness| std::iter::repeat_n(witness, witness.cycles));
+    let mut cycles: Vec<_> = judged.cycles.iter().zip(judged.seen.iter().zip(witnesses)).collect();
     cycles.sort_by_key(|(cycle, _)| cycle.unavailability_ns);
     let median = cycles.get(cycles.len().saturating_sub(1) / 2);
-    let Some((cycle, Seen { marks, succession, .. })) =
-        median.filter(|(_, seen)| seen.succession.new_leader_ns.is_some())
+    let Some((cycle, (Seen { marks, succession, .. }, Witness { sights, requests, .. }))) =
+        median.filter(|(_, (seen, _))| seen.succession.new_leader_ns.is_some())
     else {
         return Ok(());
     };
@@ -188,7 +199,7 @@ impl RealScene<'_> {
             match (Cycle { index, offset: Duration::ZERO, bandwidth }).run(self, tolerance) {
                 // A cycle that was cut short says nothing, and takes nothing from those before it.
                 _ if interrupt::requested() => break,
-                // Seldom nothing is flushed for so long. A system that never flushes need not be tried again.
+                // Earlier cycles show that it does flush.
                 Err(EventError::Unseen) if !seen.is_empty() => {}
                 cycle => seen.push(cycle?),
             }

@@ -1,0 +1,40 @@
+//! How much of its machine a cluster uses. The machine's own counters include every other program.
+
+use consensus_bench_data::results::{Metric, OF, ScenarioResult};
+
+/// The CPU time of all replicas as a share of their hosts' cores, or of `cores_here` if they run on this machine. None
+/// unless resources were sampled.
+pub(super) fn cluster_cpu_share(result: &ScenarioResult, cores_here: usize) -> Option<Metric> {
+    result.resources.as_ref()?;
+    let (cpu, rate) = (result.metric("cpu_ns_per_commit")?, result.metric("throughput_per_s")?);
+    let of_host = format!("cores{OF}");
+    let hosts = result.metrics.iter().filter(|metric| metric.name.starts_with(&of_host));
+    let cores = hosts.map(|host| host.value).reduce(|all, one| all + one).unwrap_or(cores_here as f64);
+    let share = |ns: f64| ns * rate.value / 1e9 / cores;
+    let bounds = cpu.lower.map(share).zip(cpu.upper.map(share));
+    Some(Metric::measured("cpu_cluster_share", share(cpu.value), bounds, cpu.n))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use consensus_bench_data::files;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_is_charged_with_its_own_cpu_time_on_its_own_hosts() {
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+        let metric = |name: &str, value| Metric::measured(name, value, None, 1);
+        result.metrics = vec![
+            metric("cpu_ns_per_commit", 25_000.0),
+            metric("throughput_per_s", 20_000.0),
+            metric("cpu_machine_share", 1.0),
+        ];
+        result.resources = Some(Default::default());
+        assert_eq!(cluster_cpu_share(&result, 2).unwrap().value, 0.25);
+        result.metrics.extend(["a", "b"].map(|host| metric(&format!("cores{OF}{host}"), 4.0)));
+        assert_eq!(cluster_cpu_share(&result, 2).unwrap().value, 0.0625);
+    }
+}

@@ -1,0 +1,187 @@
+//! The share of a fault's time with commits. The longest gap alone does not tell one outage from one that keeps recurring.
+
+use consensus_bench_data::results::Metric;
+use consensus_bench_load::load::Ended;
+use consensus_bench_stats::{median, median_interval, nearest_rank};
+
+use crate::measure::FaultMarks;
+
+const NAME: &str = "availability_ratio";
+/// A commit that is overdue by less is jitter of the scheduler or the disk.
+const SHORTEST_SILENCE_NS: u64 = 10_000_000;
+/// A healthy cluster keeps a commit overdue for less than this many times the spread of its response times,
+const TIMES_THE_SPREAD: u64 = 2;
+/// and for less than this many times its longest gap between commits.
+const TIMES_THE_CALM_GAP: u64 = 3;
+
+/// The availability in one cycle; none for a fault without a length.
+///
+/// After a commit, the next one is due as much later as the next request was. A silence lasts from then until it comes. So
+/// neither the gaps of a sparse load nor a long but steady response time count against the cluster.
+pub(super) fn availability(trace: &[Ended], marks: &FaultMarks) -> Option<f64> {
+    let FaultMarks { calm_ns, fault_ns, end_ns, watched_ns, .. } = *marks;
+    let length_ns = end_ns.checked_sub(fault_ns).filter(|&ns| ns > 0)?;
+    let requests = || trace.iter().filter(|one| one.ended_ns >= calm_ns && one.intended_ns < watched_ns);
+    let mut due = Vec::from_iter(requests().map(|one| one.intended_ns));
+    due.sort_unstable();
+    let mut commits = Vec::from_iter(requests().filter(|one| one.acknowledged).copied());
+    commits.sort_unstable_by_key(|one| (one.ended_ns, one.intended_ns));
+    let tolerated_ns = usual_delay_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
+    let silence_ns = |expected_ns: Option<u64>, came_ns: u64| match expected_ns {
+        Some(from_ns) if came_ns > from_ns + tolerated_ns => {
+            came_ns.min(end_ns).saturating_sub(from_ns.max(fault_ns))
+        }
+        _ => 0,
+    };
+    let (mut silent_ns, mut newest_ns, mut expected_ns) = (0, 0, due.first().copied());
+    for commit in &commits {
+        silent_ns += silence_ns(expected_ns, commit.ended_ns);
+        newest_ns = commit.intended_ns.max(newest_ns);
+        let next_ns = due.get(due.partition_point(|&at| at <= newest_ns));
+        expected_ns = next_ns.map(|next_ns| commit.ended_ns + (next_ns - newest_ns));
+    }
+    silent_ns += silence_ns(expected_ns, watched_ns);
+    Some((length_ns - silent_ns) as f64 / length_ns as f64)
+}
+
+/// For how long a commit may be overdue without a silence, by the commits before the fault. Protocols that commit in rounds
+/// are always late by up to a round.
+fn usual_delay_ns(calm: &[Ended]) -> u64 {
+    let mut times = Vec::from_iter(calm.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)));
+    times.sort_unstable();
+    let [fast, slow] = [0.1, 0.9].map(|share| nearest_rank(&times, share).unwrap_or(0));
+    let gap = calm.windows(2).map(|pair| pair[1].ended_ns - pair[0].ended_ns).max().unwrap_or(0);
+    (TIMES_THE_SPREAD * (slow - fast)).min(TIMES_THE_CALM_GAP * gap).max(SHORTEST_SILENCE_NS)
+}
+
+/// The median over cycles in real time, with its 95 % interval or its range.
+pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
+    let (middle, range) = middle_and_range(cycles)?;
+    let bounds = median_interval(&mut cycles.to_vec()).or((cycles.len() > 1).then_some(range));
+    Some(Metric::measured(NAME, middle, bounds, cycles.len() as u64))
+}
+
+/// The median over seeds, with the lowest and the highest.
+pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
+    let Some((middle, (lowest, highest))) = middle_and_range(seeds) else { return Vec::new() };
+    let metric = |(ending, value)| Metric {
+        name: format!("{NAME}{ending}"),
+        n: seeds.len() as u64,
+        ..Metric::exact(NAME, value)
+    };
+    [("", middle), ("_min", lowest), ("_max", highest)].map(metric).into()
+}
+
+fn middle_and_range(values: &[f64]) -> Option<(f64, (f64, f64))> {
+    let mut values = values.to_vec();
+    values.sort_by(f64::total_cmp);
+    let range = (*values.first()?, *values.last()?);
+    Some((median(&mut values)?, range))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use rand::{Rng, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    /// A fault from 2 s to 4 s.
+    fn marks() -> FaultMarks {
+        FaultMarks {
+            replicas: vec![0],
+            calm_ns: 1_000 * MS,
+            fault_ns: 2_000 * MS,
+            held_ns: 2_000 * MS,
+            end_ns: 4_000 * MS,
+            ended_ns: 4_000 * MS,
+            watched_ns: 5_000 * MS,
+            tolerated: true,
+            views: 0,
+        }
+    }
+
+    fn evenly(every_ms: u64) -> Vec<u64> {
+        (0..6_000 * MS).step_by((every_ms * MS) as usize).collect()
+    }
+
+    fn at_random(mean_ms: u64) -> Vec<u64> {
+        let mut random = ChaCha8Rng::seed_from_u64(1);
+        let next =
+            |at: &u64| Some(at + (-(1.0 - random.random::<f64>()).ln() * (mean_ms * MS) as f64) as u64);
+        std::iter::successors(Some(0), next).take_while(|&at| at < 6_000 * MS).collect()
+    }
+
+    fn of(due: &[u64], answer: impl Fn(u64) -> Option<u64>) -> f64 {
+        let ended = |&intended_ns: &u64| {
+            let answered = answer(intended_ns);
+            Ended { intended_ns, ended_ns: answered.unwrap_or(9_000 * MS), acknowledged: answered.is_some() }
+        };
+        availability(&Vec::from_iter(due.iter().map(ended)), &marks()).unwrap()
+    }
+
+    /// Answers take this long, and those that would come in a silence come at its end.
+    fn silent(response_ms: u64, silences_ms: &[Range<u64>]) -> impl Fn(u64) -> Option<u64> {
+        move |due| {
+            let at = due + response_ms * MS;
+            Some(silences_ms.iter().find(|one| one.contains(&(at / MS))).map_or(at, |one| one.end * MS))
+        }
+    }
+
+    #[test]
+    fn silences_count_with_their_lengths_whatever_the_load_and_the_response_time() {
+        let recurring = Vec::from_iter((2_000..4_000).step_by(100).map(|from| from..from + 90));
+        let planted = [
+            (vec![2_000..2_500, 9_000..9_001], 0.75),
+            (vec![2_100..2_300, 3_000..3_600], 0.6),
+            (recurring, 0.1),
+        ];
+        for (silences, truth) in planted {
+            for due in [evenly(1), at_random(1), evenly(2)] {
+                for response_ms in [1, 140] {
+                    let found = of(&due, silent(response_ms, &silences));
+                    assert!((found - truth).abs() < 0.02, "{found} for {truth} at {response_ms} ms");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_healthy_cluster_is_always_available() {
+        for due in [evenly(1), evenly(300), at_random(5), at_random(100)] {
+            for response_ms in [1, 140] {
+                assert_eq!(of(&due, silent(response_ms, &[])), 1.0);
+            }
+        }
+        let in_rounds = |due: u64| Some((due + 1).next_multiple_of(50 * MS));
+        assert_eq!([of(&evenly(1), in_rounds), of(&at_random(20), in_rounds)], [1.0; 2]);
+    }
+
+    #[test]
+    fn only_the_time_of_the_fault_counts() {
+        assert_eq!(of(&evenly(1), silent(1, &[1_200..1_240, 4_100..4_900])), 1.0);
+        assert_eq!(of(&evenly(1), silent(1, &[1_990..4_500, 4_600..4_700])), 0.0);
+        let instant = FaultMarks { end_ns: 2_000 * MS, ..marks() };
+        assert_eq!(availability(&[], &instant), None);
+    }
+
+    #[test]
+    fn requests_that_are_never_answered_are_a_silence_only_while_no_others_are() {
+        let until = |end_ms: u64| move |due: u64| (!(2_000 * MS..end_ms * MS).contains(&due)).then_some(due);
+        assert_eq!([of(&evenly(1), until(2_500)), of(&evenly(1), until(9_000))], [0.75, 0.0]);
+        assert_eq!(of(&evenly(100), until(2_001)), 0.95);
+    }
+
+    #[test]
+    fn cycles_give_their_median_and_their_range() {
+        let real = availability_metric(&[0.5, 0.1, 0.6]).unwrap();
+        assert_eq!((real.value, real.lower, real.upper, real.n), (0.5, Some(0.1), Some(0.6), 3));
+        let seeds = virtual_availability_metrics(&[0.5, 0.1, 0.6]);
+        assert_eq!(Vec::from_iter(seeds.iter().map(|one| one.value)), [0.5, 0.1, 0.6]);
+        assert_eq!((availability_metric(&[]), virtual_availability_metrics(&[])), (None, Vec::new()));
+    }
+}
