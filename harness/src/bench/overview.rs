@@ -2,13 +2,15 @@
 //! another target or the gate's exact tier measures too.
 
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Measure, PhaseKind, Scenario};
+use consensus_bench_data::scenario::{FaultTarget, Measure, PhaseKind, Scenario};
 
 use super::args::Manner;
 use super::{BenchArgs, FILE_VARIABLE, PROTOCOLS_VARIABLE, chosen_preset};
 use crate::call::Call;
 
-/// Faults of a list that run in real time, and sizes of a sweep.
+/// Faults of a list that run in real time.
+const FAULTS: usize = 2;
+/// Sizes of a sweep.
 const FIRST: usize = 3;
 /// The phases before a search for the highest rate, in seconds. Each of its clusters repeats the warm-up.
 const WARM_UP_S: f64 = 0.2;
@@ -29,7 +31,10 @@ pub(super) fn shortened(mut plan: Plan) -> Plan {
     let Scenario { measure, phases, .. } = &mut plan.scenario;
     match (measure, &plan.work) {
         (Measure::FaultTolerance(_), Work::Events { faults, timeline }) if timeline.is_empty() => {
-            let first = Work::apart(faults.iter().copied().take(FIRST));
+            // The outage of a cluster without its majority is only the length of the fault.
+            let tolerated =
+                faults.iter().copied().filter(|fault| fault.target != Some(FaultTarget::Majority));
+            let first = Work::apart(tolerated.take(FAULTS));
             return plan.with_work(first);
         }
         (Measure::Scalability(sweep), _) => sweep.replicas.truncate(FIRST),
@@ -53,7 +58,7 @@ mod tests {
         let plans = Plans::of_profile("quick").unwrap();
         let short = |name| shortened(plans.take(name).unwrap());
         let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
-        assert_eq!(faults, ["crash_leader", "crash_follower", "crash_majority"]);
+        assert_eq!(faults, ["crash_leader", "crash_follower"]);
         assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
         for name in ["throughput", "scalability"] {
             assert_ne!(short(name), plans.take(name).unwrap());
