@@ -9,10 +9,12 @@ use crate::measure::FaultMarks;
 const NAME: &str = "availability_ratio";
 /// A commit that is overdue by less is jitter of the scheduler or the disk.
 const SHORTEST_SILENCE_NS: u64 = 10_000_000;
-/// A healthy cluster keeps a commit overdue for less than this many times the spread of its response times,
-const TIMES_THE_SPREAD: u64 = 2;
-/// and for less than this many times its longest gap between commits.
+/// As for outages, a silence is this many times as long as the longest gap between commits before the fault.
 const TIMES_THE_CALM_GAP: u64 = 3;
+/// But sparse requests or a single stall must not hide silences that are longer than this
+const LONGEST_JITTER_NS: u64 = 50_000_000;
+/// and than this many times the spread of the response times.
+const TIMES_THE_SPREAD: u64 = 2;
 
 /// The availability in one cycle; none for a fault without a length.
 ///
@@ -51,7 +53,8 @@ fn usual_delay_ns(calm: &[Ended]) -> u64 {
     times.sort_unstable();
     let [fast, slow] = [0.1, 0.9].map(|share| nearest_rank(&times, share).unwrap_or(0));
     let gap = calm.windows(2).map(|pair| pair[1].ended_ns - pair[0].ended_ns).max().unwrap_or(0);
-    (TIMES_THE_SPREAD * (slow - fast)).min(TIMES_THE_CALM_GAP * gap).max(SHORTEST_SILENCE_NS)
+    (TIMES_THE_CALM_GAP * gap)
+        .clamp(SHORTEST_SILENCE_NS, LONGEST_JITTER_NS.max(TIMES_THE_SPREAD * (slow - fast)))
 }
 
 /// The median over cycles in real time, with its 95 % interval or its range.
@@ -159,6 +162,13 @@ mod tests {
         }
         let in_rounds = |due: u64| Some((due + 1).next_multiple_of(50 * MS));
         assert_eq!([of(&evenly(1), in_rounds), of(&at_random(20), in_rounds)], [1.0; 2]);
+    }
+
+    #[test]
+    fn stalls_like_those_before_the_fault_are_no_silences_and_hide_no_long_one() {
+        assert_eq!(of(&evenly(1), silent(1, &[1_500..1_512, 2_500..2_530])), 1.0);
+        assert_eq!(of(&evenly(1), silent(1, &[2_500..2_530, 3_000..3_030])), 0.97);
+        assert_eq!(of(&evenly(1), silent(1, &[1_500..1_590, 2_500..2_700])), 0.9);
     }
 
     #[test]
