@@ -7,10 +7,11 @@ use super::numbers::{of_cycles, of_fault};
 use super::quantity;
 use super::sheet::{Sheet, by_fault, violation};
 
-const HEADS: [&str; 7] = [
+const HEADS: [&str; 8] = [
     "fault",
     "protocol",
-    "unavailable",
+    "outage",
+    "avail-\nable",
     "another\nleads",
     "serves\nreads",
     "the replica",
@@ -23,7 +24,8 @@ const LEGEND: &str = "Medians over the cycles, timed from the start of the fault
                       disk recovers; stops: it shuts itself down; stays dead: it runs, but applies nothing until it is restarted;\n\
                       ignores errors: it keeps writing while every fsync fails; runs on after error: it neither stops nor needs a\n\
                       restart, although an fsync error may have dropped data; commands missing: acknowledged commands did not reach\n\
-                      every replica. Control: the same run without a fault.";
+                      every replica. Control: the same run without a fault. Outage: the longest time without a commit. Available: the\n\
+                      share of the fault's time with commits.";
 
 pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",
@@ -34,7 +36,15 @@ pub(super) const DISKS: Sheet = Sheet {
 
 fn cells(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
     let seen = DiskSights::in_row(result, fault);
-    vec![seen.unavailable, seen.another_leads, seen.answers_reads, Some(seen.replica), seen.witness]
+    let available = of_fault(result, fault, "availability_ratio").map(|number| number.value_text());
+    vec![
+        seen.unavailable,
+        available,
+        seen.another_leads,
+        seen.answers_reads,
+        Some(seen.replica),
+        seen.witness,
+    ]
 }
 
 /// What a fault of a disk did, in words; none where it was not looked for.
@@ -151,7 +161,13 @@ mod tests {
             ..FaultResult::empty(name.into(), true)
         };
         let (unavailable, reads) = ("unavailability_ns", "reads_answered_share");
-        let stalled = [(unavailable, 1e7), ("replaced_share", 0.0), (reads, 1.0), ("flushes_held", 3.0)];
+        let stalled = [
+            (unavailable, 1e7),
+            ("availability_ratio", 0.99),
+            ("replaced_share", 0.0),
+            (reads, 1.0),
+            ("flushes_held", 3.0),
+        ];
         let restarted = [("stopped_share", 0.9), ("restart_needed_share", 0.1), ("flushes_failed", 1.0)];
         results[0].faults = vec![
             fault("disk_stall_leader", &stalled),

@@ -51,7 +51,7 @@ pub fn exact_table(rows: &[&ScenarioResult]) -> String {
     }
     if cells().any(|(_, cell)| cell.metric("recovery_ns").is_some()) {
         legend += "\nRecovery: time from a leader crash to the next commit. In a leaderless protocol, the replica that\n\
-                   received the command counts as the leader.";
+                   received the command counts as the leader. It is that of one seed; `virtual_fault_tolerance` shows the range.";
     }
     let mut parts = vec![shown(cells(), &COSTS) + "\n" + &legend];
     let signs = |(_, cell): &(_, &ExactCell)| {

@@ -6,10 +6,11 @@ use super::Table;
 use super::numbers::{of_cycles, of_fault, two_lines, value_only};
 use super::quantity::{self, NOTHING};
 
-const HEADS: [&str; 10] = [
+const HEADS: [&str; 11] = [
     "fault",
     "protocol",
-    "unavailable",
+    "outage",
+    "avail-\nable",
     "new\nleader",
     "first\ncommit",
     "95 % of\nthe rate",
@@ -42,13 +43,41 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
     let lost: Vec<String> = rows.iter().filter(measured).map(|result| verdict(result)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
+         Outage: the longest time without a commit. Available: the share of the fault's time with commits.\n\
          (1/3): reached in 1 of 3 cycles. New leader: time until another leader was elected. In a leaderless protocol,\n\
          replica 0 counts as the leader."
     );
     let mut parts = vec![table.terminal(), legend];
+    parts.extend(fault_lengths(rows, &names_of(rows)));
     parts.extend(notes);
     parts.extend(lost);
     parts.join("\n")
+}
+
+/// How long these faults lasted, which is what their availability is a share of; none where no row has one.
+pub fn fault_lengths(rows: &[&ScenarioResult], names: &[&str]) -> Option<String> {
+    let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
+    for &name in names {
+        let given = rows.iter().flat_map(|row| &row.faults).filter(|fault| fault.fault == name);
+        let cycles = given
+            .filter(|fault| fault.number("availability_ratio").is_some())
+            .flat_map(|fault| &fault.cycles);
+        // The others took longer to be injected or taken back.
+        let Some(shortest_ns) = cycles.map(|cycle| cycle.fault_ns).min() else { continue };
+        let length = format!("{} s", (shortest_ns as f64 / 1e7).round() / 100.0);
+        match lengths.iter_mut().find(|(known, _)| *known == length) {
+            Some((_, names)) => names.push(name),
+            None => lengths.push((length, vec![name])),
+        }
+    }
+    // The commonest length comes last, without its names.
+    lengths.sort_by_key(|(_, names)| names.len());
+    let (usual, _) = lengths.pop()?;
+    if lengths.is_empty() {
+        return Some(format!("Faults last {usual}"));
+    }
+    let others = lengths.iter().map(|(length, names)| format!("{length} ({})", names.join(", ")));
+    Some(format!("Faults last {}, and otherwise {usual}", Vec::from_iter(others).join(", ")))
 }
 
 /// Names of all faults, in the order in which they first appear.
@@ -73,6 +102,7 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
         name,
         result.protocol.clone(),
         two_lines(number("unavailability_ns")),
+        value_only(number("availability_ratio")),
         time("new_leader_ns"),
         time("first_commit_ns"),
         time("recovered_ns"),
@@ -161,7 +191,7 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::results::FaultCycle;
+    use consensus_bench_data::results::{FaultCycle, Metric};
     use consensus_bench_run::measure::fault_metrics;
 
     use super::*;
@@ -192,11 +222,14 @@ mod tests {
         cycles: Vec<FaultCycle>,
         not_measured: Option<&str>,
     ) -> FaultResult {
+        let share = cycles.get(cycles.len() / 2).map(|cycle| 1.0 - cycle.unavailability_ns as f64 / 1e9);
+        let available =
+            share.map(|share| Metric::measured("availability_ratio", share, None, cycles.len() as u64));
         FaultResult {
             fault: name.into(),
             tolerated,
             not_measured: not_measured.map(Into::into),
-            metrics: fault_metrics(&cycles, tolerated, 1),
+            metrics: fault_metrics(&cycles, tolerated, 1).into_iter().chain(available).collect(),
             cycles,
             lost: 0,
             applied_twice: 0,

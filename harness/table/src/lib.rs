@@ -45,6 +45,9 @@ use quantity::NOTHING;
 pub use consensus_bench_run::quantity;
 pub use notes::{election_time_out, held_back};
 pub use resources::resources_table;
+// For the report's crate.
+#[doc(hidden)]
+pub use {faults::fault_lengths, notes::read_notes};
 
 /// The columns behind the protocol's.
 const COLUMNS: [&str; 9] = [
@@ -348,12 +351,13 @@ mod tests {
     #[test]
     fn elections_by_a_librarys_own_rules_are_told_of() {
         let mut rows = sample();
-        assert!(!scenario_table(&rows).contains("own rules"));
+        assert!(!scenario_table(&rows).contains("Failure detection of"));
         for (name, value) in ELECTION_WINDOW.into_iter().zip([201e6, 300e6]) {
             let like = rows[1].metrics[0].clone();
             rows[1].metrics.push(Metric { name: name.into(), value, ..like });
         }
-        let line = "Elections by the libraries' own rules: openraft after 201 to 300 ms";
+        let line =
+            "Failure detection of openraft: heartbeats every 50 ms, elections after 201 to 300 ms of silence";
         assert!(scenario_table(&rows).lines().any(|shown| shown == line), "{}", scenario_table(&rows));
     }
 

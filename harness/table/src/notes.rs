@@ -1,12 +1,14 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, TimingUsed,
-    guarantee_in_words, quorums_in_words, verdict_of,
+    ELECTION_WINDOW, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, guarantee_in_words,
+    quorums_in_words, verdict_of,
 };
 
 use super::quantity::{self, NOTHING};
 use super::{legend, missing_numbers, no_numbers, response_notes, shown_rows};
+
+const CPU_PER_COMMIT: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
 /// What a reader must know about the rows above.
 pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
@@ -18,6 +20,9 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
     if loads && !shown.is_empty() {
         note("Times are response times; - is not measured.".into());
+        if shown.iter().any(|row| row.metric("cpu_ns_per_commit").is_some()) {
+            note(CPU_PER_COMMIT.into());
+        }
         response_notes(&shown).into_iter().for_each(&mut note);
         let batches: Vec<String> = rows.iter().filter_map(|result| batches(result)).collect();
         if !batches.is_empty() {
@@ -25,8 +30,9 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
         }
     }
     if loads || rows.iter().any(|result| !result.faults.is_empty()) {
-        timing_notes(rows).into_iter().chain(own_elections(rows)).for_each(&mut note);
+        timing_notes(rows).into_iter().for_each(&mut note);
     }
+    read_notes(&shown).into_iter().for_each(&mut note);
     for result in rows {
         let name = result.row_name();
         if !result.disturbed.is_empty() {
@@ -97,6 +103,14 @@ pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
     (ends[1] > 0.0 && elects && result.family != "gossip").then(|| span(ends))
 }
 
+/// Which rows count reads as commits: a line for each share of reads. A read costs less than a write.
+pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let percent = |result: &ScenarioResult| Some(result.read_percent()?.to_string());
+    let line =
+        |(percent, names)| format!("{names}: {percent} % of the requests are reads, which count as commits");
+    said_of_each(rows, percent).into_iter().map(line).collect()
+}
+
 /// What a CPU quota did to a run that used it up in this share of its periods.
 pub fn held_back(share: f64) -> String {
     format!(
@@ -116,13 +130,8 @@ pub(super) fn quorum_notes(rows: &[&ScenarioResult]) -> Vec<String> {
 /// When a leader is missed. Servers have times of their own.
 fn timing_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let words = |result: &ScenarioResult| {
-        let TimingUsed { heartbeat_ms, election_min_ms, election_max_ms } = result.timing;
-        let heartbeats = format!("heartbeats every {heartbeat_ms} ms");
-        // Gossip elects nobody.
-        if election_max_ms == 0.0 {
-            return Some(heartbeats);
-        }
-        Some(format!("{heartbeats}, elections after {} of silence", span([election_min_ms, election_max_ms])))
+        let elections = election_time_out(result).map(|span| format!(", elections after {span} of silence"));
+        Some(format!("heartbeats every {} ms{}", result.timing.heartbeat_ms, elections.unwrap_or_default()))
     };
     let said = said_of_each(rows, words);
     if let [(words, _)] = &said[..] {
@@ -168,17 +177,6 @@ fn linearizability(found: &RegisterCheck) -> String {
     }
 }
 
-/// When silent leaders are replaced by libraries that do not keep to the times that were set; none when all do.
-fn own_elections(rows: &[&ScenarioResult]) -> Option<String> {
-    let own = |result: &&ScenarioResult| {
-        let [shortest, longest] = ELECTION_WINDOW.map(|name| Some(result.metric(name)?.value / 1e6));
-        Some(format!("{} after {}", result.protocol, span([shortest?, longest?])))
-    };
-    let mut own: Vec<String> = rows.iter().filter_map(own).collect();
-    own.dedup();
-    (!own.is_empty()).then(|| format!("Elections by the libraries' own rules: {}", own.join(", ")))
-}
-
 /// How large the batches of a row came out; a library that owns its runtime reports only the first.
 fn batches(result: &ScenarioResult) -> Option<String> {
     let shown = |name: &str| result.metric(name).map(|metric| quantity::count(metric.value));
@@ -192,6 +190,7 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
+    use consensus_bench_data::results::TimingUsed;
 
     use super::*;
 
@@ -206,6 +205,26 @@ mod tests {
         assert_eq!(shown(true, 2), "linearizable: NO (2 of 7 keys violated)");
         assert!(shown(false, 0).contains("not guaranteed, but true here"));
         assert!(shown(false, 3).contains("no, and not guaranteed (3 of 7 keys violated; at least 5 of 90"));
+    }
+
+    #[test]
+    fn rows_that_read_say_how_much() {
+        let log = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+        let mut abd = ScenarioResult { protocol: "abd".into(), family: "quorum".into(), ..log.clone() };
+        abd.safety.registers = Some(RegisterCheck {
+            linearizable: true,
+            operations: 90,
+            keys: 7,
+            violated_keys: 0,
+            stale_reads: 0,
+        });
+        let with = |row: &ScenarioResult, percent| ScenarioResult {
+            settings: [("read_percent".to_string(), percent)].into(),
+            ..row.clone()
+        };
+        let said = read_notes(&[&abd, &with(&log, 95.0)]);
+        assert!(said[0].starts_with("abd: 50 % ") && said[1].starts_with("raft-rs: 95 % "), "{said:?}");
+        assert!(read_notes(&[&log, &with(&abd, 0.0)]).is_empty());
     }
 
     #[test]

@@ -41,9 +41,10 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     if !queueing.is_empty() {
         notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
     }
+    notes.extend(rows.iter().filter_map(|row| overload(row)));
     if rows.iter().any(|row| row.protocol == NO_OP) {
         notes.push(format!(
-            "{NO_OP} does nothing: its times are the benchmark's overhead, which every row includes"
+            "{NO_OP} does nothing: every row includes its times. It has no network and no log, which add more"
         ));
     }
     let spun = rows.iter().filter_map(|row| row.metric("spin_cpu_ns_per_request")).map(|spun| spun.value);
@@ -52,6 +53,20 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
     }
     notes
+}
+
+/// That a constant load was too much for a row, whose times then say little about the protocol.
+fn overload(row: &ScenarioResult) -> Option<String> {
+    let phase =
+        row.scenario.phases.get(row.scenario.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
+    let success =
+        row.metric("success_ratio").filter(|success| success.value < row.scenario.target.success)?;
+    Some(format!(
+        "{} does not carry {}: {} of the requests succeeded, and its times include those that failed",
+        row.protocol,
+        quantity::in_unit(phase.rate_per_s, "1/s"),
+        quantity::share(success.value)
+    ))
 }
 
 /// A ruled table of numbers above their bounds. One that is too wide comes in two halves, each with the names of the rows.

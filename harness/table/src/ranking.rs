@@ -245,7 +245,7 @@ mod tests {
         );
         latency.note = Some("disturbed: sketch [channel, memory]".into());
         let mut peak = ranking(
-            "replicas_3_peak_per_s",
+            "replicas_3_best_per_s",
             "1/s",
             Basis::Intervals,
             vec![

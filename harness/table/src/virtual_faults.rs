@@ -4,7 +4,7 @@ use consensus_bench_data::results::{FaultResult, ScenarioResult};
 use consensus_bench_data::scenario::{Measure, Scenario};
 
 use super::Table;
-use super::faults::{faults_not_measured, names_of, note, verdict};
+use super::faults::{fault_lengths, faults_not_measured, names_of, note, verdict};
 use super::numbers::{of_cycles, of_fault};
 use super::quantity::NOTHING;
 
@@ -14,8 +14,8 @@ const HEADS: [&str; 11] = [
     "outage\nlowest",
     "\nmedian",
     "\nhighest",
+    "avail-\nable",
     "first\ncommit",
-    "in\ntime",
     "caught\nup",
     "p99\nduring",
     "commits",
@@ -43,6 +43,7 @@ pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
     let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
     let verdicts = rows.iter().filter(measured).map(|result| verdict(result));
     let mut parts = vec![table.terminal(), legend(seeds, first.scenario.timeout_ms)];
+    parts.extend(fault_lengths(rows, &names_of(rows)));
     parts.extend(other_sizes(&first.scenario));
     parts.extend(notes);
     parts.extend(verdicts);
@@ -54,7 +55,7 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
         "Virtual time, all costs zero: the same numbers on every machine. Each fault is injected once under each of\n\
          {seeds} seeds. Times are medians over the seeds, from the start of the fault (!: first commit from its end).\n\
          Outage: the longest time without a commit. First commit: the first answer to a request due after the fault began.\n\
-         In time: seeds in which throughput was back at 95 % before the fault ended. Caught up: time from the end of the\n\
+         Available: the share of the fault's time with commits, over all outages. Caught up: time from the end of the\n\
          fault until every replica had applied all commands applied by then, to 0.1 ms. Commits: requests that were due\n\
          and answered during the fault, summed over all seeds. Failed: requests not answered within {timeout_ms} ms."
     )
@@ -74,14 +75,12 @@ fn other_sizes(scenario: &Scenario) -> Option<String> {
 fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
     let measured = fault.not_measured.is_none();
     let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
-    let seeds = fault.cycles.len();
     let time = |name: &str| match of_fault(result, fault, name) {
         Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
     // Whole numbers, so without digits behind the point.
     let sum = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| one.value.to_string());
-    let in_time = metric("recovered_before_its_end").map(|one| format!("{}/{seeds}", one.value));
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![
         name,
@@ -89,8 +88,8 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
         time("unavailability_ns_min"),
         time("unavailability_ns"),
         time("unavailability_ns_max"),
+        time("availability_ratio"),
         time("first_commit_ns"),
-        in_time.unwrap_or_else(|| NOTHING.into()),
         time("caught_up_ns"),
         time("response_ns_p99_during"),
         sum("commits_during"),
@@ -103,7 +102,7 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::results::FaultCycle;
+    use consensus_bench_data::results::{FaultCycle, Metric};
     use consensus_bench_data::scenario;
     use consensus_bench_run::measure::virtual_fault_metrics;
 
@@ -129,11 +128,13 @@ mod tests {
             timeline: None,
         };
         let cycles: Vec<FaultCycle> = outages_ms.iter().enumerate().map(cycle).collect();
+        let share = outages_ms.get(1).map(|&outage| 1.0 - outage.min(900) as f64 / 900.0);
+        let available = share.map(|share| Metric { n: 3, ..Metric::exact("availability_ratio", share) });
         FaultResult {
             fault: name.into(),
             tolerated,
             not_measured: None,
-            metrics: virtual_fault_metrics(&cycles, tolerated),
+            metrics: virtual_fault_metrics(&cycles, tolerated).into_iter().chain(available).collect(),
             cycles,
             lost: 0,
             applied_twice: 0,

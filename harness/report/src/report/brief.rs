@@ -2,6 +2,7 @@
 //! Everything else is on the page.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::{
@@ -9,10 +10,11 @@ use consensus_bench_data::results::{
     head_of,
 };
 use consensus_bench_data::scenario::{Measure, PhaseKind};
+use consensus_bench_data::topology;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    DiskSights, QUEUEING_MARK, Table, election_time_out, faults_not_measured, held_back, legend,
-    missing_numbers, response_notes, search_ended_by, sheet_of_rows, sheet_table,
+    DiskSights, QUEUEING_MARK, Table, election_time_out, fault_lengths, faults_not_measured, held_back,
+    legend, missing_numbers, read_notes, response_notes, search_ended_by, sheet_of_rows, sheet_table,
 };
 
 use super::material::{Rows, by_scenario};
@@ -29,6 +31,8 @@ const DISKS: [(&str, &str); 3] = [
 ];
 /// Places that have a column, at most.
 const TOPOLOGIES: usize = 5;
+/// A wider table comes in two parts.
+const WIDEST: usize = 120;
 
 /// A column: its head, and what it shows of a row.
 type Column = (String, Box<dyn Fn(&ScenarioResult) -> Option<Shown>>);
@@ -66,7 +70,7 @@ fn table(rows: &Rows) -> String {
     let place = place(rows);
     let heads: Vec<&str> =
         std::iter::once("protocol").chain(columns.iter().map(|(head, _)| head.as_str())).collect();
-    let (mut table, mut numbers) = (Table::new(&heads), Vec::new());
+    let (mut lines, mut numbers) = (Vec::new(), Vec::new());
     for result in rows.shown() {
         let marks = match (result.disturbed.is_empty(), result.outcome == Outcome::Interrupted) {
             (true, false) => "",
@@ -86,19 +90,47 @@ fn table(rows: &Rows) -> String {
             cells.push(text);
             numbers.extend(number);
         }
-        table.add_row(cells);
+        lines.push(cells);
     }
     let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
     let mut parts = vec![format!("{}{place}: {about}", rows.scenario)];
     if rows.shown().next().is_some() {
-        parts.push(table.compact().terminal());
+        parts.push(fitted(&heads, &lines));
     }
     parts.extend(legend(&numbers));
+    if let Some(lengths) = fault_lengths(&Vec::from_iter(rows.shown()), &shown_faults(rows)) {
+        parts.push(format!("Available: the share of the fault's time with commits. {lengths}"));
+    }
     if shows_phases(rows) {
         parts.extend(response_notes(&Vec::from_iter(rows.shown())));
     }
     parts.extend(notes(rows));
     parts.join("\n")
+}
+
+/// One table, or two that both begin with the names. Columns stay in pairs, such as an outage and its availability.
+fn fitted(heads: &[&str], lines: &[Vec<String>]) -> String {
+    let part = |columns: Range<usize>| {
+        let lines = lines.iter().map(|line| [&line[..1], &line[columns.clone()]].concat());
+        Table::new(&[&heads[..1], &heads[columns.clone()]].concat()).with_rows(lines).compact().terminal()
+    };
+    let (whole, second) = (part(1..heads.len()), 1 + (heads.len() / 2).next_multiple_of(2));
+    match second >= heads.len() || whole.lines().all(|line| line.chars().count() <= WIDEST) {
+        true => whole,
+        false => format!("{}\n{}", part(1..second), part(second..heads.len())),
+    }
+}
+
+/// The faults that have columns. Those beyond tolerance come last, as their outage is mostly their own length.
+fn shown_faults<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
+    if has_usual_disks(rows) {
+        return DISKS.map(|(name, _)| name).into();
+    }
+    let given = rows.shown().flat_map(|result| &result.faults);
+    let mut measured = Vec::from_iter(given.filter(|fault| fault.not_measured.is_none()));
+    measured.sort_by_key(|fault| !fault.tolerated);
+    let mut seen = BTreeSet::new();
+    measured.iter().map(|fault| fault.fault.as_str()).filter(|name| seen.insert(*name)).take(FAULTS).collect()
 }
 
 /// Whether the table has the response times of the measured phase, which its notes are about.
@@ -140,25 +172,20 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
         ),
         Measure::Load if is_rising(first) => (
             "a load that rises for as long as requests succeed".into(),
-            vec![
-                offered("offered"),
-                derived("reached", ScenarioResult::reached_rate),
-                metric(head_of("cpu_ns_per_commit"), "cpu_ns_per_commit"),
-            ],
+            vec![offered("offered"), derived("reached", ScenarioResult::reached_rate)],
         ),
         Measure::Load | Measure::Latency if all_read(rows) => (
             about("response times of reads and writes"),
-            metrics(&[
+            at_its_rate(metrics(&[
                 "read_response_ns_p50",
                 "write_response_ns_p50",
                 "response_ns_p99",
                 "success_ratio",
-                "cpu_ns_per_commit",
-            ]),
+            ])),
         ),
         Measure::Load | Measure::Latency => (
             about("response times"),
-            metrics(&["response_ns_p50", "response_ns_p99", "success_ratio", "cpu_ns_per_commit"]),
+            at_its_rate(metrics(&["response_ns_p50", "response_ns_p99", "success_ratio"])),
         ),
         Measure::Throughput(_) => (
             "the highest rate that meets the target, and response times at that rate".into(),
@@ -170,33 +197,27 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
         ),
         Measure::Resources => (
             about("what a commit takes"),
-            metrics(&[
-                "cpu_ns_per_commit",
+            at_its_rate(metrics(&[
                 "messages_per_commit",
                 "bytes_per_commit",
                 "allocations_per_commit",
                 "rss_bytes_max",
-            ]),
+            ])),
         ),
         Measure::Scalability(sweep) => {
-            let peak = sweep.replicas.iter().copied().map(peak_of_size);
-            ("peak commits per second by cluster size, in a closed loop".into(), peak.collect())
+            let cells = rows.shown().flat_map(|result| &result.scalability).flat_map(|found| &found.cells);
+            let sizes = BTreeSet::from_iter(cells.map(|cell| cell.replicas));
+            let most = quantity::counted(sweep.clients.iter().copied().max().unwrap_or(1), "client");
+            let about =
+                format!("the most commits per second that were measured, in closed loops of up to {most}");
+            (about, sizes.into_iter().map(best_of_size).collect())
         }
         _ if has_usual_disks(rows) => {
-            ("outage by disk fault, and what the replica did".into(), DISKS.map(disk).into())
+            ("outage and availability by disk fault, and what the replica did".into(), DISKS.map(disk).into())
         }
         Measure::FaultTolerance(_) | Measure::VirtualFaultTolerance(_) => {
-            let given = rows.shown().flat_map(|result| &result.faults);
-            let mut names: Vec<&str> = Vec::new();
-            for fault in given.filter(|fault| fault.not_measured.is_none()) {
-                if !names.contains(&fault.fault.as_str()) {
-                    names.push(&fault.fault);
-                }
-            }
-            let outages = names
-                .iter()
-                .take(FAULTS)
-                .map(|name| metric(&name.replace('_', " "), format!("{name}_unavailability_ns")));
+            let names = shown_faults(rows);
+            let outages = names.iter().flat_map(|name| outage(name));
             let lost: Column =
                 ("lost".into(), Box::new(|result| Some(result.commands_lost()?.to_string().into())));
             let about = match names.contains(&TIMELINE) {
@@ -210,15 +231,21 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
         Measure::Exact(plan) if plan.topologies.len() > 1 => {
             let places = plan.topologies.iter().take(TOPOLOGIES);
             (
-                "median latency of clients by topology, counted".into(),
+                format!(
+                    "median latency by topology with {}, counted (and the number of replicas)",
+                    first_load(first)
+                ),
                 places.map(|place| latency(place)).collect(),
             )
         }
         Measure::Exact(plan) if plan.costs.is_none() => {
-            let all = ["messages_per_commit", "bytes_per_commit", "allocations_per_commit", "recovery_ns"];
+            let all = ["messages_per_commit", "bytes_per_commit", "allocations_per_commit"];
             let sizes: Column =
                 ("replicas".into(), Box::new(|result| range(result, |cell| Some(cell.replicas.to_string()))));
-            (about("what a commit costs, counted"), std::iter::once(sizes).chain(all.map(of_sizes)).collect())
+            (
+                format!("what a commit costs with {}, counted", first_load(first)),
+                std::iter::once(sizes).chain(all.map(of_sizes)).collect(),
+            )
         }
         Measure::Exact(_) => {
             let most: Column = (
@@ -245,7 +272,8 @@ fn disk((name, head): (&'static str, &str)) -> Column {
     let shown = move |result: &ScenarioResult| {
         let fault = result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
         let DiskSights { unavailable, replica, .. } = DiskSights::in_row(result, fault);
-        let text = unavailable.map_or(replica.clone(), |unavailable| format!("{unavailable}, {replica}"));
+        let available = fault.number("availability_ratio").map(|number| number.value_text());
+        let text = Vec::from_iter(unavailable.into_iter().chain(available).chain([replica])).join(", ");
         Some(Shown(text, fault.number("unavailability_ns")))
     };
     (head.into(), Box::new(shown))
@@ -260,16 +288,34 @@ fn derived(head: &str, of: impl Fn(&ScenarioResult) -> Option<Number> + 'static)
     (head.into(), Box::new(move |result| of(result).map(|number| Shown(number.to_string(), Some(number)))))
 }
 
-/// The peak of a size, or of the next larger size that the protocol can have.
-fn peak_of_size(size: usize) -> Column {
-    let shown = move |result: &ScenarioResult| {
-        let Measure::Scalability(sweep) = &result.scenario.measure else { return None };
-        let own = sweep.replicas.iter().copied().filter(|&own| own >= size).min()?;
-        let number = result.number(&format!("replicas_{own}_peak_per_s"))?;
-        let other_size = if own == size { String::new() } else { format!(" with {own}") };
-        Some(Shown(format!("{number}{other_size}"), Some(number)))
+/// The longest time without a commit during a fault, and the share of its time with commits.
+fn outage(fault: &str) -> [Column; 2] {
+    let name = format!("{fault}_availability_ratio");
+    let available = move |result: &ScenarioResult| Some(result.number(&name)?.value_text().into());
+    [
+        metric(&fault.replace('_', " "), format!("{fault}_unavailability_ns")),
+        (head_of("availability_ratio").into(), Box::new(available)),
+    ]
+}
+
+/// The highest throughput that clusters of exactly this size had.
+fn best_of_size(size: usize) -> Column {
+    derived(&quantity::counted(size, "replica"), move |result| {
+        let clients = result.scalability.as_ref()?.best_of(size)?.clients;
+        result.number(&format!("replicas_{size}_clients_{clients}_throughput_per_s"))
+    })
+}
+
+/// Columns of a constant load, between its rate and the CPU use at that rate. Below saturation most CPU time goes into
+/// waking up, so it is not the cost of a commit.
+fn at_its_rate(columns: Vec<Column>) -> Vec<Column> {
+    let busy = |result: &ScenarioResult| {
+        let (mut cpu, rate) = (result.number("cpu_ns_per_commit")?, result.metric("throughput_per_s")?);
+        (cpu.metric.name, cpu.metric.value) = ("core_share".into(), cpu.metric.value * rate.value / 1e9);
+        Some(Shown(cpu.value_text(), None))
     };
-    (format!("{size} replicas"), Box::new(shown))
+    let busy: Column = ("CPU, of a core".into(), Box::new(busy));
+    [offered("offered")].into_iter().chain(columns).chain([busy]).collect()
 }
 
 /// The rates of the measured phase, which may differ between protocols.
@@ -305,16 +351,28 @@ fn at_highest_rate(percentile: &'static str, of: fn(&CurvePoint) -> u64) -> Colu
     })
 }
 
-/// The smallest cluster with the fewest clients at one place.
+/// The load of the cells that short tables show of what was counted.
+fn first_load(result: &ScenarioResult) -> String {
+    let Measure::Exact(plan) = &result.scenario.measure else { return String::new() };
+    match (plan.clients.first(), plan.rates_per_s.first()) {
+        (None, Some(&rate)) => quantity::in_unit(rate, "1/s"),
+        (clients, _) => quantity::counted(clients.copied().unwrap_or(0), "client"),
+    }
+}
+
+/// The smallest cluster that has a replica in every region of a topology, or else the largest one.
 fn latency(topology: &str) -> Column {
+    let regions = topology::built_in(topology).map_or(1, |known| known.regions.len());
     let place = topology.to_string();
-    (
-        topology.into(),
-        Box::new(move |result| {
-            let cell = result.exact.as_ref()?.cells.iter().find(|cell| cell.topology == place)?;
-            Some(quantity::in_unit(cell.metric("client_latency_ns_p50")?.value, "ns").into())
-        }),
-    )
+    let shown = move |result: &ScenarioResult| {
+        let cells = &result.exact.as_ref()?.cells;
+        let clients = cells.first()?.clients;
+        let mut here = cells.iter().filter(|cell| cell.topology == place && cell.clients == clients);
+        let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
+        let time = quantity::in_unit(cell.metric("client_latency_ns_p50")?.value, "ns");
+        Some(format!("{time} ({})", cell.replicas).into())
+    };
+    (topology.into(), Box::new(shown))
 }
 
 /// A cost from the smallest cluster to the largest.
@@ -371,6 +429,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
         Some(format!("≥ {name}: it may sustain more: {why}"))
     };
     notes.extend(rows.shown().filter_map(at_least));
+    notes.extend(read_notes(&Vec::from_iter(rows.shown())));
     notes.extend(rows.shown().flat_map(faults_not_measured));
     let held_back =
         |one: &'a ScenarioResult| Some((one.protocol.as_str(), held_back(one.throttled_share()?)));
@@ -383,7 +442,9 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::{KneeLimit, RunResults};
+    use consensus_bench_data::analysis::{Rounds, scalability};
+    use consensus_bench_data::results::{FaultResult, KneeLimit, RunResults};
+    use consensus_bench_run::measure::fault_metrics_of_scenario;
 
     use super::*;
     use crate::report::samples;
@@ -420,6 +481,76 @@ mod tests {
         assert!(!mixed.contains("read p50"), "{mixed}");
         let readers = brief_tables([&reader]);
         assert!(readers.contains("read p50") && readers.contains("write p50"), "{readers}");
+    }
+
+    fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
+        let line = shown.lines().find(|line| line.starts_with(&format!(" {protocol} "))).unwrap();
+        line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).skip(1).map(String::from).collect()
+    }
+
+    fn set(result: &mut ScenarioResult, name: &str, value: f64) {
+        let metric = result.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
+        (metric.value, metric.lower, metric.upper) = (value, None, None);
+    }
+
+    #[test]
+    fn scalability_shows_what_was_measured_under_the_size_that_it_was_measured_with() {
+        let of_size = |protocol: &str, replicas| {
+            let mut result = of_scenario(&samples::run(), |one| matches!(one, Measure::Scalability(_)));
+            // No smooth law goes through the best of these.
+            let rounds = [(1, 100e3), (4, 300e3), (16, 516e3), (64, 300e3), (256, 310e3)]
+                .map(|(clients, rate)| Rounds { replicas, clients, rounds_per_s: vec![rate; 2] });
+            let (found, metrics) = scalability(&rounds, 1);
+            (result.protocol, result.scalability, result.metrics) = (protocol.into(), Some(found), metrics);
+            result
+        };
+        let shown = brief_tables(&[of_size("abd", 5), of_size("pbft", 7)]);
+        assert_eq!(cells_of(&shown, "protocol"), ["5 replicas", "7 replicas"]);
+        assert_eq!([cells_of(&shown, "abd"), cells_of(&shown, "pbft")], [["516k/s", "-"], ["-", "516k/s"]]);
+    }
+
+    #[test]
+    fn a_constant_load_says_its_rate_its_cpu_use_and_that_it_was_too_much() {
+        let mut result = of_scenario(&samples::run(), |one| matches!(one, Measure::Latency));
+        assert!(!brief_tables([&result]).contains("does not carry"));
+        set(&mut result, "cpu_ns_per_commit", 34_000.0);
+        set(&mut result, "throughput_per_s", 1_000.0);
+        set(&mut result, "success_ratio", 0.17);
+        let shown = brief_tables([&result]);
+        let cells = cells_of(&shown, "raft-rs");
+        assert!(cells[0].ends_with("/s") && cells[3..] == ["17 %", "3.40 %"], "{shown}");
+        assert!(
+            shown.contains("raft-rs does not carry") && shown.contains("17 % of the requests"),
+            "{shown}"
+        );
+    }
+
+    #[test]
+    fn an_availability_stands_beside_each_outage_and_wide_tables_come_in_parts() {
+        let mut result = of_scenario(&samples::run(), |one| matches!(one, Measure::FaultTolerance(_)));
+        let mut fault = result.faults[0].clone();
+        fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
+        let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
+        result.faults =
+            vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
+        result.metrics = fault_metrics_of_scenario(&result.faults);
+        let shown = brief_tables([&result]);
+        assert_eq!(cells_of(&shown, "protocol"), ["a", "available", "b", "available"], "{shown}");
+        assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");
+        assert!(shown.contains("Faults last ") && !shown.contains("majority"), "{shown}");
+    }
+
+    #[test]
+    fn a_topology_is_shown_with_a_cluster_that_fills_it() {
+        let mut result = of_scenario(&samples::run(), |one| matches!(one, Measure::Exact(_)));
+        let cells = &mut result.exact.as_mut().unwrap().cells;
+        let cell =
+            |topology: &str, replicas| ExactCell { topology: topology.into(), replicas, ..cells[0].clone() };
+        *cells = vec![cell("wan3", 5), cell("wan3", 13), cell("planet13", 5), cell("planet13", 13)];
+        for (topology, size) in [("wan3", "(5)"), ("planet13", "(13)")] {
+            let Shown(text, _) = latency(topology).1(&result).unwrap();
+            assert!(text.ends_with(size), "{text}");
+        }
     }
 
     #[test]

@@ -69,7 +69,7 @@ pub fn summary(material: &Material, colours: bool) -> String {
     }
     lines.extend(load_sparklines(material, &paint));
     lines.extend(crash_sparklines(material, &paint));
-    lines.extend(problems(material, &story.protocols, &paint));
+    lines.extend(problems(material, &story.protocols, &story, &paint));
     lines.push(String::new());
     lines.extend(next(material, &paint));
     lines.join("\n")
@@ -86,14 +86,16 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let mut lines = vec![table.compact().terminal()];
     lines.extend(paragraph(&format!("{}.", capitalised(&sources)), 1));
     lines.extend(crash_sparklines(material, paint));
-    // Targets of the others are on the page; their failures belong here.
+    // Disturbances of the others are on the page; their failures and missed targets belong here.
     let is_shown = |one: &&ProtocolStory| {
         families.iter().any(|family| family.protocol == one.protocol)
             || !(one.unsafe_in.is_empty() && one.failed_in.is_empty())
+            || one.targets.0.iter().any(|held| held.met == Some(Kept::No))
     };
     lines.extend(problems(
         material,
         &Vec::from_iter(story.protocols.iter().filter(is_shown).cloned()),
+        story,
         paint,
     ));
     lines.push(String::new());
@@ -231,7 +233,7 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
 }
 
 /// What did not end, targets that were missed, and results that are not to be trusted.
-fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> Vec<String> {
+fn problems(material: &Material, protocols: &[ProtocolStory], story: &Story, paint: &Paint) -> Vec<String> {
     let mut lines = Vec::new();
     let mut say = |text: String| lines.extend(paragraph(&text, 2));
     for run in material.runs.iter().filter(|run| !run.complete) {
@@ -266,11 +268,16 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
         )),
     }
     if lines.is_empty() {
-        let measured = protocols.iter().any(|one| one.targets.0.iter().any(|held| held.met.is_some()));
-        return if measured {
-            vec![String::new(), paint.good("  ✓ all targets that were measured are met")]
-        } else {
-            Vec::new()
+        let verdicts = || story.protocols.iter().flat_map(|one| &one.targets.0).filter_map(|held| held.met);
+        return match (verdicts().count(), verdicts().filter(|met| *met != Kept::Yes).count()) {
+            (0, _) => Vec::new(),
+            (_, 0) => vec![String::new(), paint.good("  ✓ all targets that were measured are met")],
+            (all, open) => {
+                vec![
+                    String::new(),
+                    format!("  ? inconclusive: {open} of {all} targets; the report gives the causes"),
+                ]
+            }
         };
     }
     std::iter::once(String::new())

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{ExactCell, ScenarioResult};
+use consensus_bench_table::read_notes;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
@@ -102,10 +103,12 @@ fn chart(
         }
     }
     series.append(&mut floors);
-    ChartData::lines(
+    let mut chart = ChartData::lines(
         format!("{}: {label} by number of replicas, {topology}, clients {clients}", rows.scenario),
         Axis::of("replicas", "", Scale::Log),
         Axis::of(label, unit, Scale::Log),
         series,
-    )
+    );
+    chart.notes.extend(read_notes(&Vec::from_iter(rows.shown())));
+    chart
 }

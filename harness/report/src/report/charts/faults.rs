@@ -149,6 +149,8 @@ fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Optio
     if !complete {
         notes.push(format!("reached in {} of {} cycles", found.n, fault.cycles.len()));
     }
+    let available = fault.number("availability_ratio");
+    notes.extend(available.map(|share| format!("commits in {} of the fault's time", share.value_text())));
     if !fault.tolerated {
         notes.push("more than is tolerated".into());
     }

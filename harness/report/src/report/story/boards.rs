@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::analysis::are_peers;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words, verdict_of};
+use consensus_bench_table::read_notes;
 
 use super::{Board, Group, is_rising, matrix, row};
 use crate::report::charts::ids;
@@ -83,6 +84,11 @@ impl<'a> Boards<'a> {
                     printable(&cell.topology)
                 );
             }
+            let at_rate = offered_rate(rows).filter(|_| metric == "cpu_ns_per_commit");
+            let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
+            let reads = read_notes(&Vec::from_iter(rows.shown())).into_iter().map(|note| note + ".");
+            let notes = Vec::from_iter([board.note].into_iter().chain(at_rate).chain(reads));
+            board.note = notes.join(" ").trim().into();
             Some(board)
         };
         [
@@ -99,7 +105,10 @@ impl<'a> Boards<'a> {
         let boards = self.until_all_are_shown(&CRASHES_FROM, |rows| {
             let label = "outage after a leader crash";
             let board = self.board(rows, "crash_leader_unavailability_ns", label, ids::OUTAGE);
-            board.map(|board| Board { note: losses(rows), ..board }).into_iter().collect()
+            board
+                .map(|board| Board { note: availability(rows) + &losses(rows), ..board })
+                .into_iter()
+                .collect()
         });
         boards.into_iter().flatten().collect()
     }
@@ -151,6 +160,29 @@ impl<'a> Boards<'a> {
         let (scenario, metric) = (rows.scenario.to_string(), metric.to_string());
         let note = String::new();
         Some(Board { scenario, metric, label: label.into(), unit, better, card, note, groups })
+    }
+}
+
+/// The rates of a constant load, which may differ between the rows.
+fn offered_rate(rows: &Rows) -> Option<String> {
+    let mut rates = Vec::from_iter(rows.shown().filter_map(matrix::constant_rate));
+    rates.sort();
+    rates.dedup();
+    (!rates.is_empty()).then(|| rates.join(" or "))
+}
+
+/// A sentence about the share of the leader's absence with commits; empty where no row has it.
+fn availability(rows: &Rows) -> String {
+    let of_row = |result: &ScenarioResult| {
+        Some(format!(
+            "{} {}",
+            rows.name_of(result),
+            result.number("crash_leader_availability_ratio")?.value_text()
+        ))
+    };
+    match Vec::from_iter(rows.shown().filter_map(of_row)).join(", ") {
+        shares if shares.is_empty() => shares,
+        shares => format!("Share of the fault's time with commits: {shares}. "),
     }
 }
 

@@ -6,6 +6,7 @@ use consensus_bench_data::results::{
     ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of, verdict_of,
 };
 use consensus_bench_data::scenario::Measure;
+use consensus_bench_table::quantity;
 
 use super::{is_rising, metric_of, shown};
 use crate::report::material::{Material, Rows};
@@ -144,13 +145,31 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
         ranking.is_some_and(|ranking| ranking.places.iter().filter(|one| one.place == number).count() > 1)
     };
     Cell {
-        text: with_size(shown(&found, result), size),
+        text: with_size(shown(&found, result), size) + &context(result, metric).unwrap_or_default(),
         interrupted: result.outcome == Outcome::Interrupted,
         place: place.map(|place| place.place),
         tie: place.is_some_and(|place| place.tied_with_previous || shares(place.place)),
         disturbed,
         ..Cell::default()
     }
+}
+
+/// What a number means little without: the availability beside an outage, and the rate of a constant load.
+fn context(result: &ScenarioResult, metric: &str) -> Option<String> {
+    match metric.strip_suffix("_unavailability_ns") {
+        Some(fault) => Some(format!(
+            ", {} available",
+            result.number(&format!("{fault}_availability_ratio"))?.value_text()
+        )),
+        None => Some(format!(" at {}", constant_rate(result)?)),
+    }
+}
+
+/// The rate of a row whose measured phase has only one.
+pub(super) fn constant_rate(result: &ScenarioResult) -> Option<String> {
+    let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
+    let is_constant = phase.ramp.is_none() && result.throughput.is_none();
+    is_constant.then(|| quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
 /// A metric of a result. Not all protocols can have three replicas: instead of a cost that it does not have,

@@ -5,7 +5,7 @@ use consensus_bench_data::scenario::{Measure, Target};
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
-/// Share of the machine's CPU that a load may take, at most.
+/// Share of the machine's CPU that the replicas may take, at most.
 const CPU_AT_MOST: f64 = 0.8;
 /// Commands after which a log has been compacted a few times: no system waits for more than 100,000 entries by default.
 /// Until the first time, a log in memory grows like a leak.
@@ -112,8 +112,10 @@ fn latency(steady: &[&ScenarioResult]) -> Held {
         let least = result.scenario.target.success;
         (kept(result, metric, least, f64::INFINITY), least)
     });
-    // Where both are alike the time is what people ask for first.
-    let by_success = success.as_ref().map(|one| one.met) > p99.as_ref().map(|one| one.met);
+    // Where both are alike the time is what people ask for first, unless failed requests explain it.
+    let by_success = success.as_ref().is_some_and(|success| {
+        p99.as_ref().is_none_or(|p99| success.met > p99.met || success.met == Kept::No)
+    });
     let judged = if by_success { success } else { p99 };
     let Target { response_p99_ms, success } =
         judged.as_ref().map_or(Target::default(), |worst| worst.result.scenario.target);
@@ -125,11 +127,11 @@ fn latency(steady: &[&ScenarioResult]) -> Held {
 }
 
 fn cpu(steady: &[&ScenarioResult]) -> Held {
-    let judged = worst(steady, "cpu_machine_share", |result, metric| {
+    let judged = worst(steady, "cpu_cluster_share", |result, metric| {
         (kept(result, metric, f64::NEG_INFINITY, CPU_AT_MOST), CPU_AT_MOST)
     });
     held(format!("CPU ≤ {}", quantity::share(CPU_AT_MOST)), judged.as_ref(), |worst, scenario| {
-        format!("{} of the machine in {scenario}, other programs included", quantity::share(worst.value))
+        format!("the replicas use {} of the cores in {scenario}", quantity::share(worst.value))
     })
 }
 

@@ -132,9 +132,14 @@ fn a_target_is_held_by_the_worst_that_was_measured() {
     run.results.retain(|result| result.protocol == "raft-rs");
     run.results.iter_mut().for_each(|result| result.disturbed.clear());
     let of = |results: &[ScenarioResult]| Targets::of(&results.iter().collect::<Vec<_>>());
+    for result in run.results.iter_mut().filter(|result| result.scenario.name == "resources") {
+        result.metrics.retain(|metric| metric.name != "cpu_machine_share");
+        let shares = [("cpu_machine_share", 1.0), ("cpu_cluster_share", 0.1)];
+        result.metrics.extend(shares.map(|(name, share)| Metric::measured(name, share, None, 1)));
+    }
     let Targets([latency, cpu, _]) = of(&run.results);
     assert_eq!(latency.met, Some(Kept::Yes), "{latency:?}");
-    assert!(cpu.met.is_some(), "{cpu:?}");
+    assert_eq!(cpu.met, Some(Kept::Yes), "other programs do not count: {cpu:?}");
     let p99 = |results: &mut Vec<ScenarioResult>, scenario: &str, [lower, value, upper]: [f64; 3]| {
         let result = results.iter_mut().find(|result| result.scenario.name == scenario).unwrap();
         let found = result.metrics.iter_mut().find(|one| one.name == "response_ns_p99").unwrap();

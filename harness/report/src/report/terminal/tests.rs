@@ -46,6 +46,28 @@ fn nothing_is_well_while_something_failed() {
 }
 
 #[test]
+fn targets_are_not_all_met_while_a_protocol_beside_the_families_fails_most_requests() {
+    let mut material = samples::material();
+    let results = &mut material.runs[0].results;
+    results.retain(|result| result.scenario.name != "resources");
+    for result in results.iter_mut() {
+        result.disturbed.clear();
+        result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
+    }
+    let mut swim = results.iter().find(|result| result.scenario.name == "latency").unwrap().clone();
+    (swim.protocol, swim.family) = ("swim".into(), "gossip".into());
+    let success = swim.metrics.iter_mut().find(|metric| metric.name == "success_ratio").unwrap();
+    (success.lower, success.value, success.upper) = (Some(0.1), 0.17, Some(0.2));
+    results.push(swim);
+    assert!(is_by_family(&material));
+    let shown = summary(&material, false);
+    assert!(shown.contains("✗ swim misses") && shown.contains("17 % success"), "{shown}");
+    material.runs[0].results.last_mut().unwrap().disturbed = vec!["noise".into()];
+    let shown = summary(&material, false);
+    assert!(shown.contains("? inconclusive") && !shown.contains('✓'), "{shown}");
+}
+
+#[test]
 fn two_rows_of_one_protocol_are_told_apart() {
     let mut material = samples::material();
     let mut durable = material.runs[0].results.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
