@@ -107,7 +107,10 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
              heading, and use the times to compare, not to plan. Replicas of a library share one thread and have their \
              client next to the leader; servers are processes, and their times include a client's round trip through a \
              proxy. The replicas of pbft-signed and tendermint check all their signatures on their one thread, so their times \
-             include waiting for each other. All threads sleep between requests. no-op does nothing, so it shows what the benchmark adds to every library.",
+             include waiting for each other. All threads sleep between requests. no-op does nothing, and has no socket and no \
+             log. Its time is only that of the load generator and of waking a thread; the benchmark's sockets and logs add much \
+             more to every library. At these rates most CPU time goes into waking up, so it is not the cost of a commit. Half \
+             of the requests of abd and dynamo are reads.",
         ),
         Folded("Medians and CPU time", tables::latency(&rows)),
     ])
@@ -119,7 +122,8 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         text(
             "The longest time without a commit during a fault of 4 s under 200 requests/s, in virtual time, so the numbers are equal on every \
-             machine. Most outages are the election time-out, which is a setting. A row with + differs from the row above \
+             machine. Below it is the share of the fault's time with commits, which is low where outages recur. Most outages are the \
+             election time-out, which is a setting. A row with + differs from the row above \
              in one choice of our adapter; the adapters' READMEs list these choices.",
         ),
         Block::Table(tables::outages(&rows, &FAULTS_OF_LIBRARIES)),
@@ -156,7 +160,8 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
         Picture("messages", title, chart::lines(title, "replicas", &[3.0, 7.0, 13.0, 31.0, 101.0], &lines)),
         text(
             "Messages between replicas for a single command, counted in virtual time. Batches share their messages, so a \
-             loaded cluster needs far fewer for each command.",
+             loaded cluster needs far fewer for each command. Half of the commands of abd and dynamo are reads, so their \
+             figure for a commit is the mean of a read and a write.",
         ),
         Folded("Commits and reads in the smallest cluster", tables::messages(&measured.rows("cost"))),
     ])

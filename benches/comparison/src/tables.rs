@@ -1,8 +1,8 @@
 //! Tables and rows of charts. A number that followed one of the benchmark's knobs appears in none of them.
 
-use consensus_bench::quantity::count;
+use consensus_bench::quantity::{self, count};
 use consensus_bench::results::{
-    ExactCell, FOLLOWS_MARK, Metric, NO_OP, Number, ScenarioResult, guarantee_in_words, verdict_of,
+    ExactCell, FOLLOWS_MARK, Knob, Metric, NO_OP, Number, ScenarioResult, guarantee_in_words, verdict_of,
 };
 use consensus_bench::table::{Table, election_time_out, sheet_of_rows};
 
@@ -56,7 +56,7 @@ pub fn medians(groups: &[Vec<&ScenarioResult>]) -> Vec<Row> {
 
 /// The same with CPU time.
 pub fn latency(groups: &[Vec<&ScenarioResult>]) -> Table {
-    let mut table = Table::new(&["system", "median", "CPU time of all replicas per commit"]);
+    let mut table = Table::new(&["system", "median", "CPU time of all replicas ÷ commits, at this rate"]);
     for group in groups {
         table.add_heading(guarantee_in_words(&group[0].promise));
         table.add_rows(group.iter().map(|row| {
@@ -85,7 +85,15 @@ pub fn outage_times(rows: &[&ScenarioResult], faults: &[Fault]) -> Vec<Row> {
 pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
     let line = |row: &&ScenarioResult| {
         let name = with_version(&row.protocol, &row.implementation);
-        let cells = faults.iter().map(|(fault, _)| shown(row, &outage_of(fault)));
+        let cells = faults.iter().map(|(fault, _)| {
+            let available = row.number(&format!("{fault}_availability_ratio"));
+            // A share of the fault's time depends on the fault's length by definition, and the text gives that length.
+            let available =
+                available.filter(|share| share.follows.iter().all(|knob| *knob == Knob::FaultLength));
+            let available =
+                available.map(|share| format!("\n{} available", quantity::share(share.metric.value)));
+            shown(row, &outage_of(fault)) + &available.unwrap_or_default()
+        });
         Vec::from_iter([name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells))
     };
     let heads = ["system", "election time-out"].into_iter().chain(faults.iter().map(|(_, head)| *head));
@@ -159,7 +167,7 @@ pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
 #[cfg(test)]
 mod tests {
     use consensus_bench::files::SAMPLE;
-    use consensus_bench::results::{Knob, RunResults};
+    use consensus_bench::results::RunResults;
 
     use super::*;
 
