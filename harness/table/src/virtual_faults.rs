@@ -8,7 +8,7 @@ use super::faults::{fault_lengths, faults_not_measured, names_of, note, verdict}
 use super::numbers::{of_cycles, of_fault};
 use super::quantity::NOTHING;
 
-const HEADS: [&str; 11] = [
+const HEADS: [&str; 10] = [
     "fault",
     "protocol",
     "outage\nlowest",
@@ -18,7 +18,6 @@ const HEADS: [&str; 11] = [
     "first\ncommit",
     "caught\nup",
     "p99\nduring",
-    "commits",
     "failed",
 ];
 
@@ -56,8 +55,8 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
          {seeds} seeds. Times are medians over the seeds, from the start of the fault (!: first commit from its end).\n\
          Outage: the longest time without a commit. First commit: the first answer to a request due after the fault began.\n\
          Available: the share of the fault's time with commits, over all outages. Caught up: time from the end of the\n\
-         fault until every replica had applied all commands applied by then, to 0.1 ms. Commits: requests that were due\n\
-         and answered during the fault, summed over all seeds. Failed: requests not answered within {timeout_ms} ms."
+         fault until every replica had applied all commands applied by then, to 0.1 ms. Failed: requests not answered\n\
+         within {timeout_ms} ms, summed over all seeds."
     )
 }
 
@@ -92,7 +91,6 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
         time("first_commit_ns"),
         time("caught_up_ns"),
         time("response_ns_p99_during"),
-        sum("commits_during"),
         sum("failed_requests"),
     ]
 }
