@@ -1,4 +1,5 @@
-//! Tables and rows of charts. A number that followed one of the benchmark's knobs appears in none of them.
+//! Tables and rows of charts. A number that followed one of the benchmark's knobs appears in none of them, except for an
+//! [`availability`].
 
 use consensus_bench::quantity::{self, count};
 use consensus_bench::results::{
@@ -81,19 +82,22 @@ pub fn outage_times(rows: &[&ScenarioResult], faults: &[Fault]) -> Vec<Row> {
     faults.iter().flat_map(of_fault).collect()
 }
 
+/// The line below an outage. A share of the fault's time depends on the fault's length, which the text gives. One that
+/// followed the rate is an upper bound, because each silence is measured too short by up to the time between two requests.
+fn availability(row: &ScenarioResult, fault: &str) -> Option<String> {
+    let share = row.number(&format!("{fault}_availability_ratio"))?;
+    let is_explained = share.follows.iter().all(|knob| matches!(knob, Knob::FaultLength | Knob::Rate));
+    let bound = if share.follows.contains(&Knob::Rate) { "at most " } else { "" };
+    is_explained.then(|| format!("\n{bound}{} available", quantity::share(share.metric.value)))
+}
+
 /// A column for each fault, beside the time-out that decides most of them.
 pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
     let line = |row: &&ScenarioResult| {
         let name = with_version(&row.protocol, &row.implementation);
-        let cells = faults.iter().map(|(fault, _)| {
-            let available = row.number(&format!("{fault}_availability_ratio"));
-            // A share of the fault's time depends on the fault's length by definition, and the text gives that length.
-            let available =
-                available.filter(|share| share.follows.iter().all(|knob| *knob == Knob::FaultLength));
-            let available =
-                available.map(|share| format!("\n{} available", quantity::share(share.metric.value)));
-            shown(row, &outage_of(fault)) + &available.unwrap_or_default()
-        });
+        let cells = faults
+            .iter()
+            .map(|(fault, _)| shown(row, &outage_of(fault)) + &availability(row, fault).unwrap_or_default());
         Vec::from_iter([name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells))
     };
     let heads = ["system", "election time-out"].into_iter().chain(faults.iter().map(|(_, head)| *head));
