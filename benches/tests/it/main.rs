@@ -17,6 +17,7 @@ mod known_answers;
 mod languages;
 mod measurements;
 mod model;
+mod outages;
 mod outputs;
 mod own_numbers;
 mod place;
