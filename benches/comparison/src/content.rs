@@ -107,9 +107,8 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
              heading, and use the times to compare, not to plan. Replicas of a library share one thread and have their \
              client next to the leader; servers are processes, and their times include a client's round trip through a \
              proxy. The replicas of pbft-signed and tendermint check all their signatures on their one thread, so their times \
-             include waiting for each other. All threads sleep between requests. no-op does nothing, and has no socket and no \
-             log. Its time is only that of the load generator and of waking a thread; the benchmark's sockets and logs add much \
-             more to every library. At these rates most CPU time goes into waking up, so it is not the cost of a commit. Half \
+             include waiting for each other. All threads sleep between requests. no-op does only one round trip and one \
+             fsync per command, so it shows what the benchmark, its sockets and its log take. At these rates most CPU time goes into waking up, so it is not the cost of a commit. Half \
              of the requests of abd and dynamo are reads.",
         ),
         Folded("Medians and CPU time", tables::latency(&rows)),

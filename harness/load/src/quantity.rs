@@ -43,6 +43,8 @@ pub fn in_unit(value: f64, unit: &str) -> String {
 pub fn of_metric(name: &str, value: f64, unit: &str) -> String {
     // Metrics of a combination have it in front of their name.
     let is_share = SHARES.iter().any(|share| name.ends_with(share)) || name.ends_with("_share");
+    // The lowest and the highest availability have an ending of their own.
+    let is_share = is_share || name.contains("availability_ratio");
     if is_share { share(value) } else { in_unit(value, unit) }
 }
 

@@ -1,6 +1,7 @@
 //! What runs took from their machine, per second and per commit, and what held them back.
 
 use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
+use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 
 use super::numbers::{in_halves, two_lines};
 use super::{NoNumbers, no_numbers, quantity};
@@ -12,7 +13,7 @@ const PER_SECOND: [&str; 10] = [
     "cores,\ncluster",
     "cores,\nload",
     "resident\nmax",
-    "heap\nmax",
+    "heap of\nreplicas",
     "memory\ngrowth/s",
     "network\nB/s",
     "log\nB/s",
@@ -38,7 +39,10 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
         note(
             "load generator. Network is what replicas sent each other; CPU and allocations exclude the load",
         );
-        note("generator.");
+        note(
+            "generator. The resident memory of a library includes the harness; the heap of its replicas does",
+        );
+        note(&format!("not, and is read after {} commands.", quantity::count(MEMORY_COMMANDS as f64)));
     }
     for result in rows {
         notes(result).iter().for_each(|line| note(line));
@@ -68,7 +72,7 @@ fn per_second(result: &ScenarioResult) -> Vec<String> {
         shown(result, "cluster_thread_cores"),
         shown(result, "generator_thread_cores"),
         shown(result, "rss_bytes_max"),
-        shown(result, "heap_live_bytes_max"),
+        shown(result, OWN_MEMORY),
         shown(result, "memory_growth_bytes_per_s"),
         shown(result, "transport_bytes_per_s"),
         shown(result, "log_bytes_per_s"),
@@ -155,7 +159,7 @@ mod tests {
                 ("cluster_thread_cores", 0.942, Some((0.93, 0.95))),
                 ("generator_thread_cores", 0.21, Some((0.20, 0.24))),
                 ("rss_bytes_max", 93_400_000.0, None),
-                ("heap_live_bytes_max", 61_200_000.0, None),
+                ("own_heap_bytes", 61_200_000.0, None),
                 ("memory_growth_bytes_per_s", 9.41e6, Some((8.9e6, 9.9e6))),
                 ("transport_bytes_per_s", 12.4e6, Some((12.1e6, 12.6e6))),
                 ("log_bytes_per_s", 0.0, Some((0.0, 0.0))),

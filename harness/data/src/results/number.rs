@@ -149,7 +149,7 @@ impl Number {
     /// The value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
     pub fn value_text(&self) -> String {
         let Metric { name, value, unit, .. } = &self.metric;
-        let value = quantity::of_metric(printed_as(name), *value, unit);
+        let value = quantity::of_metric(base_name(name), *value, unit);
         match self.kind {
             NumberKind::Absent => NOTHING.into(),
             NumberKind::AtLeast => format!("≥ {value}"),
@@ -166,7 +166,7 @@ impl Number {
         let is_range = self.kind == NumberKind::Range;
         let Some(lower) = *lower else { return (is_range && *n == 1).then(|| "(n=1)".into()) };
         let ends = [lower, upper.unwrap_or(f64::INFINITY)];
-        match quantity::ends(printed_as(name), *value, ends, unit) {
+        match quantity::ends(base_name(name), *value, ends, unit) {
             Some([lower, upper]) if !is_range => Some(format!("[{lower}, {upper}]")),
             Some([lower, upper]) if *n > 1 => Some(format!("({lower} to {upper}, n={n})")),
             Some([lower, upper]) => Some(format!("({lower} to {upper})")),
@@ -220,11 +220,6 @@ const TOO_FEW: &str = "fewer than 15 samples lie beyond this percentile";
 fn base_name(name: &str) -> &str {
     let name = name.split(OF).next().unwrap_or(name);
     name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
-}
-
-/// The name that decides how a value is printed. An availability is a share, and so are its lowest and its highest.
-fn printed_as(name: &str) -> &str {
-    if name.contains("availability_ratio") { "availability_share" } else { base_name(name) }
 }
 
 /// How many of the samples lie beyond the percentile that a name ends in; none for the median and for other metrics.

@@ -6,6 +6,7 @@ use super::ScenarioResult;
 
 impl ScenarioResult {
     /// The reads among its requests, in per cent; none if all were writes. Registers read without being asked to.
+    #[doc(hidden)]
     pub fn read_percent(&self) -> Option<f64> {
         let has_registers = self.family == Family::Quorum.name() && self.safety.registers.is_some();
         let set = self.settings.get(Operation::READ_PERCENT.name).copied();

@@ -9,7 +9,9 @@ use consensus_bench_data::results::{
     CurvePoint, ExactCell, ExactResult, Number, OF_PROGRAMS, Outcome, ScenarioResult, THROUGH_PIPE, head_of,
 };
 use consensus_bench_data::scenario::{Measure, PhaseKind};
-use consensus_bench_data::summary::{HIGHEST_RATE, SATURATED_CPU};
+use consensus_bench_data::summary::{
+    HIGHEST_RATE, MEMORY_COMMANDS, OWN_MEMORY, SATURATED_CPU, resident_memory,
+};
 use consensus_bench_data::topology;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
@@ -197,15 +199,20 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 near_half_load("p99 there", |point| quantity::in_unit(point.p99_ns as f64, "ns")),
             ],
         ),
-        Measure::Resources => (
-            about("what a commit takes"),
-            at_its_rate(metrics(&[
-                "messages_per_commit",
-                "bytes_per_commit",
-                "allocations_per_commit",
-                "rss_bytes_max",
-            ])),
-        ),
+        Measure::Resources => {
+            let mut columns: Vec<Column> =
+                metrics(&["messages_per_commit", "bytes_per_commit", "allocations_per_commit"]);
+            if rows.shown().any(|row| row.metric(OWN_MEMORY).is_some()) {
+                columns.push(metric(
+                    &format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64)),
+                    OWN_MEMORY,
+                ));
+            }
+            if rows.shown().any(|row| resident_memory(row).is_some()) {
+                columns.push(derived(head_of("rss_bytes_max"), resident_memory));
+            }
+            (about("what a commit takes"), at_its_rate(columns))
+        }
         Measure::Scalability(sweep) => {
             let cells = rows.shown().flat_map(|result| &result.scalability).flat_map(|found| &found.cells);
             let sizes = BTreeSet::from_iter(cells.map(|cell| cell.replicas));

@@ -14,7 +14,14 @@ const PARTS: [(&str, &[&str]); 3] = [
     ("latency", &["response_ns_", "service_ns_"]),
     (
         "resourceUsage",
-        &["cpu_", "rss_bytes_max", "messages_per_commit", "bytes_per_commit", "syncs_per_commit"],
+        &[
+            "cpu_",
+            "rss_bytes_max",
+            "own_heap_bytes",
+            "messages_per_commit",
+            "bytes_per_commit",
+            "syncs_per_commit",
+        ],
     ),
 ];
 

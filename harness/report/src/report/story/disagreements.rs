@@ -23,7 +23,7 @@ const METHODS: [Method; 2] = [
     Method {
         rate_of: |result, replicas| {
             let is_sweep = matches!(result.scenario.measure, Measure::Scalability(_));
-            result.number(&format!("replicas_{replicas}_peak_per_s")).filter(|_| is_sweep)
+            result.number(&format!("replicas_{replicas}_best_per_s")).filter(|_| is_sweep)
         },
         higher: "closed loops, also those of `commit`, run their clients on the cluster's thread, so no request crosses cores",
         lower: "closed loops, also those of `commit`, have few requests in flight, and so smaller batches",
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn only_rates_that_are_known_to_differ_get_a_reason() {
-        let rate = |value| Number::of(&Metric::measured("peak_per_s", value, None, 5));
+        let rate = |value| Number::of(&Metric::measured("best_per_s", value, None, 5));
         let at_least = |value| {
             let mut number = rate(value);
             number.kind = NumberKind::AtLeast;

@@ -11,7 +11,7 @@ use consensus_bench_data::summary::{
 };
 use consensus_bench_profile::ProfiledLoad;
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{Table, shows_numbers};
+use consensus_bench_table::{Table, read_notes, shows_numbers};
 
 use crate::report::material::Material;
 
@@ -149,7 +149,9 @@ fn sources(families: &[Family]) -> String {
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
     let mark = has_mark.into_iter().any(|(_, result)| !result.disturbed.is_empty());
     let mark = mark.then(|| "* other work disturbed it".to_string());
-    Vec::from_iter(parts.into_iter().chain([mark]).flatten()).join("; ")
+    let rated =
+        Vec::from_iter(families.iter().filter_map(|family| Some(family.numbers.iter().flatten().next()?.1)));
+    Vec::from_iter(parts.into_iter().flatten().chain(read_notes(&rated)).chain(mark)).join("; ")
 }
 
 /// What to change, what that should gain, and the command that tests it.
