@@ -42,10 +42,15 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
     }
     notes.extend(rows.iter().filter_map(|row| overload(row)));
-    if rows.iter().any(|row| row.protocol == NO_OP) {
-        notes.push(format!(
-            "{NO_OP} does nothing: every row includes its times. It has no network and no log, which add more"
-        ));
+    if let Some(floor) = rows.iter().find(|row| row.protocol == NO_OP) {
+        let has = |name| floor.metric(name).is_some_and(|metric| metric.value > 0.0);
+        let does = match (has("messages_per_commit"), has("syncs_per_commit")) {
+            (false, false) => "nothing, without a socket or a log",
+            (true, false) => "only one round trip",
+            (false, true) => "only one fsync",
+            (true, true) => "only one round trip and one fsync",
+        };
+        notes.push(format!("{NO_OP} does {does}: its times are the benchmark's floor"));
     }
     let spun = rows.iter().filter_map(|row| row.metric("spin_cpu_ns_per_request")).map(|spun| spun.value);
     if let Some(most) = spun.max_by(f64::total_cmp) {
