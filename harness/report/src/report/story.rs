@@ -15,12 +15,15 @@ use super::material::Material;
 mod boards;
 mod families;
 mod matrix;
+mod steps;
 mod targets;
 
 use boards::Boards;
 #[doc(hidden)]
-pub use families::{Family, families, family_table, step_in_words};
+pub use families::{Family, families, family_table};
 pub use matrix::{Cell, Column, Matrix};
+#[doc(hidden)]
+pub use steps::step_in_words;
 pub use targets::{Held, Targets};
 
 /// The whole story.
