@@ -8,6 +8,7 @@ mod ending;
 pub(crate) mod other_work;
 mod pace;
 mod profiles;
+mod trials;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -108,7 +109,7 @@ pub struct Session {
     fails_on_regression: bool,
     /// Every row is run again with each of these doubled.
     knobs: Vec<Knob>,
-    /// The protocols that the last target of a plain `cargo bench` profiles.
+    /// The protocols that the last target of a plain `cargo bench` profiles, and tries settings of.
     to_profile: Option<Suite>,
     stopped: bool,
     worst: u8,

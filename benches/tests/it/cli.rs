@@ -275,6 +275,7 @@ fn a_run_that_is_detuned_is_advised_on_and_the_advice_is_tried_and_kept() {
     let again = text(&place.run("recommend latest --protocol pbft").stdout);
     assert!(again.starts_with("1. pbft, detuned: set largest_batch_commands from 1 to 1024"), "{again}");
     assert!(again.contains("; verified: throughput_per_s"), "{again}");
+    assert!(again.contains("effect:   throughput +") && again.contains("no price was found"), "{again}");
     assert!(text(&place.run("recommend --format markdown").stdout).starts_with("|  | protocol |"));
     // A trial that can't be run takes nothing with it, neither what was printed nor what was found before.
     let mut results = results_in(&place);
@@ -297,7 +298,7 @@ fn a_run_that_is_detuned_is_advised_on_and_the_advice_is_tried_and_kept() {
     assert!(page.starts_with("# batch-too-small\n"), "{page}");
     assert!(text(&place.run("explain").stdout).contains("batch-too-small"));
     let healthy = place.run("run -q --file detuned.toml --protocol pbft");
-    assert!(text(&healthy.stdout).contains("Try next: no rule has evidence"), "{}", text(&healthy.stdout));
+    assert!(text(&healthy.stdout).contains("Try next: nothing to recommend"), "{}", text(&healthy.stdout));
     let nothing = text(&place.run("recommend --verify latest").stdout);
     assert!(nothing.starts_with("nothing to recommend: "), "{nothing}");
 }

@@ -1,19 +1,20 @@
-//! Advice on code: the places in which the time of a commit goes, by a profile, what would help there, and what the whole
-//! would gain. Settings are advised on by the results of a run, see [`consensus_bench_data::advice`].
+//! Advice on code: the places in which the time of a commit goes, by a profile, and on what kind of work. A profile sees
+//! neither inputs nor what a change would save, so the advice names no remedy and predicts no gain.
+//! Settings are advised on by the results of a run, see [`consensus_bench_data::advice`].
 
 use std::cmp::Reverse;
 
 use consensus_bench_data::advice::CODE_RULES;
+use consensus_bench_data::advice::measured::{CPU_SHARE, SPENT_ON, cpu_share};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{
-    Advice, Change, Confidence, Effect, Evidence, Recommendation, Severity, Status, Withheld,
+    Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
 };
 use consensus_bench_data::store::Store;
 
 use crate::{
-    Attribution, Bounded, CodePlace, Counted, Places, ProfileError, ProfileFiles, ProfiledLoad, Sensitivity,
-    Work,
+    Attribution, Bounded, CodePlace, Counted, Places, ProfileError, ProfileFiles, ProfiledLoad, Work,
 };
 use consensus_bench_table::quantity;
 
@@ -21,7 +22,7 @@ use consensus_bench_table::quantity;
 pub const WORTH_A_LOOK: f64 = 0.05;
 /// Places that are named of each protocol.
 const MOST: usize = 5;
-/// Share of a place's time from which a kind of work says what would help.
+/// Share of a place's time from which a kind of work is named.
 const MUCH: f64 = 0.4;
 /// A cost per commit that grows by less within a profile may be that of caches and tables that fill.
 const GROWS: f64 = 1.25;
@@ -31,17 +32,18 @@ const LIMITED: f64 = 0.3;
 /// their own.
 const MESSAGES_OVER_FLOOR: f64 = 2.5;
 const FLUSHES_OVER_FLOOR: f64 = 1.5;
-/// Messages per commit from which a place sends to several peers.
-const SEVERAL: f64 = 1.5;
 /// Profiles that are looked through for the newest one of each protocol.
 const LOOKED_THROUGH: usize = 100;
 
 /// What one rule says of a place.
-struct Remedy {
+struct Observation {
     rule: &'static str,
     /// What is special about the place, after its cost.
     because: String,
+    /// Where to look.
     action: String,
+    /// The kind of work that takes much of its time, with its share of that time.
+    work: Option<(&'static str, f64)>,
 }
 
 /// The places of a profile that are worth a change, the most expensive first.
@@ -50,7 +52,7 @@ pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<R
     spent.extend(places.with_spread_cost(WORTH_A_LOOK));
     spent.sort_by_key(|place| Reverse(place.alone.samples));
     let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MOST);
-    let costly = worth_it.map(|place| recommendation(place, &spent, (profile, places), source));
+    let costly = worth_it.map(|place| recommendation(place, (profile, places), source));
     costly.chain(needless(profile, places, source)).collect()
 }
 
@@ -64,25 +66,10 @@ fn needless<'a>(
     let flushing: f64 = phases().filter(|phase| phase.phase == "fsync").map(|phase| phase.share).sum();
     let own = places.all.map_or(0.0, |all| all.share.value);
     let kinds = [
-        (
-            Counted::Flushes,
-            FLUSHES_OVER_FLOOR,
-            flushing,
-            CODE_RULES[7],
-            "flushes",
-            "flush only the state that an outgoing message depends on, and use one flush for all pending writes: state \
-             that a replica can recover from its peers needs no flush",
-        ),
-        (
-            Counted::Messages,
-            MESSAGES_OVER_FLOOR,
-            own,
-            CODE_RULES[8],
-            "messages",
-            "combine consecutive messages to the same peer: merge appends, and announce commits with the next one",
-        ),
+        (Counted::Flushes, FLUSHES_OVER_FLOOR, flushing, CODE_RULES[7], "flushes"),
+        (Counted::Messages, MESSAGES_OVER_FLOOR, own, CODE_RULES[8], "messages"),
     ];
-    kinds.into_iter().filter_map(move |(counted, limit, share, rule, name, action)| {
+    kinds.into_iter().filter_map(move |(counted, limit, share, rule, name)| {
         let over = places.over_floor.get(&counted).copied().filter(|over| *over >= limit)?;
         let most = |place: &&CodePlace| place.causes.get(&counted).map(|count| count.value);
         let place = places.functions.iter().max_by(|a, b| {
@@ -100,10 +87,10 @@ fn needless<'a>(
             unit: "1".into(),
             source: source.into(),
         };
+        let action = format!("check which of its {name} the protocol needs");
         (impact >= WORTH_A_LOOK).then(|| Recommendation {
-            expected: None,
             confidence: Confidence::Medium,
-            ..on(place, profile, rule, impact, (why, action.into()), vec![evidence])
+            ..on(place, profile, rule, impact, (why, action), vec![evidence])
         })
     })
 }
@@ -158,11 +145,12 @@ pub fn of_newest(
 /// get one. None for those that can't be profiled here.
 pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, &str)]) -> Option<String> {
     let found = of_newest(store, build, |name| measured.iter().any(|(_, protocol)| *protocol == name));
-    let first = found.recommendations.iter().max_by(|a, b| a.impact.total_cmp(&b.impact));
-    if let Some((one, Change::Code { place, .. })) = first.map(|one| (one, &one.change)) {
+    let hotspots = found.recommendations.iter().filter_map(|one| Some((cpu_share(one)?, one)));
+    let first = hotspots.max_by(|a, b| a.0.total_cmp(&b.0));
+    if let Some((share, one @ Recommendation { change: Change::Code { place, .. }, .. })) = first {
         return Some(with_own_command(format!(
-            "code: {} of {}'s CPU time is spent in {place}; `cargo consensus-bench recommend` says what would help",
-            percent(one.impact),
+            "code: {} of {}'s CPU time is spent in {place}; `cargo consensus-bench recommend` has the details",
+            percent(share),
             one.protocol,
         )));
     }
@@ -199,12 +187,11 @@ fn command(profile: &Attribution) -> String {
 
 fn recommendation(
     place: &CodePlace,
-    all: &[CodePlace],
     (profile, places): (&Attribution, &Places),
     source: &str,
 ) -> Recommendation {
     let share = place.alone.share;
-    let Remedy { rule, because, action } = remedy(place, all);
+    let Observation { rule, because, action, work } = observation(place);
     let cost = place
         .alone
         .ns_per_commit
@@ -217,12 +204,19 @@ fn recommendation(
         place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
     let reason = format!("{} of the CPU time{cost}{path}{inner}{because}", percent(share.value));
     let mut evidence = vec![Evidence {
-        what: "share of the CPU time, with the libraries that it uses".into(),
+        what: CPU_SHARE.into(),
         value: share.value,
         threshold: Some(WORTH_A_LOOK),
         unit: "1".into(),
         source: source.into(),
     }];
+    evidence.extend(work.map(|(on, share)| Evidence {
+        what: format!("{SPENT_ON}{on}"),
+        value: share,
+        threshold: Some(MUCH),
+        unit: "1".into(),
+        source: source.into(),
+    }));
     evidence.extend(place.causes.iter().map(|(counted, count)| Evidence {
         what: in_words(*counted).into(),
         value: count.value,
@@ -230,11 +224,15 @@ fn recommendation(
         unit: "per commit".into(),
         source: source.into(),
     }));
-    let limit = places.sensitivity.filter(|one| one.throughput.value < LIMITED).map(|_| limit(profile));
-    Recommendation {
-        expected: Some(expected(share, places.sensitivity)),
-        ..on(place, profile, rule, share.value, (reason + &limit.unwrap_or_default(), action), evidence)
-    }
+    let worth = match places.sensitivity {
+        Some(measured) if measured.throughput.value < LIMITED => limit(profile),
+        Some(measured) => format!(
+            ". By the measured sensitivity, throughput would be {} higher without any of this cost",
+            percent(measured.throughput_without(share.value).value - 1.0)
+        ),
+        None => String::new(),
+    };
+    on(place, profile, rule, share.value, (reason + &worth, action), evidence)
 }
 
 /// A recommendation for a place.
@@ -261,29 +259,6 @@ fn on(
         // Shares hold on a busy machine too, times less so.
         confidence: if profile.disturbed.is_empty() { Confidence::Medium } else { Confidence::Low },
         status: Status::Untested,
-    }
-}
-
-/// What the whole gains: from half of the place's cost to all of it.
-fn expected(share: Bounded, sensitivity: Option<Sensitivity>) -> Effect {
-    let Some(sensitivity) = sensitivity else {
-        let basis = "a profile: half to all of this code's cost is saved";
-        let (lower, upper) = (1.0 - share.value, 1.0 - share.value / 2.0);
-        let ratio = (lower * upper).sqrt();
-        return Effect { metric: "cpu_ns_per_commit".into(), ratio, lower, upper, basis: basis.into() };
-    };
-    let (half, all) =
-        (sensitivity.throughput_without(share.value / 2.0), sensitivity.throughput_without(share.value));
-    let follows = sensitivity.throughput.value;
-    Effect {
-        metric: "throughput_per_s".into(),
-        ratio: all.value,
-        lower: half.value.min(all.value),
-        upper: all.upper.max(half.upper),
-        basis: format!(
-            "half to all of this code's cost is saved; 1 % less CPU time per commit gives {follows:.2} % more \
-             throughput here, measured"
-        ),
     }
 }
 
@@ -314,80 +289,32 @@ fn grows(place: &CodePlace) -> Option<String> {
 }
 
 /// The rule that fits what is done in a place.
-fn remedy(place: &CodePlace, all: &[CodePlace]) -> Remedy {
-    let [costly, copies, allocations, encoding, again, waking, growing, ..] = CODE_RULES;
+fn observation(place: &CodePlace) -> Observation {
+    let [costly, copies, allocations, encoding, hashing, waking, growing, ..] = CODE_RULES;
     if let Some(because) = grows(place) {
-        let action = "find the growing collection that it iterates over, such as the log, a table of answered commands \
-                      or a list of clients: keep an index, a sum or the last position instead";
-        return Remedy { rule: growing, because, action: action.into() };
+        return Observation {
+            rule: growing,
+            because,
+            action: "find out why its cost grows".into(),
+            work: None,
+        };
     }
     let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MUCH);
-    let sends = place.causes.get(&Counted::Messages).is_some_and(|count| count.value >= SEVERAL);
-    let spent = |share: f64, on: &str| format!(". {} of that is spent on {on}", percent(share));
-    let by = |rule, (share, on): (f64, &str), action: &str| Remedy {
-        rule,
-        because: spent(share, on),
-        action: action.into(),
+    let kinds = [
+        (Work::Copies, copies, "copies"),
+        (Work::Encoding, encoding, "encoding and decoding"),
+        (Work::Hashing, hashing, "hashes and signatures"),
+        (Work::Waking, waking, "locks, channels and wake-ups"),
+        (Work::Allocation, allocations, "allocations"),
+        (Work::Lookups, costly, "lookups in maps and sets"),
+    ];
+    let found = kinds.into_iter().find_map(|(kind, rule, on)| Some((rule, on, much(kind)?)));
+    let Some((rule, on, share)) = found else {
+        let action = "look at what it does per commit".into();
+        return Observation { rule: costly, because: String::new(), action, work: None };
     };
-    if let Some(share) = much(Work::Copies) {
-        return match sends {
-            true => by(
-                copies,
-                (share, "copies, and it sends to several peers"),
-                "make one copy for all receivers and share it (`Arc`, `Bytes`)",
-            ),
-            false => by(
-                copies,
-                (share, "copies"),
-                "move the value or pass a reference instead of copying it; share values that have several owners \
-                 (`Arc`, `Bytes`)",
-            ),
-        };
-    }
-    if let Some(share) = much(Work::Encoding) {
-        let action = match sends {
-            true => "encode a message once for all receivers, and send the same bytes",
-            false => {
-                "reuse the bytes that were already read or written instead of encoding the same value again"
-            }
-        };
-        return by(encoding, (share, "encoding and decoding"), action);
-    }
-    if let Some(share) = much(Work::Hashing) {
-        let too = |other: &&CodePlace| {
-            other.name != place.name && other.work.get(&Work::Hashing).is_some_and(|share| *share >= MUCH)
-        };
-        let mut found = by(
-            again,
-            (share, "hashes, signatures or keys"),
-            "cache its results for repeated inputs, such as decoded keys, digests and checked signatures",
-        );
-        if let Some(other) = all.iter().find(too) {
-            found.because += &format!("; {} ({}) computes such too", other.place(), other.name);
-        }
-        return found;
-    }
-    if let Some(share) = much(Work::Waking) {
-        return by(
-            waking,
-            (share, "locks, channels and waking other tasks"),
-            "do it once per batch instead of once per command: take the lock, send and wake at the end of a round",
-        );
-    }
-    if let Some(share) = much(Work::Allocation) {
-        return by(
-            allocations,
-            (share, "allocating and freeing memory"),
-            "clear and reuse buffers and tables instead of allocating new ones for each command or message",
-        );
-    }
-    let because = much(Work::Lookups).map_or(String::new(), |share| spent(share, "lookups in maps and sets"));
-    Remedy {
-        rule: costly,
-        because,
-        action: "call it less often, or cache its results: look for work that is repeated for the same input"
-            .into(),
-    }
+    let because = format!(". {} of that is spent on {on}", percent(share));
+    Observation { rule, because, action: format!("look at its {on}"), work: Some((on, share)) }
 }
 
 fn in_words(counted: Counted) -> &'static str {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::advice::measured::without_disturbed_verdict;
 use consensus_bench_data::advice::{Background, Places};
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
@@ -31,12 +32,17 @@ pub fn write(folder: &Path, advice: &Advice) -> Result<(), FileError> {
     ADVICE.write(&folder.join(ADVICE_FILE), advice)
 }
 
-/// The advice that is kept in a run's folder; none when there is no such file.
+/// The advice that is kept in a run's folder; none when there is no such file. A stored verdict that rests on disturbed
+/// blocks is taken back.
 pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
-    match ADVICE.read_or_older(&folder.join(ADVICE_FILE)) {
-        Err(FileError::Missing { .. }) => Ok(None),
-        read => read.map(Some),
+    let mut advice: Advice = match ADVICE.read_or_older(&folder.join(ADVICE_FILE)) {
+        Err(FileError::Missing { .. }) => return Ok(None),
+        read => read?,
+    };
+    for one in &mut advice.recommendations {
+        one.status = without_disturbed_verdict(one.status.clone());
     }
+    Ok(Some(advice))
 }
 
 /// What is known of a run beside its results: the profiles of its work and the history. A profile that was disturbed

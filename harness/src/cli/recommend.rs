@@ -14,14 +14,14 @@ use consensus_bench_load::interrupt;
 use consensus_bench_profile::ProfileFiles;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::Plan;
+use consensus_bench_study::trial::{Plan, try_out};
 
 use super::failure::Failure;
 use super::names::Trimmed;
 use super::{step_line, store};
 use crate::advice::{
     Background, CODE_RULES, advise, background_of, carry_over, code_advice, markdown, on_code, pair_of, rank,
-    read, text, verify, write,
+    read, text, write,
 };
 use crate::call::newest_runs;
 
@@ -142,14 +142,15 @@ impl Recommend {
             let Some(pair) = pair_of(result, one.cell.as_ref(), suite, Limits::default()) else { continue };
             line.set_message(format!("trying {} on {}", one.rule, pair.id()));
             let plan = Plan::of(&pair);
-            let status = verify(one, pair, &plan);
+            let mut one = one.clone();
+            let was_tried = try_out(&mut one, pair, &plan, None);
             if interrupt::requested() {
                 // Its last block was cut short.
                 break;
             }
             let failed = |error| Failure::tool(format!("verifying: {error}"));
-            if let Some(status) = status.map_err(failed)? {
-                advice.recommendations[index].status = status;
+            if was_tried.map_err(failed)? {
+                advice.recommendations[index] = one;
                 keep(advice)?;
                 left -= 1;
             }

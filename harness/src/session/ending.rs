@@ -2,7 +2,9 @@
 //! print once.
 
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
+use consensus_bench_data::advice::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
@@ -21,6 +23,9 @@ use consensus_bench_table::{ranking_table, scenario_table};
 use super::{Report, Session};
 use crate::advice::{self, Background, advise, code_advice};
 use crate::place::are_servers;
+
+/// Profiles and trials together take at most 20 s: after this time no round of a trial starts.
+const TIME_FOR_ADVICE: Duration = Duration::from_secs(18);
 
 impl Session {
     /// Prints what was measured.
@@ -103,8 +108,15 @@ impl Session {
             None => reported,
         };
         let Some((mut material, mut path)) = reported else { return };
-        if is_last == Some(true) && !has_failed && self.profile(&material) {
-            (material, path) = self.with_profiles().unwrap_or((material, path));
+        if let Some(suite) = self.to_profile.take().filter(|_| is_last == Some(true)) {
+            if !has_failed {
+                let until = Instant::now() + TIME_FOR_ADVICE;
+                self.profile(&suite, &material);
+                self.try_settings(&suite, &material, until);
+                (material, path) = self.with_measured_advice().unwrap_or((material, path));
+            }
+            // A plain `cargo bench` recommends only what it has measured.
+            material.advice.iter_mut().for_each(|advice| advice.recommendations.retain(is_measured));
         }
         if is_last == Some(true) {
             say!("\n{}", terminal::summary(&material, terminal::colours()));
@@ -118,8 +130,8 @@ impl Session {
         say!("report: {}", path.display());
     }
 
-    /// Reads the runs of all targets again, and writes their page with the profiles.
-    fn with_profiles(&mut self) -> Option<(Material, PathBuf)> {
+    /// Reads the runs of all targets again, and writes their page with the profiles and trials.
+    fn with_measured_advice(&mut self) -> Option<(Material, PathBuf)> {
         let (material, path) = self.of_other_targets()?;
         if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
             self.failed("report on all targets", &error.to_string());

@@ -1,5 +1,6 @@
 //! The short profiles at the end of a plain `cargo bench`, one for each family, and the advice on code that follows from them.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use consensus_bench_data::plan::placement_of;
@@ -8,7 +9,7 @@ use consensus_bench_data::scenario::Measure;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_profile::{ProfiledLoad, take_profile};
 use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::story::{families, is_rising};
+use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
@@ -18,43 +19,39 @@ use protocol_core::Order;
 use super::Session;
 use crate::advice::{self, on_code, rank};
 
-const TIME: Duration = Duration::from_secs(2);
+const TIME: Duration = Duration::from_millis(1_500);
+/// Clients that keep a cluster busy, at least. An idle cluster spends its CPU time on wake-ups.
+const FEWEST_CLIENTS: usize = 64;
 
 impl Session {
-    /// Ends with profiles of these protocols, if it is the last target.
+    /// Ends with profiles and trials of these protocols, if it is the last target.
     pub(crate) fn profiling(self, suite: Option<&Suite>) -> Session {
         Session { to_profile: suite.cloned(), ..self }
     }
 
-    /// Profiles what stands for each family in the material, and returns whether it has tried any.
-    pub(super) fn profile(&mut self, material: &Material) -> bool {
-        let Some(suite) = self.to_profile.take() else { return false };
+    /// Profiles what stands for each family in the material.
+    pub(super) fn profile(&self, suite: &Suite, material: &Material) {
         for family in families(material) {
             let Some((run, result)) = subject(material, family.protocol).filter(|_| !self.is_over()) else {
                 continue;
             };
-            if let Err(error) = self.profile_one(&suite, run, result) {
+            if let Err(error) = self.profile_one(suite, material, run, result) {
                 eprintln!("{}: no profile: {error}", result.protocol);
             }
         }
-        true
     }
 
     fn profile_one(
         &self,
         suite: &Suite,
+        material: &Material,
         run: &RunResults,
         result: &ScenarioResult,
     ) -> Result<(), Box<dyn std::error::Error>> {
         let pair = pair_of(result, None, suite, Limits::default());
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
-        let load = match (pair.protocol.descriptor().order, pair.scenario.measured_phase()) {
-            (Order::Set, Some(phase)) => {
-                ProfiledLoad::Open { rate_per_s: pair.scenario.phases[phase].rate_per_s }
-            }
-            _ => ProfiledLoad::Closed { clients: pair.scenario.clients },
-        };
+        let load = saturating(material, result, pair.protocol.descriptor().order);
         let line =
             Line::show(&format!("profile of {}", pair.name), &Progress::default(), self.options.verbosity);
         let own_folder = self.store.create_run("profile")?.path;
@@ -68,12 +65,45 @@ impl Session {
     }
 }
 
-/// The result whose cluster is profiled: the first under a rising load, or else the first under any load.
+/// The result whose cluster is profiled: the first load with the most clients.
 fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a ScenarioResult)> {
     let rows = material.runs.iter().flat_map(|run| run.results.iter().map(move |result| (run, result)));
     rows.filter(|(_, result)| result.protocol == protocol && placement_of(protocol).place.is_none())
         .filter(|(_, result)| {
             result.scenario.measure == Measure::Load && result.outcome == Outcome::Completed
         })
-        .min_by_key(|(_, result)| !is_rising(result))
+        .min_by_key(|(_, result)| Reverse(result.scenario.clients))
+}
+
+/// A load that saturates the cluster. Gossip has no closed loop, so it gets its highest rate, or else the row's own.
+fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> ProfiledLoad {
+    let scenario = &result.scenario;
+    let rows = material.results().filter(|row| row.protocol == result.protocol);
+    let highest = rows.filter_map(|row| row.metric("sustainable_per_s")).map(|metric| metric.value);
+    let own = scenario.measured_phase().map(|phase| scenario.phases[phase].rate_per_s);
+    match highest.chain(own).find(|rate| *rate >= 1.0).filter(|_| order == Order::Set) {
+        Some(rate_per_s) => ProfiledLoad::Open { rate_per_s: rate_per_s.round() },
+        None => ProfiledLoad::Closed { clients: scenario.clients.max(FEWEST_CLIENTS) },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::files::read_results;
+
+    use super::*;
+
+    #[test]
+    fn a_profile_is_of_a_saturated_cluster() {
+        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/report-run/results.json");
+        let mut run = read_results(stored.as_ref()).unwrap();
+        let mut idle = run.results[0].clone();
+        (idle.scenario.name, idle.scenario.clients) = ("low_load".into(), 1);
+        run.results.insert(0, idle.clone());
+        let material = Material::of_runs("", vec![run]);
+        assert_eq!(subject(&material, "raft-rs").unwrap().1.scenario.name, "stress");
+        assert_eq!(saturating(&material, &idle, Order::Total), ProfiledLoad::Closed { clients: 64 });
+        // The highest rate of the stored run is 8.4/s.
+        assert_eq!(saturating(&material, &idle, Order::Set), ProfiledLoad::Open { rate_per_s: 8.0 });
+    }
 }

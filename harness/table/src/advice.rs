@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use consensus_bench_data::advice::is_defect;
+use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured};
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
 
 use crate::{Table, markdown_text};
 
@@ -14,7 +15,7 @@ pub fn text(advice: &Advice) -> String {
     let mut text = String::new();
     for (index, one) in advice.recommendations.iter().enumerate() {
         let place = index + 1;
-        let _ = writeln!(text, "{place}. {}, {}: {}", one.protocol, one.scenario, change(one));
+        let _ = writeln!(text, "{place}. {}, {}: {}", one.protocol, one.scenario, change_in_words(one));
         if let Some(cell) = &one.cell {
             let _ = writeln!(text, "   where:    {cell}");
         }
@@ -22,7 +23,12 @@ pub fn text(advice: &Advice) -> String {
         for seen in &one.evidence {
             let _ = writeln!(text, "   evidence: {}", evidence(seen));
         }
-        let _ = writeln!(text, "   expected: {}", expected(one));
+        if let Some(expected) = expected(one) {
+            let _ = writeln!(text, "   expected: {expected}");
+        }
+        if let Some(outcome) = gain_and_price(one) {
+            let _ = writeln!(text, "   effect:   {outcome}");
+        }
         let _ = writeln!(text, "   sure:     {}; {}", confidence(one.confidence), status(&one.status));
     }
     if advice.recommendations.is_empty() {
@@ -46,7 +52,7 @@ pub fn text(advice: &Advice) -> String {
 /// The same as Markdown.
 pub fn markdown(advice: &Advice) -> String {
     let mut table =
-        Table::new(&["", "protocol", "scenario", "change", "why", "expected", "sure"]).right_aligned(&[]);
+        Table::new(&["", "protocol", "scenario", "change", "why", "effect", "sure"]).right_aligned(&[]);
     for (index, one) in advice.recommendations.iter().enumerate() {
         let cells = [
             (index + 1).to_string(),
@@ -55,9 +61,9 @@ pub fn markdown(advice: &Advice) -> String {
                 Some(cell) => format!("{}: {cell}", one.scenario),
                 None => one.scenario.clone(),
             },
-            change(one),
+            change_in_words(one),
             format!("{} ({})", one.reason, one.rule),
-            expected(one),
+            outcome(one),
             format!("{}; {}", confidence(one.confidence), status(&one.status)),
         ];
         table.add_row(cells);
@@ -91,18 +97,6 @@ fn nothing(advice: &Advice) -> String {
     format!("nothing to recommend: {why}")
 }
 
-fn change(one: &Recommendation) -> String {
-    let mut text = match &one.change {
-        Change::Setting { name, from, to } => format!("set {name} from {from} to {to}"),
-        Change::Code { place, action } => format!("in {place}: {action}"),
-        Change::Surroundings { action } => action.clone(),
-    };
-    for (name, value) in &one.with {
-        let _ = write!(text, ", and {name} to {value}");
-    }
-    text
-}
-
 fn evidence(seen: &Evidence) -> String {
     let unit = if seen.unit == "1" { String::new() } else { format!(" {}", seen.unit) };
     let number =
@@ -112,8 +106,20 @@ fn evidence(seen: &Evidence) -> String {
     format!("{} = {}{unit}{against} ({})", seen.what, number(seen.value), seen.source)
 }
 
-fn expected(one: &Recommendation) -> String {
-    one.expected.as_ref().map_or_else(|| "not predicted".into(), effect)
+/// A prediction is of interest until a trial has measured the gain. Nothing predicts what a change of code gains.
+fn expected(one: &Recommendation) -> Option<String> {
+    let predicted = one.expected.as_ref().filter(|_| !is_measured(one))?;
+    Some(match predicted.lower < predicted.upper {
+        true => effect(predicted),
+        false => format!("{} × {:.3}, by: {}", predicted.metric, predicted.ratio, predicted.basis),
+    })
+}
+
+/// What is expected and what is known of the change, in one cell.
+fn outcome(one: &Recommendation) -> String {
+    let expected = expected(one).map(|expected| format!("expected: {expected}"));
+    let parts = Vec::from_iter(expected.into_iter().chain(gain_and_price(one)));
+    if parts.is_empty() { "not predicted".into() } else { parts.join("; ") }
 }
 
 fn effect(effect: &Effect) -> String {
@@ -157,7 +163,10 @@ fn rules_of(advice: &Advice) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::{Bottleneck, Cell, CellLoad, Resource, Severity, Symptom, Withheld};
+    use consensus_bench_data::advice::measured::{Shift, enter_trial};
+    use consensus_bench_data::results::{
+        Bottleneck, Cell, CellLoad, Change, Resource, Severity, Symptom, Withheld,
+    };
 
     use super::*;
 
@@ -192,14 +201,23 @@ mod tests {
             cell: Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) }),
             change: Change::Setting { name: "window_messages".into(), from: 1.0, to: 256.0 },
             with: [("batch_commands".to_string(), 64.0)].into(),
-            expected: Some(effect("response_ns_p50", (0.5, 0.75), "half to all of the wait")),
+            expected: Some(effect("response_ns_p50", (0.5, 0.5), "the best case")),
             confidence: Confidence::High,
-            status: Status::Verified {
+            status: Status::Inconclusive {
                 effect: effect("response_ns_p99", (0.6, 0.7), "10 pairs in real time"),
                 disturbed: [("threads waited … %".to_string(), 7)].into(),
             },
             ..other.clone()
         };
+        let mut traded = Recommendation {
+            rule: "unbatched-commands".into(),
+            change: Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 },
+            ..other.clone()
+        };
+        let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
+            .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
+        let effect = effect("cpu_ns_per_commit", (0.72, 0.78), "8 pairs in real time");
+        enter_trial(&mut traded, Status::Verified { effect, disturbed: Default::default() }, &shifts, 0);
         let bottleneck = Bottleneck {
             resource: Resource::System,
             severity: Severity::Low,
@@ -211,7 +229,7 @@ mod tests {
             impact: None,
         };
         Advice {
-            recommendations: vec![tried, other],
+            recommendations: vec![tried, other, traded],
             symptoms: vec![Symptom { protocol: "raft-rs".into(), scenario: "high_load".into(), bottleneck }],
             withheld: vec![Withheld {
                 protocol: "pbft".into(),

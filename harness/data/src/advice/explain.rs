@@ -5,7 +5,6 @@ const PAGES: [(&str, &str); 31] = [
     ("allocation-heavy", include_str!("../../rules/allocation-heavy.md")),
     ("avoidable-copies", include_str!("../../rules/avoidable-copies.md")),
     ("batch-too-small", include_str!("../../rules/batch-too-small.md")),
-    ("computed-again", include_str!("../../rules/computed-again.md")),
     ("costly-function", include_str!("../../rules/costly-function.md")),
     ("disk-stall", include_str!("../../rules/disk-stall.md")),
     ("election-too-slow", include_str!("../../rules/election-too-slow.md")),
@@ -16,6 +15,7 @@ const PAGES: [(&str, &str); 31] = [
     ("generator-limited", include_str!("../../rules/generator-limited.md")),
     ("group-commit-off", include_str!("../../rules/group-commit-off.md")),
     ("growing-work", include_str!("../../rules/growing-work.md")),
+    ("hashing-heavy", include_str!("../../rules/hashing-heavy.md")),
     ("heartbeat-storm", include_str!("../../rules/heartbeat-storm.md")),
     ("imbalance", include_str!("../../rules/imbalance.md")),
     ("latency-tail", include_str!("../../rules/latency-tail.md")),
@@ -37,6 +37,8 @@ const PAGES: [(&str, &str); 31] = [
 
 /// A rule's page, as Markdown.
 pub fn page(rule: &str) -> Option<&'static str> {
+    // Stored advice may have the rule's other name.
+    let rule = if rule == "computed-again" { "hashing-heavy" } else { rule };
     PAGES.iter().find(|(name, _)| *name == rule).map(|(_, page)| *page)
 }
 
@@ -80,6 +82,7 @@ mod tests {
                 assert!(page.contains(head), "{name}: {head}");
             }
         }
+        assert!(page("computed-again").is_some_and(|page| page.starts_with("# hashing-heavy")));
         assert!(page("no-such-rule").is_none());
         assert!(pages().all(|(_, summary)| summary.ends_with('.')));
     }

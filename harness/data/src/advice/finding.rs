@@ -116,6 +116,11 @@ pub fn by_arithmetic(metric: &str, (lower, upper): (f64, f64), basis: &str) -> O
     is_one.then(|| Effect { metric: metric.into(), ratio, lower, upper, basis: basis.into() })
 }
 
+/// The most that a change can bring. How much of it comes true is for a trial to say.
+pub fn at_best(metric: &str, ratio: f64, condition: &str) -> Option<Effect> {
+    by_arithmetic(metric, (ratio, ratio), &format!("the best case, in which {condition}"))
+}
+
 /// A time as people read it.
 pub fn time(ns: f64) -> String {
     match ns {

@@ -4,6 +4,8 @@
 mod explain;
 mod facts;
 mod finding;
+#[doc(hidden)]
+pub mod measured;
 mod rules;
 mod tunables;
 
@@ -162,12 +164,14 @@ pub fn carry_over(before: &Advice, advice: &mut Advice) {
         };
         if let Some(tried) = before.recommendations.iter().find(same) {
             one.status = tried.status.clone();
+            one.evidence.retain(|seen| !measured::is_of_trial(seen));
+            one.evidence.extend(tried.evidence.iter().filter(|seen| measured::is_of_trial(seen)).cloned());
         }
     }
 }
 
-/// Sorts by what a change could bring times how sure it is; an overloaded generator comes before all else, and what was
-/// tried in vain after it.
+/// Sorts by what a change could bring times how sure it is; an overloaded generator comes before all else. A linger, which
+/// buys CPU time with response time, comes after what needs no such trade, and what was tried in vain comes last.
 pub fn rank(recommendations: &mut [Recommendation]) {
     let score = |one: &Recommendation| {
         let sure = match one.confidence {
@@ -177,7 +181,8 @@ pub fn rank(recommendations: &mut [Recommendation]) {
         };
         match one.status {
             _ if one.rule == GENERATOR_LIMITED => f64::INFINITY,
-            Status::Refuted { .. } | Status::Refused { .. } => 0.0,
+            Status::Refuted { .. } | Status::Refused { .. } => -1.0,
+            _ if one.rule == UNBATCHED => sure * one.impact - 1.0,
             _ => sure * one.impact,
         }
     };

@@ -226,7 +226,7 @@ fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommenda
             unit: "1".into(),
             source: "steady phase".into(),
         }],
-        expected: finding::by_arithmetic("response_ns_p50", (0.5, 0.75), "half to all of the wait"),
+        expected: finding::by_arithmetic("response_ns_p50", (0.5, 0.75), "the measured wait"),
         confidence,
         status: Status::Untested,
     }
@@ -235,6 +235,7 @@ fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommenda
 #[test]
 fn the_surest_and_greatest_comes_first_and_the_generator_before_all() {
     let mut all = vec![
+        recommendation(UNBATCHED, 0.95, Confidence::Medium),
         Recommendation {
             status: Status::Refused { reason: "it does not run".into() },
             ..recommendation("in vain", 1.0, Confidence::High)
@@ -246,7 +247,7 @@ fn the_surest_and_greatest_comes_first_and_the_generator_before_all() {
     ];
     rank(&mut all);
     let rules: Vec<&str> = all.iter().map(|one| one.rule.as_str()).collect();
-    assert_eq!(rules, [GENERATOR_LIMITED, "likely", "sure", "guess", "in vain"]);
+    assert_eq!(rules, [GENERATOR_LIMITED, "likely", "sure", "guess", UNBATCHED, "in vain"]);
 }
 
 fn some_advice() -> Advice {
@@ -292,4 +293,48 @@ fn what_was_tried_is_carried_over() {
     elsewhere.recommendations[0].cell = None;
     carry_over(&before, &mut elsewhere);
     assert_eq!(elsewhere.recommendations[0].status, Status::Untested, "it was tried in another place");
+}
+
+/// A setting whose trial confirmed a quarter less CPU time, with these shifts.
+fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommendation {
+    let mut one = recommendation(rule, 0.5, Confidence::Medium);
+    (one.change, one.with) =
+        (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
+    let effect = finding::by_arithmetic("cpu_ns_per_commit", (0.75, 0.75), "8 pairs").unwrap();
+    let shift = |&(metric, before, after): &(&str, f64, f64)| measured::Shift {
+        metric: metric.into(),
+        before,
+        after,
+    };
+    let status = Status::Verified { effect, disturbed: Default::default() };
+    measured::enter_trial(&mut one, status, &Vec::from_iter(shifts.iter().map(shift)), 0);
+    one
+}
+
+#[test]
+fn a_trade_is_called_a_trade_and_a_setting_of_the_driver_ours() {
+    let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
+    let told = |one: &Recommendation| measured::gain_and_price(one).unwrap();
+    let linger = confirmed(UNBATCHED, "linger_us", &[cpu, p50]);
+    assert_eq!(told(&linger), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+    assert_eq!(
+        measured::change_in_words(&linger),
+        "set linger_us from 0 to 1000 (a setting of consensus-bench's driver, not of the library)"
+    );
+    let free = confirmed("heartbeat-storm", "heartbeat_ms", &[cpu]);
+    assert_eq!(told(&free), "CPU time -25 %, and no price was found");
+    assert_eq!(measured::change_in_words(&free), "set heartbeat_ms from 0 to 1000");
+    assert_eq!(told(&confirmed("heartbeat-storm", "a", &[])), "CPU time -25 %; its price was not measured");
+    assert_eq!(
+        told(&confirmed("election-too-twitchy", "a", &[cpu])),
+        "a trade: CPU time -25 %, but a crashed leader is replaced later"
+    );
+
+    let mut again = linger.clone();
+    measured::enter_trial(&mut again, Status::Untested, &[], 0);
+    assert_eq!(told(&again), "a trade: responses wait for the linger");
+    let advice = |one: Recommendation| Advice { recommendations: vec![one], ..Advice::default() };
+    let mut again = advice(again);
+    carry_over(&advice(linger.clone()), &mut again);
+    assert_eq!(again, advice(linger), "the price is carried over with the status");
 }

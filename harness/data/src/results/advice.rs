@@ -125,7 +125,7 @@ pub struct Effect {
     pub metric: String,
     /// After over before: 1.2 is a fifth more.
     pub ratio: f64,
-    /// Lower end of its 95 % interval.
+    /// Lower end of its 95 % interval; equal to the ratio where arithmetic gives a single number.
     pub lower: f64,
     /// Upper end.
     pub upper: f64,
@@ -149,13 +149,13 @@ pub enum Confidence {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum Status {
-    /// Not tried.
+    /// Not tried, or its trial ended without a result.
     Untested,
-    /// Tried side by side with the current settings, and better.
+    /// Tried side by side with the current settings, and better in undisturbed blocks.
     Verified {
         /// What was measured.
         effect: Effect,
-        /// How many blocks of it were disturbed, by why.
+        /// How many of the blocks that it rests on were disturbed, by why.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
@@ -163,15 +163,15 @@ pub enum Status {
     Refuted {
         /// What was measured.
         effect: Effect,
-        /// How many blocks of it were disturbed, by why.
+        /// How many of the blocks that it rests on were disturbed, by why.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tested, and the interval includes no change.
+    /// Tested, and the interval includes no change, or too few blocks were undisturbed.
     Inconclusive {
         /// What was measured.
         effect: Effect,
-        /// How many blocks of it were disturbed, by why.
+        /// How many of the blocks that it rests on were disturbed, by why.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
@@ -179,7 +179,7 @@ pub enum Status {
     Rescued {
         /// Rounds that were served with it, all of them.
         rounds: usize,
-        /// How many blocks of it were disturbed, by why.
+        /// How many of the blocks that it rests on were disturbed, by why.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },

@@ -1,9 +1,13 @@
 use std::collections::BTreeMap;
 
+use consensus_bench_data::advice::measured::hotspot_in_words;
 use consensus_bench_table::advice::text;
 
 use super::*;
-use crate::{Cost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, Profiled, Samples, Size, Stack, attribute};
+use crate::{
+    Cost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, Profiled, Samples, Sensitivity, Size, Stack,
+    attribute,
+};
 
 fn place(name: &str, share: f64, work: &[(Work, f64)]) -> CodePlace {
     let cost = Cost {
@@ -46,12 +50,8 @@ fn rules(places: Vec<CodePlace>) -> Vec<String> {
 }
 
 #[test]
-fn what_is_done_in_a_place_says_what_would_help() {
+fn what_is_done_in_a_place_decides_the_rule() {
     assert_eq!(PROFILE_SCHEMA_VERSION, 1);
-    let sends = |mut place: CodePlace| {
-        place.causes.insert(Counted::Messages, Bounded::exactly(2.0));
-        place
-    };
     let grows = |lower| CodePlace {
         growth: Some(Bounded { value: 2.0, lower, upper: 3.0 }),
         ..place("scan", 0.3, &[(Work::Own, 1.0)])
@@ -63,9 +63,8 @@ fn what_is_done_in_a_place_says_what_would_help() {
     for (place, expected) in [
         (place("own", 0.3, &[(Work::Own, 0.7), (Work::Copies, 0.3)]), "costly-function"),
         (place("copies", 0.3, &[(Work::Copies, 0.5)]), "avoidable-copies"),
-        (sends(place("copies", 0.3, &[(Work::Copies, 0.5)])), "avoidable-copies"),
         (place("encodes", 0.3, &[(Work::Encoding, 0.5)]), "serialisation-heavy"),
-        (place("hashes", 0.3, &[(Work::Hashing, 0.9)]), "computed-again"),
+        (place("hashes", 0.3, &[(Work::Hashing, 0.9)]), "hashing-heavy"),
         (place("locks", 0.3, &[(Work::Waking, 0.9)]), "lock-per-command"),
         (place("takes", 0.3, &[(Work::Allocation, 0.9)]), "allocation-heavy"),
         (grows(1.5), "growing-work"),
@@ -81,7 +80,7 @@ fn what_is_done_in_a_place_says_what_would_help() {
 }
 
 #[test]
-fn advice_says_where_what_it_costs_and_what_the_whole_gains() {
+fn advice_says_where_and_what_it_costs() {
     let sensitivity = |throughput| Sensitivity {
         throughput: Bounded { value: throughput, lower: throughput - 0.1, upper: throughput + 0.1 },
         p99: Bounded::exactly(1.0),
@@ -100,7 +99,24 @@ fn advice_says_where_what_it_costs_and_what_the_whole_gains() {
         text(&Advice { recommendations, ..Advice::default() })
     };
     insta::assert_snapshot!(told(0.9));
-    assert!(told(0.1).contains("expected: throughput_per_s × 1.03"), "{}", told(0.1));
+    assert!(!told(0.1).contains("throughput would be"), "{}", told(0.1));
+}
+
+#[test]
+fn a_digest_gets_its_measured_share_and_neither_a_remedy_nor_a_range() {
+    let places =
+        Places { functions: vec![place("digest", 0.16, &[(Work::Hashing, 0.9)])], ..Places::default() };
+    let [one] = &of_profile(&profile(), &places, "profile 1")[..] else { panic!("one hotspot") };
+    let place = "raft/src/raft.rs:812 (digest)";
+    assert_eq!(
+        one.change,
+        Change::Code { place: place.into(), action: "look at its hashes and signatures".into() }
+    );
+    assert_eq!((one.rule.as_str(), &one.expected), ("hashing-heavy", &None));
+    assert_eq!(
+        hotspot_in_words(one).unwrap(),
+        format!("{place} takes 16 % of the CPU time, 90 % of that for hashes and signatures")
+    );
 }
 
 #[test]

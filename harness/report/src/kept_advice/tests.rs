@@ -2,7 +2,7 @@
 
 use consensus_bench_data::advice::advise;
 use consensus_bench_data::files;
-use consensus_bench_data::results::{Better, Class, ExactCell, ExactResult, Metric};
+use consensus_bench_data::results::{Better, Class, Effect, ExactCell, ExactResult, Metric, Status};
 use consensus_bench_data::scenario::{ExactPlan, Measure};
 
 use super::*;
@@ -123,7 +123,7 @@ fn a_profile_says_where_in_the_code() {
     ProfileFiles { folder: folder.join(PROFILE_FOLDER) }.write_places(&costs).unwrap();
     assert_eq!(places(&store)[0], [("mine Log::append".to_string(), 1.0, source)]);
     let on_code: Vec<String> = on_code(home.path(), &run, &store).into_iter().map(|one| one.rule).collect();
-    assert_eq!(on_code, ["computed-again"]);
+    assert_eq!(on_code, ["hashing-heavy"]);
     let site = |function: &str, share| AllocationSite {
         krate: String::new(),
         function: function.into(),
@@ -164,4 +164,26 @@ fn advice_is_kept_with_its_version() {
     assert!(read(folder.path()).unwrap_err().to_string().contains("written by a later version"));
     std::fs::write(&path, "{").unwrap();
     assert!(read(folder.path()).unwrap_err().to_string().contains("advice.json: truncated"));
+}
+
+#[test]
+fn a_stored_verdict_on_disturbed_blocks_is_taken_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut advice = advise(&in_two_places([9.0, 1.0]), |_| None, &Background::default());
+    let effect = Effect {
+        metric: "cpu_ns_per_commit".into(),
+        ratio: 0.906,
+        lower: 0.9,
+        upper: 0.95,
+        basis: String::new(),
+    };
+    let mut read_back = |disturbed: &BTreeMap<String, usize>| {
+        advice.recommendations[0].status =
+            Status::Verified { effect: effect.clone(), disturbed: disturbed.clone() };
+        write(folder.path(), &advice).unwrap();
+        read(folder.path()).unwrap().unwrap().recommendations.remove(0).status
+    };
+    assert!(matches!(read_back(&BTreeMap::new()), Status::Verified { .. }));
+    let disturbed = [("threads waited".to_string(), 20)].into();
+    assert_eq!(read_back(&disturbed), Status::Inconclusive { effect: effect.clone(), disturbed });
 }

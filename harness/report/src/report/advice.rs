@@ -1,8 +1,9 @@
 //! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
 
 use consensus_bench_data::advice::is_defect;
+use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Change, Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
@@ -13,7 +14,7 @@ use super::profiles::PROFILE_TITLE;
 /// Recommendations that are shown without a click.
 const UNFOLDED: usize = 3;
 
-/// All recommendations.
+/// What was measured, and apart from it the settings that no trial has confirmed.
 pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
     let Some(advice) = &material.advice else {
         let command = with_own_command("cargo consensus-bench recommend");
@@ -23,14 +24,23 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
     let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
     let item =
         |one: &Recommendation| html! { li data-protocol=(one.protocol) { (recommendation(one, &places)) } };
-    let (first, more) = advice.recommendations.split_at(UNFOLDED.min(advice.recommendations.len()));
+    let (measured, unconfirmed): (Vec<_>, Vec<_>) =
+        advice.recommendations.iter().partition(|one| is_measured(one));
+    let (first, more) = measured.split_at(UNFOLDED.min(measured.len()));
     html! {
-        @if first.is_empty() { p { "The results suggest no change." } }
+        @if first.is_empty() { p { "Nothing to recommend." } }
         ol.advice { @for one in first { (item(one)) } }
         @if !more.is_empty() {
             details {
                 summary { (more.len()) " more" }
                 ol.advice start=(UNFOLDED + 1) { @for one in more { (item(one)) } }
+            }
+        }
+        @if !unconfirmed.is_empty() {
+            details {
+                summary { "Not confirmed by a trial: " (quantity::counted(unconfirmed.len(), "setting")) }
+                p { code { (with_own_command("cargo consensus-bench recommend --verify")) } " measures gain and price." }
+                ol.advice { @for one in &unconfirmed { (item(one)) } }
             }
         }
         @if !defects.is_empty() {
@@ -62,25 +72,19 @@ impl<'a> Places<'a> {
     }
 }
 
-/// What to do, in a few words.
-pub(super) fn action(change: &Change) -> String {
-    match change {
-        Change::Setting { name, from, to } => format!("set {name} from {from} to {to}"),
-        Change::Code { place, action } => format!("in {place}: {action}"),
-        Change::Surroundings { action } => action.clone(),
-    }
-}
-
 fn recommendation(one: &Recommendation, places: &Places) -> Markup {
     html! {
-        h3 { (action(&one.change)) }
+        h3 { (change_in_words(one)) }
         p {
             strong { (one.protocol) } ", " (one.scenario)
             @if let Some(cell) = &one.cell { " (" (cell) ")" }
             ": " (one.reason)
         }
         ul.evidence { @for evidence in &one.evidence { li { (evidence_of(evidence, places)) } } }
-        @if let Some(effect) = &one.expected { p { "Expected: " (effect_of(effect)) "." } }
+        @if let Some(effect) = one.expected.as_ref().filter(|_| !is_measured(one)) {
+            p { "Expected: " (effect_of(effect)) "." }
+        }
+        @if let Some(outcome) = gain_and_price(one) { p { "Effect: " strong { (outcome) } "." } }
         p {
             (status_of(&one.status)) " "
             @for (reason, blocks) in one.status.disturbed().into_iter().flatten() {
@@ -101,7 +105,7 @@ fn evidence_of(evidence: &Evidence, places: &Places) -> Markup {
         code { (evidence.what) } ": " (number(evidence.value))
         @if let Some(threshold) = evidence.threshold { " against " (number(threshold)) }
         span.muted { ", " (evidence.source) }
-        @if let Some(title) = places.title_of(card) { " – " a href={ "#" (card) } { (title) } }
+        @if let Some(title) = places.title_of(card).filter(|_| !is_of_trial(evidence)) { " – " a href={ "#" (card) } { (title) } }
     }
 }
 
@@ -131,21 +135,18 @@ fn card_of(metric: &str, source: &str) -> &'static str {
 
 fn effect_of(effect: &Effect) -> String {
     let change = |ratio: f64| quantity::change(ratio - 1.0);
-    format!(
-        "{} {} [{} to {}], {}",
-        effect.metric,
-        change(effect.ratio),
-        change(effect.lower),
-        change(effect.upper),
-        effect.basis
-    )
+    let ends = match effect.lower < effect.upper {
+        true => format!(" [{} to {}]", change(effect.lower), change(effect.upper)),
+        false => String::new(),
+    };
+    format!("{} {}{ends}, {}", effect.metric, change(effect.ratio), effect.basis)
 }
 
 fn status_of(status: &Status) -> Markup {
     match status {
         Status::Untested => html! { span.muted { "Not tested." } },
         Status::Verified { effect, .. } => {
-            html! { span.good { "✓ tested: better" } ": " (effect_of(effect)) "." }
+            html! { span.good { "✓ tested: gain confirmed" } ": " (effect_of(effect)) "." }
         }
         Status::Refuted { effect, .. } => {
             html! { span.bad { "✗ tested: not better" } ": " (effect_of(effect)) "." }

@@ -86,7 +86,7 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
                     @let (change, command) = story::step_in_words(material, step);
                     li data-protocol=(step.protocol) {
                         strong { (step.protocol) } ": " (change) "."
-                        @if let Some(command) = command { " Verify with " code { (command) } "." }
+                        @if let Some(command) = command { " Verify a change with " code { (command) } "." }
                     }
                 }
             }

@@ -2,8 +2,9 @@
 
 use std::io::IsTerminal;
 
+use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured};
 use consensus_bench_data::output::{printable, with_own_command};
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::results::{Recommendation, ScenarioResult, Status};
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_data::threshold::Kept;
 use consensus_bench_stats::median;
@@ -100,13 +101,14 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let head = with_own_command("Try next (`cargo consensus-bench recommend` has the evidence)");
     lines.push(paint.bold(&head));
     for family in &families {
-        let Some(step) = family.steps.first() else {
-            lines.push(format!("  {}: no rule has evidence for a change", printable(family.protocol)));
-            continue;
-        };
-        let (change, command) = step_in_words(material, step);
-        lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", WIDER));
-        lines.extend(command.map(|command| format!("    verify: {}", printable(&command))));
+        if family.steps.is_empty() {
+            lines.push(format!("  {}: nothing to recommend", printable(family.protocol)));
+        }
+        for step in &family.steps {
+            let (change, command) = step_in_words(material, step);
+            lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", WIDER));
+            lines.extend(command.map(|command| format!("    verify a change: {}", printable(&command))));
+        }
     }
     lines
 }
@@ -279,21 +281,29 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
 }
 
 fn next(material: &Material, paint: &Paint) -> Vec<String> {
-    let text = match material.advice.as_ref().map(|advice| (advice, advice.recommendations.first())) {
+    let is_open = |one: &&Recommendation| is_measured(one) || one.status == Status::Untested;
+    let first = material.advice.as_ref().map(|advice| (advice, advice.recommendations.iter().find(is_open)));
+    let text = match first {
         Some((_, Some(one))) => format!(
-            "Try next: {} ({}, {}): {}; `cargo consensus-bench recommend` has all advice",
-            super::advice::action(&one.change),
+            "Try next: {} ({}, {}): {}{}; {}",
+            change_in_words(one),
             one.protocol,
             one.scenario,
-            one.reason
+            one.reason,
+            gain_and_price(one).map_or_else(String::new, |outcome| format!("; {outcome}")),
+            match is_measured(one) {
+                true => "`cargo consensus-bench recommend` has all advice",
+                false => "this is untested; `cargo consensus-bench recommend` has the evidence",
+            }
         ),
         Some((advice, None)) if !advice.withheld.is_empty() => format!(
             "Try next: no reliable basis for advice in {}; `cargo consensus-bench recommend` says why",
             quantity::counted(advice.withheld.len(), "result")
         ),
-        Some((_, None)) => {
-            "Try next: no rule has evidence for a change; a plain `cargo bench` also takes profiles".into()
+        Some((_, None)) if material.profiles.is_empty() => {
+            "Try next: nothing to recommend; a plain `cargo bench` also takes profiles".into()
         }
+        Some((_, None)) => "Try next: nothing to recommend".into(),
         None => "Try next: `cargo consensus-bench recommend` says what to change, and why".into(),
     };
     let mut lines = paragraph(&with_own_command(text), 0);

@@ -65,6 +65,16 @@ fn advice() -> Advice {
 }
 
 #[test]
+fn the_page_recommends_no_setting_that_a_trial_has_not_confirmed() {
+    let mut material = samples::material();
+    material.advice = Some(advice());
+    let marks = ["Nothing to recommend.", "Not confirmed by a trial: 1 setting"];
+    assert_eq!(marks.map(|mark| page(&material).contains(mark)), [false; 2]);
+    material.advice.as_mut().unwrap().recommendations[0].status = Status::Untested;
+    assert_eq!(marks.map(|mark| page(&material).contains(mark)), [true; 2]);
+}
+
+#[test]
 fn the_page_holds_everything_and_asks_for_nothing() {
     let mut material = samples::material();
     material.runs[0].results.iter_mut().for_each(|result| result.disturbed.clear());

@@ -1,11 +1,17 @@
 //! Trying a recommendation: the current settings and what is recommended, side by side.
 
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use consensus_bench_data::advice::measured::enter_trial;
 use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
 use consensus_bench_data::scenario::{ExactPlan, Measure};
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 
-use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict, side_by_side};
+use super::blocks::FEWEST_ROUNDS;
+use super::side_by_side::side_by_side_until;
+use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict};
 
 /// The goal by which a rule's change shows under the load that it is about; none for a change that no trial of a load
 /// can show, as one of what happens after a crash.
@@ -33,32 +39,61 @@ pub fn verify(
     pair: Pair,
     plan: &Plan,
 ) -> Result<Option<Status>, TrialError> {
+    let mut tried = recommendation.clone();
+    Ok(try_out(&mut tried, pair, plan, None)?.then_some(tried.status))
+}
+
+/// As [`verify`], but enters the status and the price in the recommendation, and returns whether it could be tried. No round
+/// starts after `until`.
+pub fn try_out(
+    recommendation: &mut Recommendation,
+    pair: Pair,
+    plan: &Plan,
+    until: Option<Instant>,
+) -> Result<bool, TrialError> {
     let (Change::Setting { name, to, .. }, Some(goal)) =
         (&recommendation.change, goal_of(&recommendation.rule, recommendation.cell.as_ref()))
     else {
-        return Ok(None);
+        return Ok(false);
     };
     let mut changed: SettingValues = recommendation.with.clone();
     changed.insert(name.clone(), *to);
-    match side_by_side(&Trial::of(pair, goal), &SettingValues::new(), &changed, plan) {
-        Ok(found) => Ok(Some(status_of(found))),
-        Err(TrialError::Unsuitable(_)) => Ok(None),
-        Err(error) => Err(error),
+    match side_by_side_until(&Trial::of(pair, goal), [&SettingValues::new(), &changed], plan, until) {
+        Ok(found) => enter(recommendation, &found, plan),
+        Err(TrialError::Unsuitable(_)) => return Ok(false),
+        Err(error) => return Err(error),
     }
+    Ok(true)
 }
 
-fn status_of(found: SideBySide) -> Status {
-    let disturbed = found.disturbed;
-    match (found.verdict, found.effect) {
+fn enter(recommendation: &mut Recommendation, found: &SideBySide, plan: &Plan) {
+    let status = status_of(found, plan);
+    let shifts = match &status {
+        Status::Verified { effect, .. } => {
+            found.shift(&effect.metric).into_iter().chain(found.price()).collect()
+        }
+        _ => Vec::new(),
+    };
+    enter_trial(recommendation, status, &shifts, found.disturbed_blocks());
+}
+
+fn status_of(found: &SideBySide, plan: &Plan) -> Status {
+    let is_disturbed = found.disturbed_blocks() > 0;
+    let disturbed = if is_disturbed { found.disturbed.clone() } else { BTreeMap::new() };
+    match (found.verdict.clone(), found.effect.clone()) {
         (Verdict::Refused { reason }, _) => Status::Refused { reason },
         (Verdict::Better, Some(effect)) => Status::Verified { effect, disturbed },
         (Verdict::Better, None) => Status::Rescued { rounds: found.rounds, disturbed },
         (Verdict::Worse, Some(effect)) => Status::Refuted { effect, disturbed },
         (Verdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
-        (_, None) => {
-            let reason = format!("{} rounds are too few for an interval", found.rounds);
-            Status::Refused { reason }
+        // Neither a busy machine nor a lack of time speaks against a setting.
+        (_, None) if is_disturbed || found.rounds < plan.rounds => Status::Untested,
+        (_, None) if found.rounds < FEWEST_ROUNDS => {
+            Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
         }
+        (_, None) => Status::Refused {
+            reason: format!("too few of its {} rounds measured both settings", found.rounds),
+        },
     }
 }
 
@@ -86,54 +121,68 @@ fn cut(plan: &mut ExactPlan, cell: &Cell) {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use consensus_bench_data::results::Effect;
+    use consensus_bench_data::advice::measured::{gain_and_price, is_measured};
+    use consensus_bench_data::results::{Confidence, Severity};
+    use protocol_core::Order;
 
     use super::*;
+    use crate::trial::blocks::Blocks;
+    use crate::trial::blocks::tests::{judged, lingering, rescuing};
+    use crate::trial::tests::{offered, trial};
 
-    fn disturbed() -> BTreeMap<String, usize> {
-        [("threads waited".to_string(), 12)].into()
+    fn untested() -> Recommendation {
+        Recommendation {
+            rule: "unbatched-commands".into(),
+            protocol: "described".into(),
+            scenario: "s".into(),
+            cell: None,
+            severity: Severity::Low,
+            impact: 0.5,
+            change: Change::Setting { name: "speed_commands".into(), from: 3.0, to: 4.0 },
+            with: BTreeMap::new(),
+            reason: String::new(),
+            evidence: Vec::new(),
+            expected: None,
+            confidence: Confidence::Medium,
+            status: Status::Untested,
+        }
     }
 
-    fn found(verdict: Verdict, effect: Option<Effect>) -> SideBySide {
-        SideBySide {
-            verdict,
-            effect,
-            effects: Vec::new(),
-            p: 0.03,
-            rounds: 6,
-            failed: [0, 0],
-            disturbed: disturbed(),
-            base: Vec::new(),
-            changed: Vec::new(),
+    fn after(blocks: Blocks) -> Recommendation {
+        let mut one = untested();
+        enter(&mut one, &judged(&blocks), &Plan { rounds: 6, ..Plan::default() });
+        one
+    }
+
+    #[test]
+    fn a_verified_setting_has_its_gain_and_its_price() {
+        let one = after(lingering(6, 4));
+        assert!(is_measured(&one), "{one:?}");
+        assert_eq!(gain_and_price(&one).unwrap(), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+        let mut backwards = lingering(6, 0);
+        backwards.rounds.iter_mut().for_each(|round| round.reverse());
+        assert!(matches!(after(backwards).status, Status::Refuted { .. }));
+        assert!(matches!(after(rescuing(lingering(6, 0))).status, Status::Rescued { rounds: 6, .. }));
+    }
+
+    #[test]
+    fn disturbed_blocks_neither_verify_nor_reject() {
+        let one = after(lingering(0, 10));
+        let Status::Inconclusive { disturbed, .. } = &one.status else { panic!("{one:?}") };
+        assert_eq!((disturbed.values().sum::<usize>(), is_measured(&one)), (10, false));
+        for (blocks, count) in [(lingering(0, 3), 3.0), (rescuing(lingering(0, 6)), 6.0)] {
+            let one = after(blocks);
+            assert_eq!((one.status, one.evidence[0].value), (Status::Untested, count));
         }
     }
 
     #[test]
-    fn what_came_of_a_trial_is_the_status() {
-        let effect = Effect {
-            metric: "throughput_per_s".into(),
-            ratio: 2.0,
-            lower: 1.9,
-            upper: 2.1,
-            basis: "6 pairs".into(),
-        };
-        let some = || Some(effect.clone());
-        let of = |verdict, effect| status_of(found(verdict, effect));
-        let (effect, disturbed) = (effect.clone(), disturbed());
-        assert_eq!(
-            [of(Verdict::Better, some()), of(Verdict::Worse, some()), of(Verdict::Undecided, some())],
-            [
-                Status::Verified { effect: effect.clone(), disturbed: disturbed.clone() },
-                Status::Refuted { effect: effect.clone(), disturbed: disturbed.clone() },
-                Status::Inconclusive { effect: effect.clone(), disturbed: disturbed.clone() },
-            ]
-        );
-        assert_eq!(of(Verdict::Better, None), Status::Rescued { rounds: 6, disturbed });
-        assert!(matches!(of(Verdict::Undecided, None), Status::Refused { .. }));
-        let reason = "it does not run".to_string();
-        assert_eq!(of(Verdict::Refused { reason: reason.clone() }, some()), Status::Refused { reason });
+    fn a_trial_without_time_leaves_a_setting_untested() {
+        let (mut one, pair) = (untested(), trial(Order::Total, offered(), Goal::MinCost).pair);
+        assert!(try_out(&mut one, pair.clone(), &Plan::default(), Some(Instant::now())).unwrap());
+        assert_eq!(one, untested());
+        // With time, it finds that this protocol can't be launched.
+        assert!(matches!(verify(&one, pair, &Plan::default()), Ok(Some(Status::Refused { .. }))));
     }
 
     #[test]

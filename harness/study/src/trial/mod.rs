@@ -19,6 +19,7 @@
 
 mod advised;
 mod block;
+mod blocks;
 mod side_by_side;
 mod target;
 mod twin;
@@ -36,6 +37,8 @@ use thiserror::Error;
 
 use crate::subject::{at_its_own_size, beyond_one_load};
 
+#[doc(hidden)]
+pub use advised::try_out;
 pub use advised::{goal_of, pair_of, verify};
 pub use block::open_loop;
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};

@@ -1,29 +1,27 @@
 //! Two settings side by side: blocks of both, interleaved, and what the change does to each metric.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use consensus_bench_data::advice::measured::Shift;
 use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::{Pair, RunError};
-use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, median, signed_rank_p};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::blocks::{BASE, Blocks, CHANGED, median_of, p99_beyond};
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
 use crate::interleave::{Round, Sides, Stage, interleave};
 
-/// With fewer rounds no interval is sure enough.
-pub const FEWEST_ROUNDS: usize = 6;
-const BASE: usize = 0;
-const CHANGED: usize = 1;
-/// What targets are about.
-const P99: &str = "response_ns_p99";
+/// A metric that gets worse by less than this factor is not a price.
+const NOTICEABLE: f64 = 1.05;
 
 /// How thoroughly two settings are compared.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Plan {
-    /// Rounds, each of one block of either; at least six for an interval.
+    /// Rounds, each of one block of either; at least six for an interval. If fewer than six are undisturbed, up to as
+    /// many again are run.
     pub rounds: usize,
     /// Length of a block in real time.
     pub block: Duration,
@@ -54,7 +52,7 @@ pub enum Verdict {
     Better,
     /// It lies on the worse side.
     Worse,
-    /// It includes no change.
+    /// It includes no change, or fewer than six rounds were undisturbed.
     Undecided,
     /// Whatever the numbers say: it violated safety, does not run, or misses the target.
     Refused {
@@ -79,7 +77,7 @@ pub struct SideBySide {
     pub rounds: usize,
     /// Blocks in which the cluster did not serve, without the change and with it.
     pub failed: [usize; 2],
-    /// What disturbed blocks, and how many; the pairs share it, and still it widens the interval.
+    /// What disturbed blocks, and how many. Their rounds are left out of all numbers if six others remain.
     pub disturbed: BTreeMap<String, usize>,
     /// The blocks without the change, a failed one left out.
     pub base: Vec<Sample>,
@@ -102,6 +100,33 @@ impl SideBySide {
     pub fn base_misses(&self, target: P99Target) -> Option<f64> {
         p99_beyond(target, &self.base)
     }
+
+    /// How many of the blocks behind its numbers were disturbed. With any, it has no verdict on them.
+    pub(crate) fn disturbed_blocks(&self) -> usize {
+        self.base.iter().chain(&self.changed).filter(|block| !block.disturbed.is_empty()).count()
+    }
+
+    /// The medians of a metric on both sides.
+    pub(crate) fn shift(&self, metric: &str) -> Option<Shift> {
+        Some(Shift {
+            metric: metric.into(),
+            before: self.base_median(metric)?,
+            after: self.changed_median(metric)?,
+        })
+    }
+
+    /// The metrics besides the goal's that the change makes significantly and noticeably worse.
+    pub(crate) fn price(&self) -> Vec<Shift> {
+        let is_price = |effect: &&Effect| match Sample::METRICS
+            .iter()
+            .any(|(name, better)| *name == effect.metric && *better == Better::Higher)
+        {
+            true => effect.upper < 1.0 && effect.ratio <= 1.0 / NOTICEABLE,
+            false => effect.lower > 1.0 && effect.ratio >= NOTICEABLE,
+        };
+        let others = self.effects.iter().filter(|effect| Some(*effect) != self.effect.as_ref());
+        others.filter(is_price).filter_map(|effect| self.shift(&effect.metric)).collect()
+    }
 }
 
 /// Compares settings with others that differ from them. Blocks of both come in the order ABBA or BAAB, by the
@@ -109,19 +134,35 @@ impl SideBySide {
 ///
 /// The change is refused as soon as one of its blocks breaks a promise, or does not serve where the settings
 /// without it do. Settings that do not serve without the change are not an error: then it is better when it always
-/// serves where they never did.
+/// serves where they never did. Only rounds without a disturbed block decide.
 pub fn side_by_side(
     trial: &Trial,
     base: &SettingValues,
     changed: &SettingValues,
     plan: &Plan,
 ) -> Result<SideBySide, TrialError> {
+    side_by_side_until(trial, [base, changed], plan, None)
+}
+
+/// The same within a time, if there is one: no round starts after it, or after first rounds that were of no use.
+pub(super) fn side_by_side_until(
+    trial: &Trial,
+    [base, changed]: [&SettingValues; 2],
+    plan: &Plan,
+    until: Option<Instant>,
+) -> Result<SideBySide, TrialError> {
     trial.check()?;
     trial.check_settings(base).map_err(TrialError::Base)?;
     let refused = trial.check_settings(changed).err().map(|error| error.to_string());
     let mut sides = Settings { trial, values: [base, changed], plan, blocks: Blocks::default(), refused };
-    if !interleave(&mut sides, plan.seed, 0..plan.rounds as u64)?.interrupted.is_empty() {
-        return Err(TrialError::Interrupted);
+    let gives_up = |blocks: &Blocks| {
+        until.is_some_and(|until| Instant::now() >= until || blocks.is_hopeless(trial.goal.metric()))
+    };
+    while sides.refused.is_none() && sides.blocks.wants_round(plan.rounds) && !gives_up(&sides.blocks) {
+        let number = sides.blocks.rounds.len() as u64;
+        if !interleave(&mut sides, plan.seed, number..number + 1)?.interrupted.is_empty() {
+            return Err(TrialError::Interrupted);
+        }
     }
     Ok(sides.blocks.judged(trial, sides.refused))
 }
@@ -146,9 +187,6 @@ impl Sides for Settings<'_> {
     }
 
     fn measure(&mut self, round: Round, side: usize) -> Result<Option<Self::Block>, TrialError> {
-        if self.refused.is_some() {
-            return Ok(None);
-        }
         match self.trial.block(self.values[side], self.plan.block, self.plan.seed.wrapping_add(round.number))
         {
             Ok(sample) => Ok(Some(Some(sample))),
@@ -167,167 +205,9 @@ impl Sides for Settings<'_> {
     }
 
     fn record(&mut self, _: Round, mut found: Vec<Self::Block>) {
-        self.blocks.rounds += 1;
-        self.blocks.enter([found[BASE].take(), found[CHANGED].take()]);
+        self.blocks.rounds.push([found[BASE].take(), found[CHANGED].take()]);
         if let (Some(how), 0) = (&self.blocks.last_failure[CHANGED], self.blocks.failed[BASE]) {
             self.refused = Some(format!("it does not commit: {how}"));
         }
-    }
-}
-
-/// What was measured so far.
-#[derive(Default)]
-struct Blocks {
-    rounds: usize,
-    /// Of rounds in which both served.
-    pairs: Vec<(Sample, Sample)>,
-    base: Vec<Sample>,
-    changed: Vec<Sample>,
-    failed: [usize; 2],
-    last_failure: [Option<String>; 2],
-}
-
-impl Blocks {
-    fn enter(&mut self, found: [Option<Sample>; 2]) {
-        if let [Some(base), Some(changed)] = &found {
-            self.pairs.push((base.clone(), changed.clone()));
-        }
-        let [base, changed] = found;
-        self.base.extend(base);
-        self.changed.extend(changed);
-    }
-
-    fn judged(&mut self, trial: &Trial, refused: Option<String>) -> SideBySide {
-        let blocks = std::mem::take(self);
-        let effects: Vec<Effect> =
-            Sample::METRICS.iter().filter_map(|(name, _)| effect_on(name, &blocks.pairs, trial)).collect();
-        let goal = trial.goal.metric();
-        let effect = effects.iter().find(|effect| effect.metric == goal).cloned();
-        let p = signed_rank_p(&log_ratios(&pairs_of(goal, &blocks.pairs)));
-        let refused = refused.or_else(|| serves_less(&blocks)).or_else(|| misses_target(trial, &blocks));
-        let verdict = match refused {
-            Some(reason) => Verdict::Refused { reason },
-            None => verdict(trial, &effects, &blocks),
-        };
-        let mut disturbed = BTreeMap::new();
-        for sample in blocks.base.iter().chain(&blocks.changed) {
-            for reason in &sample.disturbed {
-                *disturbed.entry(without_numbers(reason)).or_insert(0) += 1;
-            }
-        }
-        SideBySide {
-            verdict,
-            effect,
-            effects,
-            p,
-            rounds: blocks.rounds,
-            failed: blocks.failed,
-            disturbed,
-            base: blocks.base,
-            changed: blocks.changed,
-        }
-    }
-}
-
-/// The numbers in a reason differ from block to block, what they are about does not.
-fn without_numbers(reason: &str) -> String {
-    let mut about = String::new();
-    for letter in reason.chars() {
-        match letter {
-            '0'..='9' | '.' if about.ends_with('…') => {}
-            '0'..='9' => about.push('…'),
-            letter => about.push(letter),
-        }
-    }
-    about
-}
-
-fn pairs_of(metric: &str, pairs: &[(Sample, Sample)]) -> Vec<(f64, f64)> {
-    pairs.iter().filter_map(|(base, changed)| base.metric(metric).zip(changed.metric(metric))).collect()
-}
-
-/// What the change does to a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
-/// the interval that belongs to the signed-rank test.
-fn effect_on(metric: &str, pairs: &[(Sample, Sample)], trial: &Trial) -> Option<Effect> {
-    let logs = log_ratios(&pairs_of(metric, pairs));
-    let (estimate, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
-    let time = if trial.is_virtual() { "virtual time" } else { "real time" };
-    Some(Effect {
-        metric: metric.into(),
-        ratio: estimate.exp(),
-        lower: lower.exp(),
-        upper: upper.exp(),
-        basis: format!("{} pairs of blocks in {time}", logs.len()),
-    })
-}
-
-/// Pairs are of rounds in which both served, so what fails more often is not in them.
-fn serves_less(blocks: &Blocks) -> Option<String> {
-    let [base, changed] = blocks.failed;
-    let rounds = blocks.rounds;
-    (changed > base).then(|| {
-        let how = blocks.last_failure[CHANGED].as_deref().unwrap_or("no reason given");
-        format!("it does not commit in {changed} of {rounds} rounds, and in {base} without the change: {how}")
-    })
-}
-
-fn misses_target(trial: &Trial, blocks: &Blocks) -> Option<String> {
-    let target = trial.target?;
-    let p99 = p99_beyond(target, &blocks.changed)?;
-    let without = match p99_beyond(target, &blocks.base) {
-        Some(p99) => format!(", and {:.3} ms without the change", p99 / 1e6),
-        None => String::new(),
-    };
-    Some(format!("misses {target}: p99 is {:.3} ms{without}", p99 / 1e6))
-}
-
-/// The median of the blocks' 99th percentiles where it misses a target.
-fn p99_beyond(target: P99Target, samples: &[Sample]) -> Option<f64> {
-    median_of(samples, P99).filter(|&p99| p99 >= target.below_ns)
-}
-
-fn verdict(trial: &Trial, effects: &[Effect], blocks: &Blocks) -> Verdict {
-    let on = |metric: &str| effects.iter().find(|effect| effect.metric == metric);
-    let Some(effect) = on(trial.goal.metric()) else {
-        // Six failures of six, and none with the change: as unlikely by chance as the interval asks for.
-        let only_changed_serves = blocks.failed[BASE] == blocks.rounds && blocks.failed[CHANGED] == 0;
-        let enough = blocks.rounds >= FEWEST_ROUNDS;
-        return if only_changed_serves && enough { Verdict::Better } else { Verdict::Undecided };
-    };
-    // A target comes before the goal, as long as its metric did not just happen to fall on the right side.
-    let missed = trial.target.is_some_and(|target| p99_beyond(target, &blocks.base).is_some());
-    if missed && on(P99).is_some_and(|p99| p99.upper < 1.0) {
-        return Verdict::Better;
-    }
-    let (more, less) = (effect.lower > 1.0, effect.upper < 1.0);
-    match (trial.goal.better(), more, less) {
-        (Better::Higher, true, _) | (Better::Lower, _, true) => Verdict::Better,
-        (Better::Higher, _, true) | (Better::Lower, true, _) => Verdict::Worse,
-        _ => Verdict::Undecided,
-    }
-}
-
-fn median_of(samples: &[Sample], metric: &str) -> Option<f64> {
-    median(&mut samples.iter().filter_map(|sample| sample.metric(metric)).collect::<Vec<_>>())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_fails_more_often_is_refused_however_fast_the_rest_is() {
-        let blocks = |base, changed| Blocks {
-            rounds: 10,
-            failed: [base, changed],
-            last_failure: [None, Some("no leader".into())],
-            ..Blocks::default()
-        };
-        assert_eq!(
-            serves_less(&blocks(1, 3)).unwrap(),
-            "it does not commit in 3 of 10 rounds, and in 1 without the change: no leader"
-        );
-        assert_eq!(serves_less(&blocks(3, 3)), None);
-        assert_eq!(serves_less(&blocks(3, 0)), None);
     }
 }

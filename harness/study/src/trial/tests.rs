@@ -21,13 +21,13 @@ impl Protocol for Described {
     }
 }
 
-fn trial(order: Order, scenario: Scenario, goal: Goal) -> Trial {
+pub(super) fn trial(order: Order, scenario: Scenario, goal: Goal) -> Trial {
     let (protocol, settings) = (Arc::new(Described(order)), SettingValues::new());
     let name = "described".into();
     Trial::of(Pair { name, protocol, scenario, settings, limits: Limits::default() }, goal)
 }
 
-fn offered() -> Scenario {
+pub(super) fn offered() -> Scenario {
     let phase = |kind, rate_per_s| Phase { kind, duration_s: 1.0, requests: None, rate_per_s, ramp: None };
     let phases = vec![phase(PhaseKind::WarmUp, 10.0), phase(PhaseKind::Steady, 700.0)];
     Scenario { phases, clients: 9, ..Scenario::named("s") }

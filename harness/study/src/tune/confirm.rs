@@ -3,7 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::results::Better;
+use consensus_bench_data::advice::measured::Shift;
+use consensus_bench_data::results::{Better, Effect};
 
 use super::search::PENALTY;
 use super::{Changed, Finalist, Proposal, Space, TuneError, TuneOptions, Tuning};
@@ -64,6 +65,9 @@ pub(super) fn confirm(
     match &found.verdict {
         Verdict::Better => tuning.best = Some(proven),
         Verdict::Refused { reason } => tuning.stands = Some(format!("the best settings: {reason}")),
+        _ if found.disturbed_blocks() > 0 => {
+            tuning.stands = Some("too many blocks were disturbed to confirm the search result".into());
+        }
         _ => {
             let effect = proven.effect.as_ref().map_or_else(String::new, |effect| {
                 format!(
@@ -111,7 +115,7 @@ impl Proof<'_> {
         let begun = Instant::now();
         let found =
             side_by_side(self.trial, base, changed, &Plan { rounds, block: self.options.block, seed })?;
-        self.per_round = begun.elapsed() / rounds as u32;
+        self.per_round = begun.elapsed() / rounds.max(found.rounds) as u32;
         Ok(found)
     }
 
@@ -130,7 +134,8 @@ impl Proof<'_> {
                 continue;
             }
             let found = self.compare(&without, &kept, FIRST_ROUNDS, 100 + index as u64)?;
-            if found.verdict != Verdict::Better {
+            // Disturbed blocks do not show that a change is idle either.
+            if found.verdict != Verdict::Better && found.disturbed_blocks() == 0 {
                 kept = without;
                 idle.push(name.clone());
             }
@@ -150,8 +155,20 @@ impl Proof<'_> {
             changes: changes.collect(),
             expected: proposal.expected,
             verdict: found.verdict.clone(),
-            effect: found.effect.clone(),
+            effect: found
+                .effect
+                .clone()
+                .map(|effect| Effect { basis: with_price(&effect.basis, found), ..effect }),
         }
+    }
+}
+
+/// The basis of a gain, followed by its price if it has one. [`Finalist`] is a released type, and has no other place for it.
+fn with_price(basis: &str, found: &SideBySide) -> String {
+    let price = Vec::from_iter(found.price().iter().map(Shift::in_words));
+    match found.verdict == Verdict::Better && !price.is_empty() {
+        true => format!("{basis}; a trade: {}", price.join(", ")),
+        false => basis.into(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::{Display, Formatter};
 
+use consensus_bench_data::advice::measured::owner_of;
 use consensus_bench_data::output::with_own_command;
 
 use super::{Changed, Finalist, Tuning};
@@ -39,8 +40,13 @@ impl Display for Tuning {
             (None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,
             (None, None) => writeln!(f, "Keeping current settings.")?,
         }
+        for Changed { name, .. } in self.best.iter().flat_map(|best| &best.changes) {
+            if let Some(owner) = owner_of(name) {
+                writeln!(f, "  {name} is a setting of {owner}")?;
+            }
+        }
         for what in &self.disturbed {
-            writeln!(f, "  * disturbed {what} (this affects both sides and widens the interval)")?;
+            writeln!(f, "  * disturbed {what} (such blocks confirm nothing)")?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol_core::{Order, Role};
 
 use crate::advice::facts::Facts;
-use crate::advice::finding::{Finding, by_arithmetic, time};
+use crate::advice::finding::{Finding, at_best, time};
 use crate::advice::tunables::Knob;
 use crate::results::{Confidence, Resource, Severity};
 use crate::scenario::{Measure, Scenario};
@@ -56,8 +56,6 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     );
     let to = enough(tightest, in_flight, facts.payload_bytes);
     let shared = in_flight.min(Knob { value: to, ..tightest.clone() }.commands(facts.payload_bytes));
-    // Of what is under way, half to all is at hand when a batch is made.
-    let basis = "half to all of the requests in flight share a batch's messages";
     let with: BTreeMap<String, f64> = small[1..]
         .iter()
         .map(|knob| (knob.name.clone(), enough(knob, in_flight, facts.payload_bytes)))
@@ -70,11 +68,7 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
         .set(&tightest.name, tightest.value)
         .seen(facts, "requests_in_flight", in_flight, Some(WAITING * limit), "1")
         .change(tightest.change_to(to))
-        .expected(by_arithmetic(
-            "messages_per_commit",
-            (carried / shared, (2.0 * carried / shared).min(1.0)),
-            basis,
-        ));
+        .expected(at_best("messages_per_commit", carried / shared, "all requests in flight share a batch"));
     found.with = with;
     Some(match facts.messages_over_floor {
         Some(over) => found.seen(facts, "messages_per_commit_over_floor", over, None, "1"),
@@ -111,15 +105,12 @@ pub(in crate::advice) fn unbatched(facts: &Facts, scenario: &Scenario) -> Option
         "a proposal carries {batch:.1} commands, while {arriving:.0} arrive within {}; responses would take up to that much longer",
         time(LINGER_NS)
     );
-    let left = |per_batch: f64| 1.0 - per_batch * (1.0 - batch / arriving);
-    let basis = "a quarter to three quarters of the CPU time is spent per batch";
     Some(
         Finding::new(UNBATCHED, Resource::Cpu, Severity::Low, reason)
-            .impact(1.0 - left(0.5))
+            .impact(1.0 - batch / arriving)
             .seen(facts, "commands_per_proposal", batch, Some(FEW), "1")
             .seen(facts, "throughput_per_s", rate, Some(ARRIVING * 1e9 / LINGER_NS), "1/s")
-            .change(knob.change_to(knob.of_nanoseconds(LINGER_NS)?))
-            .expected(by_arithmetic("cpu_ns_per_commit", (left(0.75), left(0.25)), basis)),
+            .change(knob.change_to(knob.of_nanoseconds(LINGER_NS)?)),
     )
 }
 
@@ -143,8 +134,7 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
         facts.response_floor_ns().map_or("no configured delay".into(), time),
         knob.name
     );
-    let left = |waited: f64| ((response - waited) / response).max(1e-3);
-    let basis = "the response time minus the measured wait: all of the wait, or the part that the linger must account for";
+    let left = ((response - excess) / response).max(1e-3);
     let also =
         facts.knobs_of(Role::Linger).filter(|other| other.name != knob.name && other.value > other.default);
     let with: BTreeMap<String, f64> = also.map(|other| (other.name.clone(), other.default)).collect();
@@ -155,11 +145,7 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
         .set(&knob.name, knob.value)
         .seen(facts, "requests_in_flight", in_flight, None, "1")
         .change(knob.change_to(to))
-        .expected(by_arithmetic(
-            "response_ns_p50",
-            (left(excess), left(LINGER_SEEN * linger.min(excess))),
-            basis,
-        ));
+        .expected(at_best("response_ns_p50", left, "responses take only the delay of the links"));
     Some(Finding { with, ..found })
 }
 
@@ -204,9 +190,7 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
         time(floor),
         time(response)
     );
-    // A proposal is next after half of what lies between two, on average; in a queue, after more.
-    let left = |share: f64| (response - share * waited) / response;
-    let basis = "half to all of the response time in excess of the link delay is saved";
+    let left = whole_floor / response;
     (to > window).then(|| {
         Finding::new("window-too-small", Resource::Network, Severity::High, reason)
             .impact(waited / response)
@@ -215,6 +199,6 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
             .set(&knob.name, window)
             .seen(facts, "response_ns_p50", response, Some(whole_floor), "ns")
             .change(knob.change_to(to))
-            .expected(by_arithmetic("response_ns_p50", (left(1.0), left(0.5)), basis))
+            .expected(at_best("response_ns_p50", left, "responses take only the delay of the links"))
     })
 }

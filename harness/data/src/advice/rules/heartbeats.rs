@@ -31,14 +31,14 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
         share * 100.0
     );
     let fewer = timing.heartbeat_ms / to_ms;
-    let basis = "heartbeats are periodic, so their rate scales with the interval, within 10 %";
+    let basis = "heartbeats are periodic, so their rate scales with the interval";
     let found = Finding::new("heartbeat-storm", Resource::Network, Severity::Medium, reason)
         .impact(share)
         .confidence(Confidence::High)
         .seen(facts, "heartbeats_per_s", heartbeats, None, "1/s")
         .seen(facts, "heartbeats_per_election", per_election, Some(PER_ELECTION), "1")
         .seen(facts, "heartbeat_share_of_messages", share, Some(SHARE), "1")
-        .expected(by_arithmetic("heartbeats_per_s", (fewer / 1.1, fewer * 1.1), basis));
+        .expected(by_arithmetic("heartbeats_per_s", (fewer, fewer), basis));
     let knob = facts.knobs_of(Role::Heartbeat).find(|knob| knob.nanoseconds().is_some());
     Some(match knob {
         Some(knob) => {

@@ -3,7 +3,7 @@
 use protocol_core::{Order, Role};
 
 use crate::advice::facts::Facts;
-use crate::advice::finding::{Finding, by_arithmetic};
+use crate::advice::finding::{Finding, at_best};
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// Times the floor. Healthy protocols have 1 to 2: some announce commits to followers by separate messages.
@@ -33,21 +33,15 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
                 .change(Change::Surroundings { action: action.into() }),
         );
     }
-    let basis = "the count falls to one or two times the theoretical minimum";
-    let expected = by_arithmetic("messages_per_commit", (1.0 / over, 2.0 / over), basis);
     if let Some(knob) = facts.knobs_of(Role::Fanout).find(|knob| knob.value > knob.default) {
         return Some(
             found
                 .confidence(Confidence::Medium)
                 .set(&knob.name, knob.value)
                 .change(knob.change_to(knob.default))
-                .expected(expected),
+                .expected(at_best("messages_per_commit", 1.0 / over, "the count falls to the floor")),
         );
     }
-    let action = "combine consecutive messages to the same peer: merge appends, and announce commits with the next one";
-    Some(
-        found
-            .change(Change::Code { place: facts.implementation.clone(), action: action.into() })
-            .expected(expected),
-    )
+    let action = "check which of its messages the protocol needs".into();
+    Some(found.change(Change::Code { place: facts.implementation.clone(), action }))
 }

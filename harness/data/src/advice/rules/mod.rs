@@ -79,7 +79,7 @@ pub const CODE_RULES: [&str; 9] = [
     "avoidable-copies",
     "allocation-heavy",
     "serialisation-heavy",
-    "computed-again",
+    "hashing-heavy",
     "lock-per-command",
     "growing-work",
     "needless-flushes",

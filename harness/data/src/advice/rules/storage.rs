@@ -3,7 +3,7 @@
 use protocol_core::Role;
 
 use crate::advice::facts::Facts;
-use crate::advice::finding::{Finding, by_arithmetic};
+use crate::advice::finding::{Finding, at_best};
 use crate::results::{Confidence, Resource, Severity};
 
 /// Share of consensus time that flushes take.
@@ -45,8 +45,6 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
          because {} is 0",
         knob.name
     );
-    let basis = "half to all of the requests in flight share one fsync";
-    let bounds = (commands / in_flight, (2.0 * commands / in_flight).min(1.0));
     Some(
         Finding::new("group-commit-off", Resource::Fsync, Severity::High, reason)
             .impact(1.0 - commands / in_flight)
@@ -55,7 +53,11 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
             .set(&knob.name, knob.value)
             .seen(facts, "requests_in_flight", in_flight, Some(SHARING), "1")
             .change(knob.change_to(1.0))
-            .expected(by_arithmetic("syncs_per_commit", bounds, basis)),
+            .expected(at_best(
+                "syncs_per_commit",
+                commands / in_flight,
+                "all requests in flight share an fsync",
+            )),
     )
 }
 

@@ -84,6 +84,8 @@ fn found(facts: &Facts) -> Vec<&'static str> {
         let effect =
             one.expected.iter().all(|effect| effect.lower <= effect.ratio && effect.ratio <= effect.upper);
         assert!(effect, "{one:?}");
+        let is_code = matches!(one.change, Some(Change::Code { .. }));
+        assert!(!is_code || one.expected.is_none(), "nothing predicts a change of code: {one:?}");
         assert!(one.bottleneck().value.is_finite());
     }
     found.iter().map(|finding| finding.rule).collect()
@@ -399,7 +401,7 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     known.places.allocations = vec![place("raft/src/log.rs: grow")];
     let (at, action, _) = change(&known);
     assert_eq!(at, "some library, first raft/src/log.rs: grow");
-    assert!(action.starts_with("reuse buffers"), "{action}");
+    assert_eq!(action, "look at its allocations");
     let mut encoding = profiled("encoding", 0.31);
     encoding.places.encoding = vec![place("protobuf/src/rt.rs: bytes")];
     assert_eq!(change(&encoding).0, "some library, first protobuf/src/rt.rs: bytes");
@@ -471,6 +473,7 @@ fn a_linger_is_recommended_only_where_cost_is_measured_and_is_not_taken_back_the
     };
     let advised = unbatched(&at(20_000.0, 1.0), &of_cost).unwrap();
     assert_eq!(advised.change, Some(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 }));
+    assert_eq!(advised.expected, None, "only a trial can tell what a batch costs");
     assert_eq!(unbatched(&at(20_000.0, 1.0), &of_latency), None);
     assert_eq!(unbatched(&Facts { order: Some(Order::Reads), ..at(20_000.0, 1.0) }, &of_cost), None);
     assert_eq!(unbatched(&at(20_000.0, 4.0), &of_cost), None, "batches form by themselves");

@@ -1,69 +1,71 @@
-//! The next steps of a protocol, which the summary and the page show below the table of families.
+//! The next steps of a protocol, which the summary and the page show below the table of families. A step was measured: it
+//! is a place in the code with its cost, or a setting that a trial has confirmed.
 
-use consensus_bench_data::advice::{GENERATOR_LIMITED, UNBATCHED};
+use consensus_bench_data::advice::measured::{
+    change_in_words, gain_and_price, hotspot_in_words, is_measured,
+};
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Change, Recommendation, Status};
-use consensus_bench_profile::ProfiledLoad;
+use consensus_bench_data::results::{Change, Recommendation, Status, THROUGH_PIPE};
+use consensus_bench_table::quantity;
 
 use crate::report::material::Material;
 
+/// A confirmed gain below this is not worth a step.
+const WORTH_A_STEP: f64 = 0.05;
+
 /// The best change of a setting, and the best one of code, the more promising one first.
 pub(super) fn steps_of<'a>(material: &'a Material, protocol: &str) -> Vec<&'a Recommendation> {
+    let all = material.advice.iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
-    for one in material.advice.iter().flat_map(|advice| &advice.recommendations) {
-        let is_code = |one: &Recommendation| matches!(one.change, Change::Code { .. });
-        let is_open = !matches!(one.status, Status::Refuted { .. } | Status::Refused { .. });
-        let is_step = is_open && one.rule != GENERATOR_LIMITED && one.expected.is_some();
-        if one.protocol == protocol && is_step && steps.iter().all(|step| is_code(step) != is_code(one)) {
+    for one in all.filter(|one| one.protocol == protocol && is_step(one)) {
+        if steps.iter().all(|step| is_code(step) != is_code(one)) {
             steps.push(one);
         }
     }
     steps
 }
 
-/// What to change, what that should gain, and the command that tests it.
+fn is_step(one: &Recommendation) -> bool {
+    let is_small =
+        matches!(&one.status, Status::Verified { effect, .. } if (effect.ratio - 1.0).abs() < WORTH_A_STEP);
+    is_measured(one) && !is_small && !matches!(one.change, Change::Surroundings { .. })
+}
+
+fn is_code(one: &Recommendation) -> bool {
+    matches!(one.change, Change::Code { .. })
+}
+
+/// A step with what was measured of it, and the command that verifies a change of the code, if there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
-    let protocol = &step.protocol;
-    let (change, command) = match &step.change {
-        Change::Setting { name, to, .. } => {
-            let others = step.with.iter().map(|(name, to)| format!(", {name}={to}"));
-            let price = if step.rule == UNBATCHED { " (responses wait for it)" } else { "" };
-            let change = format!("set {name}={to}{}{price}", String::from_iter(others));
-            (change, Some(format!("recommend --protocol {protocol} --verify=1")))
-        }
-        Change::Code { place, .. } => (format!("optimise {place}"), Some(command_for_code(material, step))),
-        Change::Surroundings { action } => (action.clone(), None),
-    };
-    let gain = step.expected.as_ref().map_or_else(String::new, |effect| {
-        let [least, most] =
-            if effect.ratio < 1.0 { [effect.upper, effect.lower] } else { [effect.lower, effect.upper] }
-                .map(|ratio| 100.0 * (ratio - 1.0).abs());
-        let direction = if effect.ratio < 1.0 { "less" } else { "more" };
-        format!(": {least:.0} to {most:.0} % {direction} {}", metric_in_words(&effect.metric))
-    });
-    (change + &gain, command.map(|command| with_own_command(format!("cargo consensus-bench {command}"))))
+    let change = change_in_words(step);
+    if is_code(step) {
+        let words = hotspot_in_words(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
+        return (words, proof_of(material, &step.protocol));
+    }
+    let outcome = gain_and_price(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
+    (format!("{}, {change}{outcome}", load_of(material, step)), None)
 }
 
-/// A proof needs a closed loop. Gossip has none, so its profile is taken again.
-fn command_for_code(
-    material: &Material,
-    Recommendation { protocol, scenario, .. }: &Recommendation,
-) -> String {
-    let mut profiled = material.profiles.iter().map(|one| &one.profile.attribution.profiled);
-    match profiled.find(|one| one.protocol == *protocol).map(|one| one.load) {
-        Some(ProfiledLoad::Open { rate_per_s }) => {
-            format!("profile {scenario} {protocol} --rate {rate_per_s}")
-        }
-        _ => format!("prove --protocol {protocol}"),
+/// The load of a setting's trial. Gain and price hold only there.
+fn load_of(material: &Material, step: &Recommendation) -> String {
+    let Recommendation { protocol, scenario, .. } = step;
+    if let Some(cell) = &step.cell {
+        return format!("in {scenario} ({cell})");
+    }
+    // Throughput is tried in a closed loop.
+    let is_open =
+        matches!(&step.status, Status::Verified { effect, .. } if effect.metric != "throughput_per_s");
+    let row = material.results().find(|row| (&row.protocol, &row.scenario.name) == (protocol, scenario));
+    match row.filter(|_| is_open).and_then(|row| row.scenario.phases.get(row.scenario.measured_phase()?)) {
+        Some(phase) => format!("at {}", quantity::in_unit(phase.rate_per_s, "1/s")),
+        None => format!("in {scenario}"),
     }
 }
 
-fn metric_in_words(metric: &str) -> String {
-    match metric {
-        "cpu_ns_per_commit" => "CPU time".into(),
-        "throughput_per_s" => "throughput".into(),
-        "response_ns_p50" => "response time".into(),
-        "recovery_ns" => "outage".into(),
-        other => format!("in {}", other.replace('_', " ")),
-    }
+/// `prove` needs a Rust adapter that runs in virtual time and in a closed loop, which gossip does not.
+fn proof_of(material: &Material, protocol: &str) -> Option<String> {
+    let rows = || material.results().filter(|row| row.protocol == protocol);
+    let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());
+    (!is_refused && rows().any(|row| row.scenario.measure.is_virtual()))
+        .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
 }

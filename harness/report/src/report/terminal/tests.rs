@@ -1,6 +1,7 @@
 //! The summary as a reader meets it.
 
-use consensus_bench_data::results::Outcome;
+use consensus_bench_data::advice::measured::{CPU_SHARE, Shift, enter_trial};
+use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
 use consensus_bench_data::scenario::StorageConfig;
 
 use super::*;
@@ -72,17 +73,8 @@ fn long_words_are_cut_and_lines_are_wrapped() {
     assert!(lines.len() > 2 && lines.iter().all(|line| line.chars().count() <= COLUMNS), "{lines:?}");
 }
 
-#[test]
-fn several_families_are_one_table_with_a_next_step_for_each() {
-    use consensus_bench_data::results::{
-        Advice, Change, Confidence, Effect, Recommendation, Severity, Status,
-    };
-    let mut material = samples::material();
-    for result in material.runs.iter_mut().flat_map(|run| &mut run.results) {
-        result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
-    }
-    let basis = String::new();
-    let step = |change, status| Recommendation {
+fn advised(change: Change) -> Recommendation {
+    Recommendation {
         rule: "costly-function".into(),
         protocol: "raft-rs".into(),
         scenario: "resources".into(),
@@ -93,29 +85,78 @@ fn several_families_are_one_table_with_a_next_step_for_each() {
         with: Default::default(),
         reason: String::new(),
         evidence: Vec::new(),
-        expected: Some(Effect {
-            metric: "cpu_ns_per_commit".into(),
-            ratio: 0.85,
-            lower: 0.8,
-            upper: 0.9,
-            basis: basis.clone(),
-        }),
+        expected: Some(less_cpu_time(0.85)),
         confidence: Confidence::Medium,
-        status,
+        status: Status::Untested,
+    }
+}
+
+fn less_cpu_time(ratio: f64) -> Effect {
+    Effect {
+        metric: "cpu_ns_per_commit".into(),
+        ratio,
+        lower: ratio - 0.01,
+        upper: ratio + 0.01,
+        basis: String::new(),
+    }
+}
+
+fn hotspot() -> Recommendation {
+    let share = Evidence {
+        what: CPU_SHARE.into(),
+        value: 0.2,
+        threshold: None,
+        unit: "1".into(),
+        source: String::new(),
     };
-    let recommendations = vec![
-        step(
-            Change::Setting { name: "tried".into(), from: 0.0, to: 1.0 },
-            Status::Refused { reason: basis.clone() },
-        ),
-        step(
-            Change::Code { place: "raft/src/raft.rs:7 (step)".into(), action: String::new() },
-            Status::Untested,
-        ),
-    ];
+    let change = Change::Code { place: "raft/src/raft.rs:7 (step)".into(), action: String::new() };
+    Recommendation { evidence: vec![share], ..advised(change) }
+}
+
+fn linger(status: Status) -> Recommendation {
+    let mut one = advised(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 });
+    let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
+        .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
+    enter_trial(&mut one, status, &shifts, 0);
+    one
+}
+
+/// The summary of raft-rs in this family and openraft in another.
+fn of_two_families(family: &str, recommendations: Vec<Recommendation>) -> String {
+    let mut material = samples::material();
+    for result in material.runs.iter_mut().flat_map(|run| &mut run.results) {
+        result.family = if result.protocol == "openraft" { "paxos" } else { family }.into();
+    }
     material.advice = Some(Advice { recommendations, ..Advice::default() });
-    let shown = summary(&material, false);
-    assert!(shown.contains("optimise raft/src/raft.rs:7 (step): 10 to 20 % less CPU time"), "{shown}");
+    summary(&material, false)
+}
+
+#[test]
+fn several_families_are_one_table_with_a_next_step_for_each() {
+    let confirmed = linger(Status::Verified { effect: less_cpu_time(0.75), disturbed: Default::default() });
+    let shown = of_two_families("raft", vec![linger(Status::Untested), hotspot(), confirmed]);
     assert!(shown.lines().count() <= 40, "{shown}");
     insta::assert_snapshot!(shown);
+}
+
+#[test]
+fn a_setting_without_a_confirmed_gain_is_no_step() {
+    let (effect, none) = (|| less_cpu_time(0.75), Default::default);
+    for status in [
+        Status::Untested,
+        Status::Inconclusive { effect: effect(), disturbed: none() },
+        Status::Refuted { effect: effect(), disturbed: none() },
+        Status::Refused { reason: String::new() },
+        Status::Verified { effect: effect(), disturbed: [("threads waited".into(), 20)].into() },
+        Status::Verified { effect: less_cpu_time(0.98), disturbed: none() },
+    ] {
+        let shown = of_two_families("raft", vec![linger(status)]);
+        assert!(shown.contains("raft-rs: nothing to recommend"), "{shown}");
+    }
+}
+
+#[test]
+fn no_command_is_offered_that_verifies_nothing() {
+    let shown = of_two_families("gossip", vec![hotspot()]);
+    assert!(shown.contains("takes 20 % of the CPU time") && !shown.contains("verify"), "{shown}");
 }

@@ -1,0 +1,122 @@
+//! The short trials at the end of a plain `cargo bench`, which recommends no setting without its measured gain and price.
+
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, ScenarioResult, Status};
+use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_report::report::material::Material;
+use consensus_bench_report::report::story::families;
+use consensus_bench_run::place::is_server;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_study::subject::Subject;
+use consensus_bench_study::trial::{Plan, TrialError, goal_of, pair_of, try_out};
+
+use super::Session;
+use crate::advice::{self, rank};
+
+/// Two of its rounds may be disturbed before any has to be repeated.
+const PLAN: Plan = Plan { rounds: 8, block: Duration::from_millis(100), seed: 1 };
+
+impl Session {
+    /// Tries the most promising setting of each family, and keeps the outcome with its run. No round starts after `until`.
+    pub(super) fn try_settings(&self, suite: &Suite, material: &Material, until: Instant) {
+        for family in families(material) {
+            let Some((one, run, result)) = candidate(material, family.protocol) else { continue };
+            if self.is_over() || Instant::now() >= until {
+                break;
+            }
+            if let Err(error) = self.try_one(suite, one, (run, result), until) {
+                eprintln!("{}: no trial: {error}", one.protocol);
+            }
+        }
+    }
+
+    fn try_one(
+        &self,
+        suite: &Suite,
+        one: &Recommendation,
+        (run, result): (&RunResults, &ScenarioResult),
+        until: Instant,
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        let pair = pair_of(result, one.cell.as_ref(), suite, Limits::default());
+        // A server takes seconds to start, for every block.
+        let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
+        let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
+        let mut kept = advice::read(&folder)?.unwrap_or_default();
+        let Some(stored) = kept.recommendations.iter_mut().find(|stored| *stored == one) else {
+            return Ok(());
+        };
+        let line =
+            Line::show(&format!("trial of {}", pair.name), &Progress::default(), self.options.verbosity);
+        match try_out(stored, pair, &PLAN, Some(until)) {
+            Err(TrialError::Interrupted) => return Ok(()),
+            tried => tried?,
+        };
+        drop(line);
+        rank(&mut kept.recommendations);
+        Ok(advice::write(&folder, &kept)?)
+    }
+}
+
+/// The first untested setting of a protocol whose effect a trial can show, with the result that it was found in.
+fn candidate<'a>(
+    material: &'a Material,
+    protocol: &str,
+) -> Option<(&'a Recommendation, &'a RunResults, &'a ScenarioResult)> {
+    let all = material.advice.iter().flat_map(|advice| &advice.recommendations);
+    all.filter(|one| one.protocol == protocol && one.status == Status::Untested)
+        .filter(|one| matches!(one.change, Change::Setting { .. }))
+        .filter(|one| goal_of(&one.rule, one.cell.as_ref()).is_some())
+        .find_map(|one| {
+            let mut rows = material.runs.iter().flat_map(|run| run.results.iter().map(move |row| (run, row)));
+            let (run, row) =
+                rows.find(|(_, row)| row.protocol == protocol && row.scenario.name == one.scenario)?;
+            let is_one_load = !matches!(Subject::of(&row.scenario), Subject::Events | Subject::Groups);
+            (is_one_load && row.outcome == Outcome::Completed).then_some((one, run, row))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::files::read_results;
+    use consensus_bench_data::results::{Advice, Confidence, Severity};
+
+    use super::*;
+
+    fn setting(rule: &str, protocol: &str, scenario: &str) -> Recommendation {
+        Recommendation {
+            rule: rule.into(),
+            protocol: protocol.into(),
+            scenario: scenario.into(),
+            cell: None,
+            severity: Severity::Low,
+            impact: 0.5,
+            change: Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 },
+            with: Default::default(),
+            reason: String::new(),
+            evidence: Vec::new(),
+            expected: None,
+            confidence: Confidence::Medium,
+            status: Status::Untested,
+        }
+    }
+
+    #[test]
+    fn no_time_is_spent_on_advice_that_no_trial_can_confirm() {
+        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/report-run/results.json");
+        let mut material = Material::of_runs("", vec![read_results(stored.as_ref()).unwrap()]);
+        let worthwhile = setting("unbatched-commands", "raft-rs", "resources");
+        let recommendations = vec![
+            setting("unbatched-commands", "pbft", "resources"),
+            setting("election-too-slow", "raft-rs", "resources"),
+            setting("heartbeat-storm", "raft-rs", "fault_tolerance"),
+            Recommendation { status: Status::Refused { reason: String::new() }, ..worthwhile.clone() },
+            Recommendation { change: Change::Surroundings { action: String::new() }, ..worthwhile.clone() },
+            worthwhile.clone(),
+        ];
+        material.advice = Some(Advice { recommendations, ..Advice::default() });
+        assert_eq!(candidate(&material, "raft-rs").map(|(one, ..)| one), Some(&worthwhile));
+        assert!(candidate(&material, "openraft").is_none());
+    }
+}

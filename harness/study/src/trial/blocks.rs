@@ -1,0 +1,181 @@
+//! The blocks of two settings, and the verdict on them. A round with a disturbed block decides nothing.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_data::results::{Better, Effect};
+use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, median, signed_rank_p};
+
+use super::{P99Target, Sample, SideBySide, Trial, Verdict};
+
+/// With fewer rounds no interval is sure enough.
+pub(super) const FEWEST_ROUNDS: usize = 6;
+pub(super) const BASE: usize = 0;
+pub(super) const CHANGED: usize = 1;
+/// After this many rounds without a usable pair, a trial that is short of time gives up.
+const HOPELESS_ROUNDS: usize = 3;
+/// What targets are about.
+const P99: &str = "response_ns_p99";
+
+/// A block of either side; none where the cluster did not serve.
+type Round = [Option<Sample>; 2];
+
+/// What was measured so far.
+#[derive(Default)]
+pub(super) struct Blocks {
+    pub(super) rounds: Vec<Round>,
+    pub(super) failed: [usize; 2],
+    pub(super) last_failure: [Option<String>; 2],
+}
+
+impl Blocks {
+    /// Whether to run another round: a planned one, or one in place of a disturbed one. Rounds are replaced only while
+    /// twice the planned number could still give an interval, and not at all if every round was disturbed.
+    pub(super) fn wants_round(&self, planned: usize) -> bool {
+        let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
+        let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= FEWEST_ROUNDS;
+        ran < planned
+            || (planned >= FEWEST_ROUNDS && (1..FEWEST_ROUNDS).contains(&undisturbed) && is_in_reach)
+    }
+
+    /// Whether the first rounds gave no undisturbed pair of a metric.
+    pub(super) fn is_hopeless(&self, metric: &str) -> bool {
+        self.rounds.len() >= HOPELESS_ROUNDS
+            && pairs_of(metric, &Vec::from_iter(self.undisturbed())).is_empty()
+    }
+
+    fn undisturbed(&self) -> impl Iterator<Item = &Round> {
+        self.rounds.iter().filter(|round| round.iter().flatten().all(|block| block.disturbed.is_empty()))
+    }
+
+    /// Judges the undisturbed rounds. If they are too few, the numbers are those of all rounds, and decide nothing.
+    pub(super) fn judged(&self, trial: &Trial, refused: Option<String>) -> SideBySide {
+        let undisturbed = Vec::from_iter(self.undisturbed());
+        let decides = undisturbed.len() >= FEWEST_ROUNDS.min(self.rounds.len());
+        let counted = if decides { undisturbed } else { self.rounds.iter().collect() };
+        let basis = |pairs: usize| {
+            let time = if trial.is_virtual() { "virtual time" } else { "real time" };
+            match self.rounds.len() - counted.len() {
+                0 => format!("{pairs} pairs of blocks in {time}"),
+                left_out => format!("{pairs} pairs of blocks in {time}, without {left_out} disturbed"),
+            }
+        };
+        let effects =
+            Vec::from_iter(Sample::METRICS.iter().filter_map(|(name, _)| effect_on(name, &counted, basis)));
+        let goal = trial.goal.metric();
+        let side = |side: usize| counted.iter().filter_map(|round| round[side].clone()).collect();
+        let mut found = SideBySide {
+            verdict: Verdict::Undecided,
+            effect: effects.iter().find(|effect| effect.metric == goal).cloned(),
+            effects,
+            p: signed_rank_p(&log_ratios(&pairs_of(goal, &counted))),
+            rounds: self.rounds.len(),
+            failed: self.failed,
+            disturbed: self.disturbances(),
+            base: side(BASE),
+            changed: side(CHANGED),
+        };
+        if let Some(reason) = refused.or_else(|| self.serves_less()) {
+            found.verdict = Verdict::Refused { reason };
+        } else if decides {
+            found.verdict = verdict(trial, &found);
+        }
+        found
+    }
+
+    fn disturbances(&self) -> BTreeMap<String, usize> {
+        let mut blocks = BTreeMap::new();
+        for reason in self.rounds.iter().flatten().flatten().flat_map(|block| &block.disturbed) {
+            *blocks.entry(without_numbers(reason)).or_insert(0) += 1;
+        }
+        blocks
+    }
+
+    /// Pairs are of rounds in which both served, so what fails more often is not in them.
+    fn serves_less(&self) -> Option<String> {
+        let [base, changed] = self.failed;
+        let rounds = self.rounds.len();
+        (changed > base).then(|| {
+            let how = self.last_failure[CHANGED].as_deref().unwrap_or("no reason given");
+            format!(
+                "it does not commit in {changed} of {rounds} rounds, and in {base} without the change: {how}"
+            )
+        })
+    }
+}
+
+/// The numbers in a reason differ from block to block, what they are about does not.
+fn without_numbers(reason: &str) -> String {
+    let mut about = String::new();
+    for letter in reason.chars() {
+        match letter {
+            '0'..='9' | '.' if about.ends_with('…') => {}
+            '0'..='9' => about.push('…'),
+            letter => about.push(letter),
+        }
+    }
+    about
+}
+
+fn pairs_of(metric: &str, rounds: &[&Round]) -> Vec<(f64, f64)> {
+    let of = |block: &Option<Sample>| block.as_ref()?.metric(metric);
+    rounds.iter().filter_map(|round| of(&round[BASE]).zip(of(&round[CHANGED]))).collect()
+}
+
+/// What the change does to a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
+/// the interval that belongs to the signed-rank test.
+fn effect_on(metric: &str, rounds: &[&Round], basis: impl Fn(usize) -> String) -> Option<Effect> {
+    let logs = log_ratios(&pairs_of(metric, rounds));
+    let (estimate, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
+    Some(Effect {
+        metric: metric.into(),
+        ratio: estimate.exp(),
+        lower: lower.exp(),
+        upper: upper.exp(),
+        basis: basis(logs.len()),
+    })
+}
+
+fn verdict(trial: &Trial, found: &SideBySide) -> Verdict {
+    if let Some(reason) = misses_target(trial, found) {
+        return Verdict::Refused { reason };
+    }
+    let Some(effect) = &found.effect else {
+        // Six failures of six, and none with the change: as unlikely by chance as the interval asks for.
+        let only_changed_serves = found.failed == [found.rounds, 0];
+        let enough = found.rounds >= FEWEST_ROUNDS;
+        return if only_changed_serves && enough { Verdict::Better } else { Verdict::Undecided };
+    };
+    // A target comes before the goal, as long as its metric did not just happen to fall on the right side.
+    let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
+    if missed && found.effects.iter().any(|effect| effect.metric == P99 && effect.upper < 1.0) {
+        return Verdict::Better;
+    }
+    let (more, less) = (effect.lower > 1.0, effect.upper < 1.0);
+    match (trial.goal.better(), more, less) {
+        (Better::Higher, true, _) | (Better::Lower, _, true) => Verdict::Better,
+        (Better::Higher, _, true) | (Better::Lower, true, _) => Verdict::Worse,
+        _ => Verdict::Undecided,
+    }
+}
+
+fn misses_target(trial: &Trial, found: &SideBySide) -> Option<String> {
+    let target = trial.target?;
+    let p99 = p99_beyond(target, &found.changed)?;
+    let without = match found.base_misses(target) {
+        Some(p99) => format!(", and {:.3} ms without the change", p99 / 1e6),
+        None => String::new(),
+    };
+    Some(format!("misses {target}: p99 is {:.3} ms{without}", p99 / 1e6))
+}
+
+/// The median of the blocks' 99th percentiles where it misses a target.
+pub(super) fn p99_beyond(target: P99Target, samples: &[Sample]) -> Option<f64> {
+    median_of(samples, P99).filter(|&p99| p99 >= target.below_ns)
+}
+
+pub(super) fn median_of(samples: &[Sample], metric: &str) -> Option<f64> {
+    median(&mut samples.iter().filter_map(|sample| sample.metric(metric)).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,96 @@
+//! Verdicts on constructed blocks, which no other work on the machine can change.
+
+use protocol_core::Order;
+
+use super::*;
+use crate::trial::Goal;
+use crate::trial::tests::{offered, trial};
+
+/// Rounds in which a change saves a quarter of the CPU time and raises p50 from 20 to 550 µs. In the disturbed ones, which
+/// come last, it saves nine tenths.
+pub(in crate::trial) fn lingering(undisturbed: usize, disturbed: usize) -> Blocks {
+    let round = |index: usize| {
+        let is_disturbed = index >= undisturbed;
+        let base = Sample {
+            throughput_per_s: 20_000.0,
+            response_ns_p50: 20e3,
+            response_ns_p99: 2e6,
+            cpu_ns_per_commit: Some(12_000.0),
+            success: 1.0,
+            disturbed: Vec::new(),
+        };
+        let changed = Sample {
+            // A loss that is certain but negligible, and one that is large but uncertain.
+            throughput_per_s: 19_990.0,
+            response_ns_p99: if index.is_multiple_of(2) { 4e6 } else { 1.9e6 },
+            response_ns_p50: 550e3,
+            cpu_ns_per_commit: Some(if is_disturbed { 1_200.0 } else { 9_000.0 }),
+            disturbed: Vec::from_iter(is_disturbed.then(|| format!("threads waited {index}.5 %"))),
+            ..base.clone()
+        };
+        [Some(base), Some(changed)]
+    };
+    Blocks { rounds: (0..undisturbed + disturbed).map(round).collect(), ..Blocks::default() }
+}
+
+pub(in crate::trial) fn judged(blocks: &Blocks) -> SideBySide {
+    blocks.judged(&trial(Order::Total, offered(), Goal::MinCost), None)
+}
+
+/// The same rounds, in which the cluster serves only with the change.
+pub(in crate::trial) fn rescuing(mut blocks: Blocks) -> Blocks {
+    blocks.rounds.iter_mut().for_each(|round| round[BASE] = None);
+    Blocks { failed: [blocks.rounds.len(), 0], ..blocks }
+}
+
+#[test]
+fn disturbed_rounds_are_left_out_of_the_effect() {
+    let found = judged(&lingering(6, 7));
+    let effect = found.effect.unwrap();
+    assert_eq!(found.verdict, Verdict::Better);
+    assert!((effect.lower - 0.75).abs() < 1e-9 && (effect.upper - 0.75).abs() < 1e-9, "{effect:?}");
+    assert_eq!(effect.basis, "6 pairs of blocks in real time, without 7 disturbed");
+    assert_eq!(found.disturbed, [("threads waited … %".to_string(), 7)].into());
+}
+
+#[test]
+fn too_few_undisturbed_rounds_decide_nothing() {
+    for blocks in [lingering(0, 10), lingering(5, 5), rescuing(lingering(5, 5))] {
+        assert_eq!(judged(&blocks).verdict, Verdict::Undecided);
+    }
+    assert_eq!(judged(&rescuing(lingering(6, 4))).verdict, Verdict::Better);
+    let of_p99 = Trial { target: "p99<1ms".parse().ok(), ..trial(Order::Total, offered(), Goal::MinP99) };
+    assert!(matches!(lingering(6, 0).judged(&of_p99, None).verdict, Verdict::Refused { .. }));
+    assert_eq!(lingering(0, 6).judged(&of_p99, None).verdict, Verdict::Undecided);
+    let violation = lingering(0, 6).judged(&of_p99, Some("unsafe".into()));
+    assert_eq!(violation.verdict, Verdict::Refused { reason: "unsafe".into() });
+}
+
+#[test]
+fn disturbed_rounds_are_replaced_while_an_interval_is_in_reach() {
+    for (undisturbed, disturbed, is_wanted) in [
+        (0, 7, true),
+        (8, 0, false),
+        (6, 2, false),
+        (5, 3, true),
+        (5, 10, true),
+        (4, 11, false),
+        (0, 8, false),
+    ] {
+        assert_eq!(lingering(undisturbed, disturbed).wants_round(8), is_wanted, "{undisturbed} {disturbed}");
+    }
+    assert!(!lingering(4, 0).wants_round(4), "nobody asked for an interval");
+    let is_hopeless = |blocks: Blocks| blocks.is_hopeless("cpu_ns_per_commit");
+    assert_eq!([lingering(0, 2), lingering(0, 3), lingering(1, 3)].map(is_hopeless), [false, true, false]);
+}
+
+#[test]
+fn what_fails_more_often_is_refused_however_fast_the_rest_is() {
+    let verdict = |failed| {
+        let last_failure = [None, Some("no leader".into())];
+        judged(&Blocks { failed, last_failure, ..lingering(10, 0) }).verdict
+    };
+    let reason = "it does not commit in 3 of 10 rounds, and in 1 without the change: no leader".into();
+    assert_eq!(verdict([1, 3]), Verdict::Refused { reason });
+    assert_eq!([verdict([3, 3]), verdict([3, 0])], [Verdict::Better, Verdict::Better]);
+}
