@@ -180,6 +180,7 @@ fn a_tuning_in_virtual_time_is_proven_small_and_the_same_again() {
     let best = tuning.best.as_ref().unwrap();
     let effect = best.effect.as_ref().unwrap();
     assert!(effect.upper < 1.0 && effect.basis.contains("virtual time"), "{tuning}");
+    assert!(effect.basis.contains("; a trade: p50 "), "{tuning}");
     assert!(!best.changes.is_empty() && tuning.known == 0, "{tuning}");
     assert_eq!(tried.len(), tuning.trials);
     assert_eq!(tune(&trial, &options, None, &[], |one| again.push(one.clone())).unwrap(), tuning);
@@ -209,7 +210,6 @@ fn a_change_that_does_nothing_is_dropped_side_by_side_whatever_the_search_saw_in
     assert_eq!(tuning.dropped, ["max_inflight_messages"], "{tuning}");
     let best = tuning.best.as_ref().unwrap();
     assert_eq!((named(best), best.expected), (vec!["linger_us".to_string()], None), "{tuning}");
-    assert!(best.effect.as_ref().unwrap().basis.contains("; a trade: p50 "), "{tuning}");
     // What was promised stands beside what it was.
     let effect = tuning.finalists[0].effect.as_ref().unwrap();
     assert!(tuning.finalists[0].expected.unwrap() < 0.5 * effect.ratio, "{tuning}");
