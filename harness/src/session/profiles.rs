@@ -75,15 +75,20 @@ fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults
         .min_by_key(|(_, result)| Reverse(result.scenario.clients))
 }
 
-/// A load that saturates the cluster. Gossip has no closed loop, so it gets its highest rate, or else the row's own.
+/// A load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else the highest
+/// throughput of its other results.
 fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> ProfiledLoad {
-    let scenario = &result.scenario;
-    let rows = material.results().filter(|row| row.protocol == result.protocol);
-    let highest = rows.filter_map(|row| row.metric("sustainable_per_s")).map(|metric| metric.value);
-    let own = scenario.measured_phase().map(|phase| scenario.phases[phase].rate_per_s);
-    match highest.chain(own).find(|rate| *rate >= 1.0).filter(|_| order == Order::Set) {
-        Some(rate_per_s) => ProfiledLoad::Open { rate_per_s: rate_per_s.round() },
-        None => ProfiledLoad::Closed { clients: scenario.clients.max(FEWEST_CLIENTS) },
+    let highest = |metric: &str| {
+        let rows = material.results().filter(|row| row.protocol == result.protocol);
+        let rates = rows.filter_map(|row| Some(row.metric(metric)?.value));
+        rates.filter(|rate| *rate >= 1.0).max_by(f64::total_cmp)
+    };
+    match order {
+        Order::Set => {
+            let rate = highest("sustainable_per_s").or_else(|| highest("throughput_per_s"));
+            ProfiledLoad::Open { rate_per_s: rate.unwrap_or(1.0).round() }
+        }
+        _ => ProfiledLoad::Closed { clients: result.scenario.clients.max(FEWEST_CLIENTS) },
     }
 }
 

@@ -15,8 +15,8 @@ use consensus_bench_study::trial::{Plan, TrialError, goal_of, pair_of, try_out};
 use super::Session;
 use crate::advice::{self, rank};
 
-/// Two of its rounds may be disturbed before any has to be repeated.
-const PLAN: Plan = Plan { rounds: 8, block: Duration::from_millis(100), seed: 1 };
+/// The fewest rounds that give an interval. Disturbed ones are repeated.
+const PLAN: Plan = Plan { rounds: 6, block: Duration::from_millis(100), seed: 1 };
 
 impl Session {
     /// Tries the most promising setting of each family, and keeps the outcome with its run. No round starts after `until`.
