@@ -180,6 +180,7 @@ fn a_tuning_in_virtual_time_is_proven_small_and_the_same_again() {
     let best = tuning.best.as_ref().unwrap();
     let effect = best.effect.as_ref().unwrap();
     assert!(effect.upper < 1.0 && effect.basis.contains("virtual time"), "{tuning}");
+    assert!(effect.basis.contains("; a trade: p50 "), "{tuning}");
     assert!(!best.changes.is_empty() && tuning.known == 0, "{tuning}");
     assert_eq!(tried.len(), tuning.trials);
     assert_eq!(tune(&trial, &options, None, &[], |one| again.push(one.clone())).unwrap(), tuning);

@@ -16,13 +16,16 @@ mod boards;
 mod disagreements;
 mod families;
 mod matrix;
+mod steps;
 mod targets;
 
 use boards::Boards;
 pub(super) use disagreements::disagreements;
 #[doc(hidden)]
-pub use families::{Family, families, family_table, step_in_words};
+pub use families::{Family, families, family_table};
 pub use matrix::{Cell, Column, Matrix};
+#[doc(hidden)]
+pub use steps::step_in_words;
 pub use targets::{Held, Targets};
 
 /// The whole story.

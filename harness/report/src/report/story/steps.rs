@@ -1,0 +1,71 @@
+//! The next steps of a protocol, which the summary and the page show below the table of families. A step was measured: it
+//! is a place in the code with its cost, or a setting that a trial has confirmed.
+
+use consensus_bench_data::advice::measured::{
+    change_in_words, gain_and_price, hotspot_in_words, is_measured,
+};
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{Change, Recommendation, Status, THROUGH_PIPE};
+use consensus_bench_table::quantity;
+
+use crate::report::material::Material;
+
+/// A confirmed gain below this is not worth a step.
+const WORTH_A_STEP: f64 = 0.05;
+
+/// The best change of a setting, and the best one of code, the more promising one first.
+pub(super) fn steps_of<'a>(material: &'a Material, protocol: &str) -> Vec<&'a Recommendation> {
+    let all = material.advice.iter().flat_map(|advice| &advice.recommendations);
+    let mut steps: Vec<&Recommendation> = Vec::new();
+    for one in all.filter(|one| one.protocol == protocol && is_step(one)) {
+        if steps.iter().all(|step| is_code(step) != is_code(one)) {
+            steps.push(one);
+        }
+    }
+    steps
+}
+
+fn is_step(one: &Recommendation) -> bool {
+    let is_small =
+        matches!(&one.status, Status::Verified { effect, .. } if (effect.ratio - 1.0).abs() < WORTH_A_STEP);
+    is_measured(one) && !is_small && !matches!(one.change, Change::Surroundings { .. })
+}
+
+fn is_code(one: &Recommendation) -> bool {
+    matches!(one.change, Change::Code { .. })
+}
+
+/// A step with what was measured of it, and the command that verifies a change of the code, if there is one.
+pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
+    let change = change_in_words(step);
+    if is_code(step) {
+        let words = hotspot_in_words(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
+        return (words, proof_of(material, &step.protocol));
+    }
+    let outcome = gain_and_price(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
+    (format!("{}, {change}{outcome}", load_of(material, step)), None)
+}
+
+/// The load of a setting's trial. Gain and price hold only there.
+fn load_of(material: &Material, step: &Recommendation) -> String {
+    let Recommendation { protocol, scenario, .. } = step;
+    if let Some(cell) = &step.cell {
+        return format!("in {scenario} ({cell})");
+    }
+    // Throughput is tried in a closed loop.
+    let is_open =
+        matches!(&step.status, Status::Verified { effect, .. } if effect.metric != "throughput_per_s");
+    let row = material.results().find(|row| (&row.protocol, &row.scenario.name) == (protocol, scenario));
+    match row.filter(|_| is_open).and_then(|row| row.scenario.phases.get(row.scenario.measured_phase()?)) {
+        Some(phase) => format!("at {}", quantity::in_unit(phase.rate_per_s, "1/s")),
+        None => format!("in {scenario}"),
+    }
+}
+
+/// `prove` needs a Rust adapter that runs in virtual time and in a closed loop, which gossip does not.
+fn proof_of(material: &Material, protocol: &str) -> Option<String> {
+    let rows = || material.results().filter(|row| row.protocol == protocol);
+    let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());
+    (!is_refused && rows().any(|row| row.scenario.measure.is_virtual()))
+        .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
+}
