@@ -19,7 +19,7 @@ use protocol_core::Order;
 use super::Session;
 use crate::advice::{self, on_code, rank};
 
-const TIME: Duration = Duration::from_millis(1_500);
+const TIME: Duration = Duration::from_millis(1_300);
 /// Clients that keep a cluster busy, at least. An idle cluster spends its CPU time on wake-ups.
 const FEWEST_CLIENTS: usize = 64;
 
