@@ -319,7 +319,7 @@ impl MakeProfile {
             return Ok(());
         }
         say!("{}\n", profile_text(attribution, places));
-        say!("{}", with_own_command("what would help: `cargo consensus-bench recommend`"));
+        say!("{}", with_own_command("hotspots, ranked: `cargo consensus-bench recommend`"));
         say!("flame graph: {}", files.flame_graph().display());
         say!("profile: {} with {PLACES_FILE}, {}", files.folder.display(), ProfileFiles::names());
         Ok(())
