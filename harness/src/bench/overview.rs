@@ -9,7 +9,7 @@ use super::{BenchArgs, FILE_VARIABLE, PROTOCOLS_VARIABLE, chosen_preset};
 use crate::call::Call;
 
 /// Faults of a list that run in real time.
-const FAULTS: usize = 2;
+const FAULTS: usize = 1;
 /// Sizes of a sweep.
 const FIRST: usize = 3;
 /// The phases before the ladder of rates, in seconds. Each of its clusters repeats the warm-up.
@@ -58,7 +58,7 @@ mod tests {
         let plans = Plans::of_profile("quick").unwrap();
         let short = |name| shortened(plans.take(name).unwrap());
         let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
-        assert_eq!(faults, ["crash_leader", "crash_follower"]);
+        assert_eq!(faults, ["crash_leader"]);
         assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
         for name in ["throughput", "scalability"] {
             assert_ne!(short(name), plans.take(name).unwrap());

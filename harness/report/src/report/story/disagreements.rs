@@ -25,8 +25,10 @@ const METHODS: [Method; 2] = [
             let is_sweep = matches!(result.scenario.measure, Measure::Scalability(_));
             result.number(&format!("replicas_{replicas}_best_per_s")).filter(|_| is_sweep)
         },
-        higher: "closed loops, also those of `commit`, run their clients on the cluster's thread, so no request crosses cores",
-        lower: "closed loops, also those of `commit`, have few requests in flight, and so smaller batches",
+        higher: "its clients run on the cluster's thread, and it takes the best of several short closed loops, so it also \
+                 catches the fast moments of a shared machine",
+        lower: "its closed loops have few requests in flight, and are short enough to fall into a slow moment of a shared \
+                machine",
     },
     Method {
         rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
