@@ -60,10 +60,26 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
 /// Metrics that belong to one host or generator.
 fn by_host(result: &ScenarioResult) -> BTreeMap<&str, Vec<&Metric>> {
     let mut hosts: BTreeMap<&str, Vec<&Metric>> = BTreeMap::new();
-    for metric in &result.metrics {
+    for metric in result.sound_metrics() {
         if let Some((_, host)) = metric.name.split_once(OF) {
             hosts.entry(host).or_default().push(metric);
         }
     }
     hosts
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::summary::cpu_of_rung;
+
+    use super::*;
+    use crate::report::samples;
+
+    #[test]
+    fn a_rate_of_the_curve_is_not_taken_for_a_host() {
+        let mut result = samples::run().results.remove(0);
+        result.metrics =
+            vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured(&format!("cores{OF}a"), 2.0, None, 1)];
+        assert_eq!(Vec::from_iter(by_host(&result).into_keys()), ["a"]);
+    }
 }
