@@ -3,7 +3,7 @@
 
 use consensus_bench::results::{RunResults, ScenarioResult};
 
-use crate::place::Place;
+use crate::place::{Place, text};
 
 const SCENARIOS: &str = r#"
 [[scenario]]
@@ -95,6 +95,13 @@ fn the_floor_uses_the_sockets_and_the_log_of_its_scenario() {
     let with_io = run("--scenario floor --protocol no-op --network tcp --storage wal");
     assert!(with_io.safety.checked && with_io.safety.replicas == 2, "{:?}", with_io.safety);
     assert!(value(&with_io, "messages_per_commit") > 1.0 && value(&with_io, "syncs_per_commit") > 0.0);
+}
+
+#[test]
+fn the_floor_is_refused_for_faults() {
+    let output = Place::new().run("run --protocol no-op --scenario fault_tolerance");
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("use `reference`"));
 }
 
 #[test]

@@ -30,7 +30,7 @@ const PLANTED: [(Tunable, f64, (f64, f64)); 7] = [
     (DELAY, 1_000.0, (1.0, 200_000.0)),
     (TAIL, 5_000.0, (1.0, 500_000.0)),
     (TAIL_SHARE, 3.0, (2.0, 45.0)),
-    (KEPT, 1_000.0, (1.0, 65_536.0)),
+    (KEPT, 1_000.0, (32.0, 65_536.0)),
     (SILENCE, 200.0, (20.0, 3_000.0)),
     (SILENCE_PERIOD, 500.0, (0.0, 10_000.0)),
 ];
@@ -121,7 +121,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE);
     let delays = experiment("low_load", &[DELAY, TAIL, TAIL_SHARE], &[p50, p99])?;
 
-    let kept = known("memory", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE);
+    let kept = known("memory, less the floor", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE);
     let memory = experiment("resources", &[KEPT], &[kept])?;
 
     let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
@@ -200,7 +200,13 @@ impl Experiment {
     pub fn run(&self, folder: &Path) -> Result<Vec<Check>, AccuracyError> {
         let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
         job.pair.settings.clone_from(&self.settings);
-        let result = complete(job.run(folder, &Progress::default()))?;
+        let mut result = complete(job.run(folder, &Progress::default()))?;
+        // The driver's own 100 kB would hide a few bytes per command, so the same job is run with nothing planted.
+        if let Some(memory) = result.metrics.iter_mut().find(|metric| metric.name == OWN_MEMORY) {
+            job.pair.settings.clear();
+            let floor = complete(job.run(folder, &Progress::default()))?;
+            memory.value -= floor.metric(OWN_MEMORY).map_or(0.0, |floor| floor.value);
+        }
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
     }
 
@@ -268,8 +274,7 @@ pub fn text(checks: &[Check]) -> String {
         lines.extend(of_run[0].disturbed.iter().map(|why| format!("* {quantities}: {why}")));
     }
     lines.push(
-        "Measured values include the instrument's floor, so a planted value near the floor reads too high."
-            .into(),
+        "Times include the instrument's floor, so a planted time near the floor reads too high.".into(),
     );
     lines.join("\n")
 }

@@ -444,7 +444,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::analysis::{Rounds, scalability};
-    use consensus_bench_data::results::{FaultResult, KneeLimit, RunResults};
+    use consensus_bench_data::results::{FaultResult, KneeLimit, Metric, RunResults};
     use consensus_bench_run::measure::fault_metrics_of_scenario;
 
     use super::*;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use consensus_bench_data::machine::file_system::in_memory;
 use consensus_bench_data::plan::{Episode, Work};
 use consensus_bench_data::results::{
-    ClusterQuorums, ExactResult, FaultResult, Metric, Outcome, ScenarioResult, THROUGH_PIPE,
+    ClusterQuorums, ExactResult, FaultResult, Metric, NO_OP, Outcome, ScenarioResult, THROUGH_PIPE,
 };
 use consensus_bench_data::scenario::{Measure, StorageConfig};
 use consensus_bench_load::interrupt;
@@ -93,6 +93,9 @@ impl Job {
         match &self.work {
             Work::Loads => Ok(None),
             Work::Groups { .. } => Ok(groups::refusal(pair).map(String::from)),
+            Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
+                "it has no replicas to spare for faults or changes; use `reference`, which has a planted outage".into(),
+            )),
             Work::Events { .. } if runs_already(protocol) => Ok(Some(
                 "this cluster is managed externally, so no faults are injected; use a scenario without faults, such \
                  as low_load, high_load and throughput"

@@ -14,7 +14,7 @@ fn truth_of(values: &[(&str, f64)], quantity: &str) -> f64 {
 #[test]
 fn true_answers_follow_from_the_planted_values() {
     assert_eq!(truth_of(&[("work_us", 50.0)], "highest rate"), 20_000.0);
-    assert_eq!(truth_of(&[("kept_bytes", 64.0)], "memory"), 640_000.0);
+    assert_eq!(truth_of(&[("kept_bytes", 64.0)], "memory, less the floor"), 640_000.0);
     assert_eq!(truth_of(&[("delay_us", 8_000.0)], "p99"), 16e6);
     let available =
         |period_ms| truth_of(&[("silence_ms", 300.0), ("silence_period_ms", period_ms)], "availability");
@@ -29,7 +29,7 @@ fn values_without_a_plain_answer_are_refused_with_the_remedy() {
         (&[("work", 1.0)][..], "available: work_us,"),
         (&[("tail_percent", 1.0)], "from 2 to 45"),
         (&[("work_us", f64::NAN)], "from 0.1 to 2000"),
-        (&[("kept_bytes", 1.5)], "whole number"),
+        (&[("kept_bytes", 64.5)], "whole number"),
         (&[("tail_us", 500.0)], "plant a longer tail"),
         (&[("silence_period_ms", 200.0)], "at least 250, or 0"),
     ] {

@@ -129,8 +129,13 @@ fn differs(number: &Number, other: &Number) -> Option<bool> {
     }
     let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
     let (value, others) = (number.metric.value, other.metric.value);
-    let rises = others_lower > upper && others >= FOLLOWS_FROM * value;
-    let falls = others_upper < lower && value >= FOLLOWS_FROM * others;
+    // An availability can't double when it is above a half, but the share of the time without commits can halve.
+    let is_availability = number.metric.name.ends_with("availability_ratio");
+    let exceeds = |high: f64, low: f64| {
+        high >= FOLLOWS_FROM * low || (is_availability && 1.0 - low >= FOLLOWS_FROM * (1.0 - high))
+    };
+    let rises = others_lower > upper && exceeds(others, value);
+    let falls = others_upper < lower && exceeds(value, others);
     (rises || falls).then_some(rises)
 }
 
@@ -147,5 +152,12 @@ mod tests {
         let of = |value, share| differs(&number(100.0, share), &number(value, share));
         assert_eq!([of(200.0, 0.1), of(50.0, 0.1)], [Some(true), Some(false)]);
         assert_eq!([of(130.0, 0.01), of(200.0, 0.5)], [None, None]);
+    }
+
+    #[test]
+    fn an_availability_follows_a_knob_that_halves_the_time_without_commits() {
+        let share = |value| Number::of(&Metric::measured("availability_ratio", value, None, 3));
+        assert_eq!(differs(&share(0.6), &share(0.8)), Some(true));
+        assert_eq!(differs(&share(0.6), &share(0.65)), None);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::analysis::are_peers;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words, verdict_of};
+use consensus_bench_data::summary::SATURATED_CPU;
 use consensus_bench_table::read_notes;
 
 use super::{Board, Group, is_rising, matrix, row};
@@ -91,8 +92,13 @@ impl<'a> Boards<'a> {
             board.note = notes.join(" ").trim().into();
             Some(board)
         };
+        // The phases before a ladder run at rates that say nothing about the cost of a commit.
+        let cpu = match rows.shown().any(|result| result.throughput.is_some()) {
+            true => of(SATURATED_CPU, "CPU time per commit at saturation", ids::LOAD),
+            false => of("cpu_ns_per_commit", "CPU time per commit", ids::RESOURCES),
+        };
         [
-            of("cpu_ns_per_commit", "CPU time per commit", ids::RESOURCES),
+            cpu,
             of("messages_per_commit", "messages per commit", ids::COST),
             of("bytes_per_commit", "bytes per commit", ids::COST),
         ]

@@ -25,10 +25,9 @@ const METHODS: [Method; 2] = [
             let is_sweep = matches!(result.scenario.measure, Measure::Scalability(_));
             result.number(&format!("replicas_{replicas}_best_per_s")).filter(|_| is_sweep)
         },
-        higher: "its clients run on the cluster's thread, and it takes the best of several short closed loops, so it also \
-                 catches the fast moments of a shared machine",
-        lower: "its closed loops have few requests in flight, and are short enough to fall into a slow moment of a shared \
-                machine",
+        higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread; a shared \
+                 machine's speed may also have changed between the two",
+        lower: "its closed loops have few requests in flight; a shared machine's speed may also have changed between the two",
     },
     Method {
         rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
