@@ -69,7 +69,8 @@ fn checked(results: Vec<ScenarioResult>) -> Vec<ScenarioResult> {
 /// The gate refuses targets for metrics that it doesn't know before anything runs, so it has to know them all.
 fn assert_a_target_may_name_all_of(result: &ScenarioResult) {
     let rule = |name: &str| format!("[[rule]]\ntier = \"targets\"\nmetric = \"{name}\"\nat_least = 0.0\n");
-    let rules: String = result.metrics.iter().map(|metric| rule(&metric.name)).collect();
+    // The points of a curve are named by rates that differ between runs, so no target can name them.
+    let rules: String = result.sound_metrics().map(|metric| rule(&metric.name)).collect();
     let path = Path::new("policy.toml");
     let suite = consensus_bench_suite::suite().select(std::slice::from_ref(&result.protocol)).unwrap();
     let pairs = suite.pairs(std::slice::from_ref(&result.scenario), Limits::default()).unwrap();

@@ -317,6 +317,7 @@ mod tests {
                 name if name.ends_with("bytes_per_s") || name == "host_bandwidth_per_s" => "bytes/s",
                 name if name.ends_with("_per_s") => "1/s",
                 name if name.ends_with("cores") => "cores",
+                name if name.ends_with("_bytes") => "bytes",
                 name if name.contains("bytes_") && !name.ends_with("share") => "bytes",
                 _ => "1",
             };

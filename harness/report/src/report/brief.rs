@@ -6,7 +6,8 @@ use std::ops::Range;
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::{
-    CurvePoint, ExactCell, ExactResult, Number, OF_PROGRAMS, Outcome, ScenarioResult, THROUGH_PIPE, head_of,
+    CurvePoint, ExactCell, ExactResult, Metric, Number, OF_PROGRAMS, Outcome, ScenarioResult, THROUGH_PIPE,
+    head_of,
 };
 use consensus_bench_data::scenario::{Measure, PhaseKind};
 use consensus_bench_data::summary::{
@@ -194,9 +195,9 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
             vec![
                 metric("highest rate", HIGHEST_RATE),
                 metric(head_of(SATURATED_CPU), SATURATED_CPU),
-                near_half_load("near half of it", |point| quantity::in_unit(point.offered_per_s, "1/s")),
-                near_half_load("p50 there", |point| quantity::in_unit(point.p50_ns as f64, "ns")),
-                near_half_load("p99 there", |point| quantity::in_unit(point.p99_ns as f64, "ns")),
+                near_half_load("near half of it", "throughput_per_s", |point| point.offered_per_s),
+                near_half_load("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
+                near_half_load("p99 there", "response_ns_p99", |point| point.p99_ns as f64),
             ],
         ),
         Measure::Resources => {
@@ -341,15 +342,19 @@ fn offered(head: &str) -> Column {
 
 /// A value of the curve near half of the highest rate. At the highest rate itself response times are those of a queue, and
 /// depend on how close to the capacity the last probes came.
-fn near_half_load(head: &str, of: fn(&CurvePoint) -> String) -> Column {
-    let shown = move |result: &ScenarioResult| {
-        let found = result.throughput.as_ref()?;
+fn near_half_load(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
+    derived(head, move |result| {
+        let (found, Measure::Throughput(search)) = (result.throughput.as_ref()?, &result.scenario.measure)
+        else {
+            return None;
+        };
         let half = found.knee.sustainable_per_s? / 2.0;
         let distance = |point: &&CurvePoint| (point.offered_per_s - half).abs();
         let held = found.curve.iter().filter(|point| point.held);
-        Some(of(held.min_by(|a, b| distance(a).total_cmp(&distance(b)))?).into())
-    };
-    (head.into(), Box::new(shown))
+        let point = held.min_by(|a, b| distance(a).total_cmp(&distance(b)))?;
+        let samples = (point.offered_per_s * search.probe_s).max(2.0) as u64;
+        Some(Number::of(&Metric::measured(name, of(point), None, samples)))
+    })
 }
 
 /// The load of the cells that short tables show of what was counted.
@@ -444,7 +449,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::analysis::{Rounds, scalability};
-    use consensus_bench_data::results::{FaultResult, KneeLimit, Metric, RunResults};
+    use consensus_bench_data::results::{FaultResult, KneeLimit, RunResults};
     use consensus_bench_run::measure::fault_metrics_of_scenario;
 
     use super::*;

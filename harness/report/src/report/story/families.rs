@@ -86,8 +86,10 @@ impl<'a> Family<'a> {
 
 /// A row for each family, and the sentence that says where its numbers are from.
 pub fn family_table(families: &[Family]) -> (Table, String) {
-    let heads = ["family", "protocol"].into_iter().chain(COLUMNS.map(|(head, ..)| head));
-    let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&Vec::from_iter(2..2 + COLUMNS.len()));
+    let is_measured = |column: &usize| families.iter().any(|family| family.numbers[*column].is_some());
+    let columns = Vec::from_iter((0..COLUMNS.len()).filter(is_measured));
+    let heads = ["family", "protocol"].into_iter().chain(columns.iter().map(|&column| COLUMNS[column].0));
+    let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&Vec::from_iter(2..2 + columns.len()));
     for family in families {
         let cell = |found: &Option<(Number, &ScenarioResult)>| match found {
             Some((number, result)) if result.disturbed.is_empty() || number.kind == NumberKind::Absent => {
@@ -97,7 +99,8 @@ pub fn family_table(families: &[Family]) -> (Table, String) {
             None => NOTHING.into(),
         };
         let names = [family.name, family.protocol].map(String::from);
-        table.add_row_of(Some(family.protocol), names.into_iter().chain(family.numbers.iter().map(cell)));
+        let cells = columns.iter().map(|&column| cell(&family.numbers[column]));
+        table.add_row_of(Some(family.protocol), names.into_iter().chain(cells));
     }
     (table, sources(families))
 }
