@@ -12,7 +12,7 @@ description: Judges a pull request against its base; fails when it regresses.
 #     with: { package: my-suite }
 # in a workflow that runs on pull requests and on pushes to the main branch: builds that a pull request leaves in the
 # cache serve itself alone, those of the main branch serve all. `consensus-bench new` writes a workflow that does the same
-# without this action. docs/gate.md, "In another repository", says what a package needs that was not made by it.
+# without this action. docs/guides/gate.md, "In another repository", says what a package needs that was not made by it.
 
 inputs:
   base:

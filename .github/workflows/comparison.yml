@@ -1,5 +1,5 @@
-# Measures the comparison of docs/studies anew, and publishes it as a page of its own. `release` starts it, by hand it can be
-# started too.
+# Measures the comparison of docs/evidence/comparison anew, and publishes it as a page of its own. `release` starts it, and it
+# can be started by hand.
 name: comparison
 
 on:
@@ -63,6 +63,6 @@ jobs:
       - uses: actions/configure-pages@v5
       - uses: actions/upload-pages-artifact@v4
         with:
-          path: docs/studies
+          path: docs/evidence/comparison
       - id: page
         uses: actions/deploy-pages@v4

@@ -1,5 +1,5 @@
 //! Instructions of every workload, counted by callgrind: `cargo bench -p consensus-bench-instructions`.
-//! docs/gate.md says what is counted; `consensus-bench gate` compares.
+//! docs/guides/gate.md says what is counted; `consensus-bench gate` compares.
 
 #![expect(
     missing_docs,

@@ -144,7 +144,7 @@ enum Subcommands {
     #[command(after_help = "Example: cargo consensus-bench receipt latest --output receipt.json")]
     Receipt(receipt::WriteReceipt),
     /// Reruns a receipt and reports which results match
-    #[command(after_help = "Example: cargo consensus-bench reproduce docs/studies/receipts/cost.json")]
+    #[command(after_help = "Example: cargo consensus-bench reproduce receipt.json")]
     Reproduce(reproduce::Reproduce),
     /// Imports other tools' results and checks operation histories
     #[command(after_help = "Example: cargo consensus-bench import history.edn")]

@@ -82,7 +82,7 @@ mod tests {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let bugs = Bug::all(&root).unwrap();
         let libraries = libraries(&root, &bugs).unwrap();
-        let record = fs::read_to_string(root.join("docs/track-record.md")).unwrap();
+        let record = fs::read_to_string(root.join("ci/studies/track-record.md")).unwrap();
         assert!(bugs.len() >= 24);
         for bug in bugs {
             assert!(record.contains(&format!("{FOLDER}/{}.toml", bug.name)), "{}", bug.name);

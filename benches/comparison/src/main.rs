@@ -1,4 +1,4 @@
-//! The comparison in `docs/studies/`: measures libraries and servers under the same loads, and writes one page of it.
+//! Measures libraries and servers under the same loads, and writes the page in `docs/evidence/comparison/`.
 //!
 //! Every number comes from a command that anyone can call, and the page names it.
 
@@ -36,7 +36,7 @@ struct Arguments {
     #[arg(long, value_name = "NAME=FILE")]
     program: Vec<String>,
     /// The page; the same in Markdown and the receipts are written beside it
-    #[arg(long, value_name = "FILE", default_value = "docs/studies/index.html")]
+    #[arg(long, value_name = "FILE", default_value = "docs/evidence/comparison/index.html")]
     output: PathBuf,
 }
 

@@ -23,7 +23,7 @@ fn lines(page: &str, of_shell: bool) -> impl Iterator<Item = &str> {
 
 #[test]
 fn the_commands_of_the_tutorial_work() {
-    let page = std::fs::read_to_string(root().join("docs/tutorial.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/start/tutorial.md")).unwrap();
     let (place, mut ran) = (Place::new(), 0);
     for line in lines(&page, true) {
         if let Some(arguments) = line.strip_prefix("cargo consensus-bench ") {
@@ -45,7 +45,7 @@ fn every_link_of_the_manual_leads_to_a_file_and_a_heading() {
     let in_folder =
         |folder| std::fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path());
     let readmes = in_folder("protocols").map(|package| package.join("README.md"));
-    let all = in_folder(".").chain(in_folder("docs")).chain(in_folder("docs/studies")).chain(readmes);
+    let all = in_folder(".").chain(in_folder("docs/start")).chain(in_folder("docs/guides")).chain(readmes);
     let mut broken = Vec::new();
     for path in all.filter(|path| path.is_file() && path.extension().is_some_and(|ending| ending == "md")) {
         let page = std::fs::read_to_string(&path).unwrap();

@@ -1,5 +1,5 @@
 //! Every metric on a line of its own: its name, its unit, which way is better, and what kind of number a run in real
-//! time gives. What each one means is in docs/metrics.md.
+//! time gives. What each one means is in docs/reference/metrics.md.
 
 use super::{Better, Class, Metric, OF};
 

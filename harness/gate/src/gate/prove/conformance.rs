@@ -56,7 +56,7 @@ pub(super) fn find(tree: &Path, touched: &Touched) -> Result<Conformance, ProveE
     let packages = tested(&metadata, touched);
     if packages.is_empty() {
         let reason = format!(
-            "no package of the workspace depends on `{TESTS}`; docs/new-protocol.md says how to add them"
+            "no package of the workspace depends on `{TESTS}`; docs/guides/adapters.md says how to add them"
         );
         return Err(ProveError::Tests { reason });
     }
