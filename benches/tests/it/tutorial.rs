@@ -40,16 +40,25 @@ fn the_commands_of_the_tutorial_work() {
     assert!(ran >= 6, "{ran}");
 }
 
+/// The text files in and below a folder, without those that tools made.
+fn texts(folder: &Path) -> Vec<(PathBuf, String)> {
+    let mut found = Vec::new();
+    let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    for path in paths.filter(|path| !path.is_symlink()) {
+        if !path.is_dir() {
+            found.extend(std::fs::read_to_string(&path).ok().map(|text| (path, text)));
+        } else if ![".git", "target", "node_modules"].iter().any(|name| path.ends_with(name)) {
+            found.extend(texts(&path));
+        }
+    }
+    found
+}
+
 #[test]
-fn every_link_of_the_manual_leads_to_a_file_and_a_heading() {
-    let in_folder =
-        |folder| std::fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path());
-    let readmes = in_folder("protocols").map(|package| package.join("README.md"));
-    let all = in_folder(".").chain(in_folder("docs/start")).chain(in_folder("docs/guides")).chain(readmes);
-    let mut broken = Vec::new();
-    for path in all.filter(|path| path.is_file() && path.extension().is_some_and(|ending| ending == "md")) {
-        let page = std::fs::read_to_string(&path).unwrap();
-        let links = lines(&page, false).flat_map(|line| line.split("](").skip(1));
+fn every_link_of_a_page_leads_to_a_file_and_a_heading() {
+    let (mut broken, mut followed) = (Vec::new(), 0);
+    for (path, page) in texts(&root()).iter().filter(|(path, _)| path.extension() == Some("md".as_ref())) {
+        let links = lines(page, false).flat_map(|line| line.split("](").skip(1));
         for link in
             links.filter_map(|rest| Some(rest.split_once(')')?.0)).filter(|link| !link.contains("://"))
         {
@@ -58,9 +67,28 @@ fn every_link_of_the_manual_leads_to_a_file_and_a_heading() {
             if !target.exists() || !anchor.is_empty() && !has_heading(&target, anchor) {
                 broken.push(format!("{}: {link}", path.display()));
             }
+            followed += 1;
         }
     }
     assert_eq!(broken, [""; 0]);
+    assert!(followed > 100, "{followed}");
+}
+
+/// Messages, templates and comments name pages by their path from the root of the repository.
+#[test]
+fn every_page_that_a_file_names_exists() {
+    let is_of_path = |c: char| c.is_alphanumeric() || "/._-".contains(c);
+    let (mut missing, mut named) = (Vec::new(), 0);
+    for (path, text) in texts(&root()) {
+        for page in text.split(|c| !is_of_path(c)).filter(|word| word.starts_with("docs/")) {
+            if !root().join(page.trim_end_matches('.')).exists() {
+                missing.push(format!("{}: {page}", path.display()));
+            }
+            named += 1;
+        }
+    }
+    assert_eq!(missing, [""; 0]);
+    assert!(named > 20, "{named}");
 }
 
 fn has_heading(page: &Path, anchor: &str) -> bool {

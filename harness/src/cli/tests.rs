@@ -1,16 +1,10 @@
-//! The definition of the command line: its help, its reference page, and its current and former spellings.
-
-use std::path::Path;
+//! The definition of the command line: its help, and its current and former spellings.
 
 use clap::Command;
-use clap::builder::StyledStr;
 use clap_complete::Shell;
 
 use super::compare::Kind;
 use super::*;
-
-/// Rewrites `docs/cli.md` instead of comparing with it.
-const UPDATE: &str = "UPDATE_DOCS";
 
 /// Independent of the terminal, and of how the test was called.
 fn program(has_servers: bool) -> Command {
@@ -155,46 +149,24 @@ fn every_shell_gets_completions_under_the_name_of_the_program() {
     }
 }
 
-fn code_block(help: &StyledStr) -> String {
-    let help = help.to_string();
-    let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
-    format!("```text\n{}\n```\n", lines.join("\n"))
+/// What has no help in a command and below it; `path` is how the command is typed.
+fn without_help(command: &Command, path: &str) -> Vec<String> {
+    let flags = command.get_arguments().filter(|flag| !flag.is_hide_set() && flag.get_help().is_none());
+    let own = command.get_about().is_none().then(|| path.to_owned());
+    let below = visible(command).flat_map(|one| without_help(one, &format!("{path} {}", one.get_name())));
+    own.into_iter().chain(flags.map(|flag| format!("{path}: {}", flag.get_id()))).chain(below).collect()
 }
 
-/// A command and all below it; `path` is how it is typed.
-fn section(command: &Command, path: &str) -> String {
-    let level = "#".repeat(2 + path.split(' ').count());
-    let below = visible(command).map(|one| section(one, &format!("{path} {}", one.get_name())));
-    format!(
-        "\n{level} `{path}`\n\n{}{}",
-        code_block(&command.clone().render_long_help()),
-        below.collect::<String>()
-    )
-}
-
-fn reference() -> String {
-    let mut program = program(true);
-    program.build();
-    let mut page = format!(
-        "# Command line reference\n\n\
-         This page is the `--help` of every command. `{UPDATE}=1 cargo test -p consensus-bench --lib cli::tests` regenerates it.\n\
-         Only programs with servers list the group Servers, but its commands work in every program.\n\n{}",
-        code_block(&program.render_help())
-    );
-    for (heading, names) in help::GROUPS {
-        page += &format!("\n## {heading}\n");
-        page.extend(names.iter().map(|name| section(program.find_subcommand(name).unwrap(), name)));
-    }
-    page
+/// The help is the only reference of the command line.
+#[test]
+fn every_command_and_every_flag_has_help() {
+    assert_eq!(without_help(&program(true), "consensus-bench"), [""; 0]);
 }
 
 #[test]
-fn the_reference_page_is_the_help_of_all_commands() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cli.md");
-    let reference = reference();
-    if std::env::var_os(UPDATE).is_some_and(|value| value == "1") {
-        std::fs::write(&path, &reference).unwrap();
+fn the_help_of_every_command_has_an_example() {
+    for command in visible(&program(true)) {
+        let help = command.clone().render_long_help().to_string();
+        assert!(help.contains("\nExample"), "{help}");
     }
-    let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == reference, "docs/cli.md is out of date: run this test with {UPDATE}=1");
 }
