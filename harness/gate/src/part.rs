@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::GeneratorPart;
 use consensus_bench_run::serve::{HostPart, ReplicaPart};
 use serde::{Deserialize, Serialize, Serializer};
@@ -51,7 +52,7 @@ pub(crate) struct RowBlock {
     pub(crate) burn: u64,
 }
 
-/// The load of a block.
+/// The load of a block with its length, as programs of every version read it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum BlockLoad {
@@ -59,6 +60,16 @@ pub(crate) enum BlockLoad {
     Closed { clients: usize, commits: u64 },
     /// So many requests a second for so long.
     Open { rate_per_s: f64, seconds: f64 },
+}
+
+impl BlockLoad {
+    /// A closed loop ends after these commits, and an open one after these seconds.
+    pub(crate) fn of(load: LoadKind, commits: u64, seconds: f64) -> BlockLoad {
+        match load {
+            LoadKind::Closed { clients } => BlockLoad::Closed { clients, commits },
+            LoadKind::Open { rate_per_s } => BlockLoad::Open { rate_per_s, seconds },
+        }
+    }
 }
 
 /// What a program is asked to commit while something counts.

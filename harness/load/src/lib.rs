@@ -5,6 +5,7 @@
 
 pub mod interrupt;
 pub mod load;
+pub mod load_kind;
 pub mod machine;
 pub mod no_op;
 mod pacer;
@@ -16,3 +17,4 @@ pub mod reference;
 pub mod resources;
 pub mod safety;
 pub mod spin;
+pub mod workload;

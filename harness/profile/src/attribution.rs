@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
+use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_stats::wilson_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -327,14 +328,31 @@ pub(super) fn whole(attribution: &Attribution) -> f64 {
     attribution.cpu_ns_per_commit.map_or(0.0, |cpu| cpu.value)
 }
 
+impl From<LoadKind> for ProfiledLoad {
+    fn from(load: LoadKind) -> Self {
+        match load {
+            LoadKind::Closed { clients } => ProfiledLoad::Closed { clients },
+            LoadKind::Open { rate_per_s } => ProfiledLoad::Open { rate_per_s },
+        }
+    }
+}
+
 impl ProfiledLoad {
+    /// None for a load that is not known.
+    pub(crate) fn kind(self) -> Option<LoadKind> {
+        match self {
+            ProfiledLoad::Closed { clients } => Some(LoadKind::Closed { clients }),
+            ProfiledLoad::Open { rate_per_s } => Some(LoadKind::Open { rate_per_s }),
+            ProfiledLoad::Other => None,
+        }
+    }
+
     /// For people.
     pub fn in_words(&self) -> String {
-        match self {
-            ProfiledLoad::Closed { clients: 1 } => "1 client in a closed loop".into(),
-            ProfiledLoad::Closed { clients } => format!("{clients} clients in a closed loop"),
-            ProfiledLoad::Open { rate_per_s } => format!("{rate_per_s} requests/s in an open loop"),
-            ProfiledLoad::Other => "an unknown load".into(),
+        match self.kind() {
+            Some(load @ LoadKind::Closed { .. }) => format!("{} in a closed loop", load_kind::in_words(load)),
+            Some(load @ LoadKind::Open { .. }) => format!("{} in an open loop", load_kind::in_words(load)),
+            None => "an unknown load".into(),
         }
     }
 }

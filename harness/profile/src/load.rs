@@ -2,22 +2,18 @@
 //! safety.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::machine::{CpuTimes, Side, keep_to_cores_of};
-use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
+use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{
-    Book, OpenLoop, Pacer, PhaseRecord, Recorder, SpanTotals, drain, run_phase,
-};
-use consensus_bench_load::progress::Progress;
-use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, measure_closed, require_safe};
+use consensus_bench_load::load::{PhaseRecord, Recorder, SpanTotals};
+use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_run::block::{BlockShape, OpenLoad, ROUND_LIMIT, check_book, measure_closed, require_safe};
 use consensus_bench_run::measure::{disturbances, phase_metrics};
-use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage, await_first_commit};
-use consensus_bench_run::safety::{Claims, Registers};
+use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage};
 use consensus_bench_stats::bootstrap_interval;
-use protocol_core::{Cluster, Counters};
+use protocol_core::Counters;
 
 use super::waits::RuntimeLook;
 use super::{Bounded, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, Waits};
@@ -116,10 +112,9 @@ pub fn watch_load<W: 'static, S: Send + 'static>(
     start: impl FnOnce() -> Result<W, ProfileError> + Send + 'static,
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    match load {
-        ProfiledLoad::Open { rate_per_s } => open_loop(pair, rate_per_s, time, folder, start, stop),
-        ProfiledLoad::Closed { clients } => closed_loop(pair, clients, time, folder, start, stop),
-        ProfiledLoad::Other => closed_loop(pair, pair.scenario.clients, time, folder, start, stop),
+    match load.kind().unwrap_or(LoadKind::Closed { clients: pair.scenario.clients }) {
+        LoadKind::Open { rate_per_s } => open_loop(pair, rate_per_s, time, folder, start, stop),
+        LoadKind::Closed { clients } => closed_loop(pair, clients, time, folder, start, stop),
     }
 }
 
@@ -200,39 +195,35 @@ fn open_loop<W: 'static, S: Send + 'static>(
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
     require_in_this_process(&stage)?;
     let runtime = stage.runtime().clone();
-    let (scenario, registers, limit) = (pair.scenario.clone(), pair.registers()?, pair.limits.start);
+    let (open, timeout) = (OpenLoad::of(pair)?, pair.scenario.timeout());
     let counted = stage.observe()?.total();
     let load = stage.start_load(move |cluster| {
-        let open = Open::start(cluster, scenario, registers, limit)?;
-        open.phase(PhaseKind::WarmUp, rate_per_s, WARM_UP, 0);
+        let clients = open.start(cluster)?;
+        let phase = |kind, time: Duration| Phase { kind, duration_s: time.as_secs_f64(), requests: None, rate_per_s, ramp: None };
+        clients.run(0, &phase(PhaseKind::WarmUp, WARM_UP));
         let look = RuntimeLook::at(&runtime);
         let watcher = match start() {
             Ok(watcher) => watcher,
-            Err(error) => return Ok((Err(error), open.book)),
+            Err(error) => return Ok((Err(error), clients.book)),
         };
         let length = Length::from_now(time);
-        let mut measured = open.phase(PhaseKind::Steady, rate_per_s, time, 1);
+        let mut measured = clients.run(1, &phase(PhaseKind::Steady, time));
         while !length.is_over() {
-            let more = open.phase(PhaseKind::Steady, rate_per_s, time, 1 + measured.intervals.len() as u64);
+            let more = clients.run(1 + measured.intervals.len() as u64, &phase(PhaseKind::Steady, time));
             append(&mut measured, more);
         }
         let commits = measured.intervals.iter().map(|block| block.recorder.succeeded).sum();
         let runtime = look.until_now(&runtime, Some(commits));
         let seen = stop(watcher);
-        drain(&open.pacer, &open.book);
-        measured.tail = Some(open.book.turn(Recorder::new(open.scenario.timeout())));
-        Ok((seen.map(|seen| (measured, runtime, seen)), open.book))
+        let book = clients.finish();
+        measured.tail = Some(book.turn(Recorder::new(timeout)));
+        Ok((seen.map(|seen| (measured, runtime, seen)), book))
     })?;
     let limits = pair.limits.start + pair.limits.grace + pair.scenario.timeout() * 2;
     let (seen, book) = load
         .wait(2 * (time * LONGEST + WARM_UP) + limits + STOP_LIMIT)
         .map_err(|error| stage.cause_of(error))?;
-    let mut safety =
-        stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
-    if let Some(registers) = book.take_registers() {
-        registers.judge(&mut safety);
-    }
-    require_safe(&safety)?;
+    require_safe(&check_book(&stage, &book)?)?;
     if let Some(stopped) = stage.replica_stopped() {
         return Err(stopped.into());
     }
@@ -270,47 +261,6 @@ fn append(record: &mut PhaseRecord, more: PhaseRecord) {
     record.lateness.add(&more.lateness).ok();
     let delays = record.run_delay_ratio.zip(more.run_delay_ratio);
     record.run_delay_ratio = delays.map(|(before, after)| before.max(after));
-}
-
-/// The open loop on its thread.
-struct Open {
-    cluster: Arc<dyn Cluster>,
-    scenario: Scenario,
-    pacer: Pacer,
-    book: Arc<Book>,
-    payload: Vec<u8>,
-    progress: Progress,
-}
-
-impl Open {
-    fn start(
-        cluster: &Arc<dyn Cluster>,
-        scenario: Scenario,
-        registers: Option<Registers>,
-        limit: Duration,
-    ) -> Result<Open, RunError> {
-        let pacer = Pacer::start();
-        keep_to_cores_of(Side::Generator);
-        let book = Book::new(pacer.epoch(), scenario.timeout(), scenario.max_in_flight).watched(registers);
-        let (book, payload) = (Arc::new(book), vec![0x5A; scenario.payload_bytes]);
-        await_first_commit(&pacer, cluster, &book, &payload, limit)?;
-        Ok(Open { cluster: cluster.clone(), scenario, pacer, book, payload, progress: Progress::default() })
-    }
-
-    fn phase(&self, kind: PhaseKind, rate_per_s: f64, time: Duration, index: u64) -> PhaseRecord {
-        let load = OpenLoop {
-            cluster: &self.cluster,
-            book: &self.book,
-            arrivals: self.scenario.arrivals,
-            payload: &self.payload,
-            timeout: self.scenario.timeout(),
-            // Phases must not repeat each other's arrivals.
-            seed: self.scenario.seed.wrapping_add(index << 32),
-            progress: &self.progress,
-        };
-        let phase = Phase { kind, duration_s: time.as_secs_f64(), requests: None, rate_per_s, ramp: None };
-        run_phase(&self.pacer, &load, &phase)
-    }
 }
 
 /// CPU time in nanoseconds and commits of each interval.

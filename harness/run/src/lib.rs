@@ -2,9 +2,10 @@
 //! `consensus_bench`.
 
 mod admission;
-/// The one measured block. It is for the crates of the harness, and not exported to programs.
+/// The one measured block, and the open loop. They are for the crates of the harness, and not exported to programs.
 pub mod block {
     pub use crate::run::block::*;
+    pub use crate::run::open::{OpenClients, OpenLoad, check_book};
 }
 pub mod costs;
 pub mod expectation;

@@ -10,9 +10,10 @@ use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::plan::{Plan, placement_of};
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_profile::{
     AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
-    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
+    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, Sampling, SeenCauses,
     Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
     watch_load,
 };
@@ -185,10 +186,10 @@ impl MakeProfile {
     }
 
     /// The scenario's clients in a closed loop, unless something else is asked for or can't be had.
-    fn load(&self, pair: &Pair) -> Result<ProfiledLoad, Failure> {
+    fn load(&self, pair: &Pair) -> Result<LoadKind, Failure> {
         if let Some(rate_per_s) = self.rate {
             return match rate_per_s {
-                rate_per_s if (1.0..=1e7).contains(&rate_per_s) => Ok(ProfiledLoad::Open { rate_per_s }),
+                rate_per_s if (1.0..=1e7).contains(&rate_per_s) => Ok(LoadKind::Open { rate_per_s }),
                 _ => Err(Failure::usage(format!("`--rate {rate_per_s}` is outside 1 to 10000000"))),
             };
         }
@@ -200,7 +201,7 @@ impl MakeProfile {
         }
         let clients = self.clients.unwrap_or(pair.scenario.clients);
         if (1..=100_000).contains(&clients) {
-            Ok(ProfiledLoad::Closed { clients })
+            Ok(LoadKind::Closed { clients })
         } else {
             Err(Failure::usage(format!("`--clients {clients}` is outside 1 to 100000")))
         }
@@ -209,13 +210,13 @@ impl MakeProfile {
     fn profile_cpu(
         &self,
         pair: &Pair,
-        load: ProfiledLoad,
+        load: LoadKind,
         time: Duration,
         run_folder: &Path,
     ) -> Result<(), Failure> {
         let line = step_line();
         line.set_message(format!("profiling {} for {}", pair.id(), humantime::format_duration(time)));
-        let taken = take_profile(pair, load, time, run_folder).and_then(|taken| {
+        let taken = take_profile(pair, load.into(), time, run_folder).and_then(|taken| {
             line.set_message(format!(
                 "measuring per-function costs of {}, and the effect of saving CPU time",
                 pair.id()
@@ -240,13 +241,13 @@ impl MakeProfile {
     fn compare_sizes(
         &self,
         pair: &Pair,
-        (load, messages): (ProfiledLoad, f64),
+        (load, messages): (LoadKind, f64),
         time: Duration,
         run_folder: &Path,
         authors: &Authors,
         places: &mut Places,
     ) -> Result<(), Failure> {
-        let ProfiledLoad::Closed { clients } = load else { return Ok(()) };
+        let LoadKind::Closed { clients } = load else { return Ok(()) };
         let replicas = pair.scenario.replicas;
         let descriptor = pair.protocol.descriptor();
         let more =
@@ -268,10 +269,10 @@ impl MakeProfile {
             ));
             let mut larger = pair.clone();
             larger.scenario.replicas = replicas;
-            let load = ProfiledLoad::Closed { clients };
+            let load = LoadKind::Closed { clients };
             let start = || Ok(Sampling::start()?);
             let watched =
-                watch_load(&larger, load, time, run_folder, start, |one| Ok(one.stop_with_details()?));
+                watch_load(&larger, load.into(), time, run_folder, start, |one| Ok(one.stop_with_details()?));
             line.finish_and_clear();
             let watched = watched?;
             // Each replica more does its part, and handles as many messages more as the protocol has.
@@ -288,7 +289,7 @@ impl MakeProfile {
     fn beside_time(
         &self,
         pair: &Pair,
-        load: ProfiledLoad,
+        load: LoadKind,
         cpu_ns_per_commit: Option<Bounded>,
         run_folder: &Path,
     ) -> Result<(Vec<SeenCauses>, u64, Option<Sensitivity>), ProfileError> {
@@ -297,9 +298,9 @@ impl MakeProfile {
         }
         let start = || Ok(Causes::start());
         let stop = |causes: Option<Causes>| Ok(causes.map(Causes::stop).unwrap_or_default());
-        let (counted, seen) = run_load(pair, load, CAUSES_TIME, run_folder, start, stop)?;
+        let (counted, seen) = run_load(pair, load.into(), CAUSES_TIME, run_folder, start, stop)?;
         let sensitivity = match (load, cpu_ns_per_commit) {
-            (ProfiledLoad::Closed { clients }, Some(cpu)) => {
+            (LoadKind::Closed { clients }, Some(cpu)) => {
                 Sensitivity::measure(pair, clients, cpu.value, run_folder)?
             }
             _ => None,
@@ -328,7 +329,7 @@ impl MakeProfile {
     fn profile_heap(
         &self,
         pair: &Pair,
-        load: ProfiledLoad,
+        load: LoadKind,
         time: Duration,
         run_folder: &Path,
     ) -> Result<(), Failure> {
@@ -339,8 +340,8 @@ impl MakeProfile {
             let folder = folder.clone();
             move || Ok(HeapProfile::start(&folder)?)
         };
-        let (record, heap) = run_load(pair, load, time, run_folder, start, |heap| Ok(heap.stop()?))?;
-        let sites = AllocationSites::of(&heap, Profiled::of(pair, load, &record), record.commits);
+        let (record, heap) = run_load(pair, load.into(), time, run_folder, start, |heap| Ok(heap.stop()?))?;
+        let sites = AllocationSites::of(&heap, Profiled::of(pair, load.into(), &record), record.commits);
         let path = sites.write(&folder)?;
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&sites)?);

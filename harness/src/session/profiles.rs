@@ -7,7 +7,8 @@ use consensus_bench_data::plan::placement_of;
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_load::progress::{Line, Progress};
-use consensus_bench_profile::{ProfiledLoad, take_profile};
+use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_profile::take_profile;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
@@ -55,7 +56,7 @@ impl Session {
         let line =
             Line::show(&format!("profile of {}", pair.name), &Progress::default(), self.options.verbosity);
         let own_folder = self.store.create_run("profile")?.path;
-        take_profile(&pair, load, TIME, &own_folder)?.write(&own_folder)?;
+        take_profile(&pair, load.into(), TIME, &own_folder)?.write(&own_folder)?;
         drop(line);
         let mut kept = advice::read(&folder)?.unwrap_or_default();
         kept.recommendations
@@ -77,7 +78,7 @@ fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults
 
 /// A load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else the highest
 /// throughput of its other results.
-fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> ProfiledLoad {
+fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> LoadKind {
     let highest = |metric: &str| {
         let rows = material.results().filter(|row| row.protocol == result.protocol);
         let rates = rows.filter_map(|row| Some(row.metric(metric)?.value));
@@ -86,9 +87,9 @@ fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> Pro
     match order {
         Order::Set => {
             let rate = highest("sustainable_per_s").or_else(|| highest("throughput_per_s"));
-            ProfiledLoad::Open { rate_per_s: rate.unwrap_or(1.0).round() }
+            LoadKind::Open { rate_per_s: rate.unwrap_or(1.0).round() }
         }
-        _ => ProfiledLoad::Closed { clients: result.scenario.clients.max(FEWEST_CLIENTS) },
+        _ => LoadKind::Closed { clients: result.scenario.clients.max(FEWEST_CLIENTS) },
     }
 }
 
@@ -107,8 +108,8 @@ mod tests {
         run.results.insert(0, idle.clone());
         let material = Material::of_runs("", vec![run]);
         assert_eq!(subject(&material, "raft-rs").unwrap().1.scenario.name, "stress");
-        assert_eq!(saturating(&material, &idle, Order::Total), ProfiledLoad::Closed { clients: 64 });
+        assert_eq!(saturating(&material, &idle, Order::Total), LoadKind::Closed { clients: 64 });
         // The highest rate of the stored run is 8.4/s.
-        assert_eq!(saturating(&material, &idle, Order::Set), ProfiledLoad::Open { rate_per_s: 8.0 });
+        assert_eq!(saturating(&material, &idle, Order::Set), LoadKind::Open { rate_per_s: 8.0 });
     }
 }

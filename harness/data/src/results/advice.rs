@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
 
+use consensus_bench_load::load_kind::LoadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +75,15 @@ pub enum CellLoad {
     Clients(usize),
     /// So many requests per second, whatever is answered.
     RatePerS(f64),
+}
+
+impl From<CellLoad> for LoadKind {
+    fn from(load: CellLoad) -> Self {
+        match load {
+            CellLoad::Clients(clients) => LoadKind::Closed { clients },
+            CellLoad::RatePerS(rate_per_s) => LoadKind::Open { rate_per_s },
+        }
+    }
 }
 
 /// What to do.

@@ -13,7 +13,7 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
 use consensus_bench_study::subject::Subject;
-use consensus_bench_study::trial::LoadKind;
+use consensus_bench_load::load_kind::{self, LoadKind};
 use protocol_core::{Descriptor, Order};
 
 use super::programs::Programs;
@@ -220,12 +220,10 @@ fn load_of(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind
 
 /// What a match judges, in words.
 fn in_words(load: LoadKind) -> String {
+    let words = load_kind::in_words(load);
     match load {
-        LoadKind::Open { rate_per_s } => format!("{rate_per_s} requests/s"),
-        LoadKind::Closed { clients: 1 } => "a closed loop of 1 client, not the row's own load".into(),
-        LoadKind::Closed { clients } => {
-            format!("a closed loop of {clients} clients, not the row's own load")
-        }
+        LoadKind::Open { .. } => words,
+        LoadKind::Closed { .. } => format!("a closed loop of {words}, not the row's own load"),
     }
 }
 

@@ -199,18 +199,15 @@ impl Sides for Itself<'_> {
 fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
     progress(&format!("side by side: {}, measuring the time per commit", of.name));
     let seconds = plan.block_s(of);
-    let mut playing = Playing::new(of, BlockLoad::Open { rate_per_s: 0.0, seconds });
-    match of.load {
-        LoadKind::Open { rate_per_s } => playing.load = BlockLoad::Open { rate_per_s, seconds },
-        LoadKind::Closed { clients } => {
-            for commits in PILOTS {
-                playing.load = BlockLoad::Closed { clients, commits };
-                let Some(block) = playing.block(OLD) else { return playing };
-                let in_a_block = (block.throughput_per_s * seconds) as u64;
-                playing.load = BlockLoad::Closed { clients, commits: in_a_block.max(FEWEST_COMMITS) };
-                if commits as f64 / block.throughput_per_s > LONG_ENOUGH.as_secs_f64() {
-                    break;
-                }
+    let load = |commits| BlockLoad::of(of.load, commits, seconds);
+    let mut playing = Playing::new(of, load(FEWEST_COMMITS));
+    if let LoadKind::Closed { .. } = of.load {
+        for commits in PILOTS {
+            playing.load = load(commits);
+            let Some(block) = playing.block(OLD) else { return playing };
+            playing.load = load(((block.throughput_per_s * seconds) as u64).max(FEWEST_COMMITS));
+            if commits as f64 / block.throughput_per_s > LONG_ENOUGH.as_secs_f64() {
+                break;
             }
         }
     }

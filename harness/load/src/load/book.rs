@@ -17,6 +17,7 @@ use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, response_times};
 use crate::safety::Registers;
 use crate::spin::Spin;
+use crate::workload::Workload;
 
 /// Times of the requests in flight, by dense id.
 #[derive(Debug, Default)]
@@ -149,6 +150,12 @@ impl Book {
             spin: Mutex::default(),
             records_parts: true,
         }
+    }
+
+    /// The book of these commands, which checks what they read.
+    #[doc(hidden)]
+    pub fn of_workload(self, workload: &Workload) -> Self {
+        self.watched(workload.registers())
     }
 
     /// The book of one generator of several, which sends only its share.

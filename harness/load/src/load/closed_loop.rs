@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use super::SpanTotals;
 use crate::machine::CpuTimes;
 use crate::safety::Registers;
+use crate::workload::Workload;
 
 /// After a failure a client pauses this long, so that a cluster without a leader is not flooded.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(1);
@@ -43,7 +44,7 @@ struct Shared {
     me: Weak<Shared>,
     cluster: Arc<dyn Cluster>,
     runtime: Handle,
-    payload: Vec<u8>,
+    workload: Workload,
     deadline: Duration,
     round_over: Notify,
     round: Mutex<Round>,
@@ -100,7 +101,7 @@ impl Round {
         }
     }
 
-    fn next_command(&mut self, payload: &[u8]) -> Command {
+    fn next_command(&mut self, workload: &Workload) -> Command {
         let id = CommandId(self.next_id);
         self.next_id += 1;
         if let Some(timed) = &mut self.timed {
@@ -109,7 +110,7 @@ impl Round {
         if let Some((epoch, registers)) = &mut self.registers {
             registers.invoke(id, epoch.elapsed().as_nanos() as u64);
         }
-        self.commands.command(id, payload)
+        workload.command_from(&mut self.commands, id)
     }
 
     fn answered(&mut self, id: CommandId, outcome: &Result<Committed, SubmitError>) {
@@ -133,13 +134,24 @@ impl ClosedLoop {
         deadline: Duration,
         registers: Option<Registers>,
     ) -> Self {
-        let registers = registers.map(|registers| (Instant::now(), registers));
+        Self::of_workload(cluster, runtime, Workload::plain(payload_bytes).checked_by(registers), deadline)
+    }
+
+    /// Clients that send these commands, and check what they read.
+    #[doc(hidden)]
+    pub fn of_workload(
+        cluster: Arc<dyn Cluster>,
+        runtime: Handle,
+        workload: Workload,
+        deadline: Duration,
+    ) -> Self {
+        let registers = workload.registers().map(|registers| (Instant::now(), registers));
         ClosedLoop {
             shared: Arc::new_cyclic(|me| Shared {
                 me: me.clone(),
                 cluster,
                 runtime,
-                payload: vec![0x5A; payload_bytes],
+                workload,
                 deadline,
                 round_over: Notify::new(),
                 round: Mutex::new(Round { registers, ..Round::default() }),
@@ -161,7 +173,7 @@ impl ClosedLoop {
             let first_wave = commands.min(clients as u64);
             round.to_send = commands - first_wave;
             round.to_acknowledge = commands;
-            (0..first_wave).map(|_| round.next_command(&shared.payload)).collect()
+            (0..first_wave).map(|_| round.next_command(&shared.workload)).collect()
         };
         let started = Instant::now();
         first_wave.into_iter().for_each(|command| shared.submit(command));
@@ -250,7 +262,7 @@ impl Shared {
             tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
             let next = {
                 let mut round = again.round();
-                (round.to_acknowledge > 0).then(|| round.next_command(&again.payload))
+                (round.to_acknowledge > 0).then(|| round.next_command(&again.workload))
             };
             if let Some(next) = next {
                 again.submit(next);
@@ -278,7 +290,7 @@ impl Answers for Shared {
             round.to_acknowledge = round.to_acknowledge.saturating_sub(1);
             let next = (round.to_send > 0).then(|| {
                 round.to_send -= 1;
-                round.next_command(&self.payload)
+                round.next_command(&self.workload)
             });
             (next, over)
         };

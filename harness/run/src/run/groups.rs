@@ -145,14 +145,8 @@ impl<'a> Groups<'a> {
         clusters.extend(host.call("launch of all groups", LONGEST, launching)??);
         let known = loops.len();
         for cluster in &clusters[known..] {
-            let (runtime, payload) = (host.runtime().clone(), pair.scenario.payload_bytes);
-            loops.push(Arc::new(ClosedLoop::new(
-                cluster.clone(),
-                runtime,
-                payload,
-                LONGEST,
-                pair.registers()?,
-            )));
+            let (runtime, workload) = (host.runtime().clone(), pair.workload()?);
+            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, LONGEST)));
         }
         host.call("first commands", LONGEST, one_by_one(loops[known..].to_vec()))??;
         Ok(())

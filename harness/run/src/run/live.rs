@@ -1,23 +1,19 @@
 //! A constant load on one cluster whose tunable is changed between intervals, by the caller.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, OpenLoop, Pacer, drain, run_phase};
-use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Floors, SimulationSpec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Pair, RunError, Stage, VirtualCluster, VirtualOpenLoop, await_first_commit};
+use super::open::{OpenLoad, check_book};
+use super::{Pair, RunError, Stage, VirtualCluster, VirtualOpenLoop};
 use crate::measure::phase_metrics;
-use crate::safety::Claims;
 
 /// The load, and the tunable that is changed under it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -67,30 +63,15 @@ pub fn live_real(
     mut adapt: Box<Adapt>,
 ) -> Result<Vec<LiveInterval>, RunError> {
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    let (scenario, plan, start) = (pair.scenario.clone(), *load, pair.limits.start);
-    let registers = pair.registers()?;
+    let (open, plan) = (OpenLoad::of(pair)?, *load);
     let running = stage.start_load(move |cluster| {
-        let pacer = Pacer::start();
-        keep_to_cores_of(Side::Generator);
-        let book = Book::new(pacer.epoch(), scenario.timeout(), scenario.max_in_flight).watched(registers);
-        let book = Arc::new(book);
-        let payload = vec![0x5A; scenario.payload_bytes];
         cluster.set_live(plan.tunable, plan.start)?;
-        await_first_commit(&pacer, cluster, &book, &payload, start)?;
+        let clients = open.start(cluster)?;
         let (mut value, mut intervals) = (plan.start, Vec::with_capacity(plan.intervals));
         for index in 0..plan.intervals {
             if interrupt::requested() {
                 break;
             }
-            let open = OpenLoop {
-                cluster,
-                book: &book,
-                arrivals: scenario.arrivals,
-                payload: &payload,
-                timeout: scenario.timeout(),
-                seed: scenario.seed.wrapping_add((index as u64) << 32),
-                progress: &Progress::default(),
-            };
             // In one piece.
             let whole = Some(Ramp { increment_per_s: 0.0, interval_s: plan.interval_s });
             let phase = Phase {
@@ -100,7 +81,7 @@ pub fn live_real(
                 rate_per_s: plan.rate_per_s,
                 ramp: whole,
             };
-            let record = run_phase(&pacer, &open, &phase);
+            let record = clients.run(index as u64, &phase);
             let metrics = phase_metrics(&record, Floors::without_cryptography(0.0, 0.0), 1);
             let metric = |name: &str| {
                 metrics.iter().find(|metric| metric.name == name).map_or(f64::NAN, |metric| metric.value)
@@ -116,18 +97,12 @@ pub fn live_real(
             cluster.set_live(plan.tunable, value)?;
             intervals.push(interval);
         }
-        drain(&pacer, &book);
-        Ok((book, intervals))
+        Ok((clients.finish(), intervals))
     })?;
     let lasts = Duration::from_secs_f64(2.0 * load.interval_s * load.intervals as f64);
     let limit = lasts + pair.scenario.timeout() * 2 + pair.limits.start + pair.limits.grace;
     let (book, intervals) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
-    let claims = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
-    let mut safety = stage.check(claims)?;
-    if let Some(registers) = book.take_registers() {
-        registers.judge(&mut safety);
-    }
-    safe(safety, intervals)
+    safe(check_book(&stage, &book)?, intervals)
 }
 
 /// In virtual time, where every interval's requests end before the next begins.

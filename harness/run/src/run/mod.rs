@@ -23,6 +23,7 @@ pub use consensus_bench_data::plan::{generators, use_generators};
 pub use events::bears_faults;
 pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
 pub(crate) use real_time::capacity::estimate as estimate_capacity;
+pub(crate) use real_time::open;
 pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,
@@ -37,6 +38,7 @@ use consensus_bench_data::scenario::{Measure, Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology, TopologyError};
 use consensus_bench_load::load::{ClosedLoopError, Turns};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_load::workload::Workload;
 
 use crate::costs::CalibrationError;
 use crate::histogram_log::LogError;
@@ -217,6 +219,11 @@ impl Pair {
     pub fn registers(&self) -> Result<Option<Registers>, RunError> {
         let descriptor = self.protocol.descriptor();
         Ok(Registers::of(&descriptor, &self.checked_settings()?))
+    }
+
+    /// The commands that its clients send.
+    pub(crate) fn workload(&self) -> Result<Workload, RunError> {
+        Ok(Workload::of(&self.protocol.descriptor(), &self.checked_settings()?, self.scenario.payload_bytes))
     }
 
     /// How long phases of load may take without a sign of life.

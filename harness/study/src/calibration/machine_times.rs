@@ -9,6 +9,7 @@ use bytes::Bytes;
 use consensus_bench_data::machine::{Side, keep_to_cores_of};
 use consensus_bench_data::scenario::Arrivals;
 use consensus_bench_load::load::{Pacer, Schedule};
+use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
 use protocol_core::{
@@ -30,7 +31,7 @@ const PROBES_PER_FLUSH: usize = 8;
 /// Those of a new file take longer, and are not counted.
 const FIRST_FLUSHES: usize = 10;
 /// Bytes of what is sent and logged.
-const PAYLOAD: [u8; 128] = [0x5A; 128];
+const PAYLOAD_BYTES: usize = 128;
 
 /// Measures the machine with this many probes of each kind; logs are kept in `folder` meanwhile. Takes about
 /// four milliseconds a probe.
@@ -128,9 +129,10 @@ fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
             let counters = vec![Arc::default(), Arc::default()];
             let spec = NetworkSpec { link, ..NetworkSpec::channel() };
             let network = Network::open(&spec, inboxes, counters, 1).await?;
+            let workload = Workload::plain(PAYLOAD_BYTES);
             for id in 0..probes.div_ceil(DELAYS.len()) as u64 {
                 let sent = Instant::now();
-                network.send(ReplicaId(0), ReplicaId(1), Probe(Command::new(CommandId(id), &PAYLOAD)));
+                network.send(ReplicaId(0), ReplicaId(1), Probe(workload.command(CommandId(id))));
                 arrivals.recv().await;
                 late.push(nanos(sent).saturating_sub(delay.as_nanos() as u64));
             }
@@ -150,13 +152,14 @@ fn time_flushes(folder: &Path, rounds: usize, pause: Duration) -> Result<Vec<u64
     runtime()?.block_on(async move {
         let (flushed, mut flushes): (_, UnboundedReceiver<std::io::Result<()>>) = unbounded_channel();
         let mut times = Vec::new();
+        let workload = Workload::plain(PAYLOAD_BYTES);
         for round in 0..(FIRST_FLUSHES + rounds) as u64 {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
             let started = Instant::now();
             for log in &logs {
-                log.append(&[Command::new(CommandId(round), &PAYLOAD)]);
+                log.append(&[workload.command(CommandId(round))]);
                 let flushed = flushed.clone();
                 log.sync(move |outcome| drop(flushed.send(outcome)));
             }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, AppliedLog, Command, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Observation,
+    Action, AppliedLog, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Observation,
     Operation, Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
@@ -110,7 +111,7 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
 
 struct Run {
     order: Order,
-    seed: u64,
+    workload: Workload,
     simulation: Box<dyn Simulation>,
     operator: Operator,
     /// None for a plain schedule, and once all faults have ended.
@@ -155,9 +156,10 @@ impl Run {
         let looks = trace.filter(|trace| !simulation.trace(trace)).cloned();
         let variation = schedule.variation.as_ref();
         let delay = Duration::from_micros(schedule.conditions.delay_us);
+        // Every schedule has payloads of its own.
+        let workload = Workload::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
         let mut run = Run {
             order: descriptor.order,
-            seed: schedule.seed,
             striker: variation.map(|_| Striker::new(&schedule.strikes)),
             look_every: if schedule.strikes.is_empty() { LOOK_EVERY } else { delay },
             fewest_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
@@ -170,7 +172,8 @@ impl Run {
             may_stop: vec![false; schedule.replicas],
             submitted: 0,
             acknowledged: IdSet::default(),
-            registers: Registers::of(&descriptor, settings).filter(|_| promised),
+            registers: workload.registers().filter(|_| promised),
+            workload,
             answered: BTreeMap::new(),
             digests: BTreeMap::new(),
             looks,
@@ -183,12 +186,8 @@ impl Run {
         Ok(run)
     }
 
-    fn command(&self, id: CommandId) -> Command {
-        Command::new(id, &self.seed.to_le_bytes())
-    }
-
     fn submit(&mut self, at: Time) {
-        let command = self.command(CommandId(self.submitted));
+        let command = self.workload.command(CommandId(self.submitted));
         self.submitted += 1;
         let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(command.id()));
         if let Some(registers) = &mut self.registers {
@@ -281,7 +280,7 @@ impl Run {
         if self.doubts_left == 0 || self.doubted.is_some() || !self.operator.has_kept_all() {
             return;
         }
-        let command = self.command(id);
+        let command = self.workload.command(id);
         let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
         let holders = Vec::from_iter(ReplicaId::all(self.down.len()).filter(holds).take(self.fewest_holders));
         self.doubted = (holders.len() < self.fewest_holders).then_some(holders);

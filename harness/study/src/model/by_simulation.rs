@@ -9,6 +9,7 @@ use std::time::Duration;
 use consensus_bench_data::results::Estimate;
 use consensus_bench_data::scenario::{Arrivals, ExactPlan, StorageConfig};
 use consensus_bench_data::topology;
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::{jackknife_plus, median, nearest_rank};
@@ -125,7 +126,7 @@ impl<'a> Simulator<'a> {
     }
 
     fn run(&self, setting: Setting) -> Result<Simulated, RunError> {
-        let Load::Rate(rate_per_s) = setting.load else { return self.run_load(setting, 0.0) };
+        let LoadKind::Open { rate_per_s } = setting.load.into() else { return self.run_load(setting, 0.0) };
         let mut requests = REQUESTS;
         let mut shorter_p50_ns = f64::INFINITY;
         loop {
@@ -152,8 +153,8 @@ impl<'a> Simulator<'a> {
         let mut cluster = VirtualCluster::start(&*self.registration.protocol, &spec, payload)?;
         cluster.closed(1, WARM_UP_COMMITS)?;
         let (before, sent) = (cluster.observe(), cluster.sent());
-        let simulated = match setting.load {
-            Load::Clients(clients) => {
+        let simulated = match setting.load.into() {
+            LoadKind::Closed { clients } => {
                 let commits = (clients as u64 * COMMITS_PER_CLIENT).max(COMMITS_AT_LEAST);
                 let record = cluster.closed(clients, commits)?;
                 Simulated {
@@ -164,7 +165,7 @@ impl<'a> Simulator<'a> {
                     work: work_per_commit(&before, &cluster.observe(), cluster.sent() - sent),
                 }
             }
-            Load::Rate(rate_per_s) => {
+            LoadKind::Open { rate_per_s } => {
                 let record = cluster.open(&VirtualOpenLoop {
                     arrivals: Arrivals::Poisson,
                     rate_per_s,

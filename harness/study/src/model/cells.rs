@@ -6,6 +6,7 @@ use std::path::Path;
 use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::{CostsConfig, Measure, NetworkConfig, StorageConfig};
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
+use consensus_bench_load::load_kind::LoadKind;
 use serde::{Deserialize, Serialize};
 
 /// An open loop whose cluster acknowledged less than this share of what it could have been is saturated: its
@@ -97,6 +98,15 @@ pub enum Load {
     Clients(usize),
     /// So many requests per second, whatever is answered.
     Rate(f64),
+}
+
+impl From<Load> for LoadKind {
+    fn from(load: Load) -> Self {
+        match load {
+            Load::Clients(clients) => LoadKind::Closed { clients },
+            Load::Rate(rate_per_s) => LoadKind::Open { rate_per_s },
+        }
+    }
 }
 
 impl Load {

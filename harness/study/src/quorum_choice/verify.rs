@@ -1,8 +1,9 @@
 //! A pair of quorums in the simulator: what its reads and writes take there.
 
+use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::{RunError, simulate};
 use consensus_bench_run::safety::{Claims, check};
-use protocol_core::{Command, CommandId, IdSet, Operation, Protocol, Settings, SimulationSpec, Time};
+use protocol_core::{CommandId, IdSet, Operation, Protocol, Settings, SimulationSpec, Time};
 use serde::Serialize;
 
 use super::{Choice, Latency, QuorumError};
@@ -18,7 +19,7 @@ const MOST_READS: f64 = 99.0;
 /// A command that takes longer in virtual time is not waited for.
 const STALLED_AFTER_S: u64 = 600;
 const SECOND_NS: u64 = 1_000_000_000;
-const PAYLOAD: [u8; 128] = [0x5A; 128];
+const PAYLOAD_BYTES: usize = 128;
 
 /// What the simulator showed. Work costs nothing there, so all time is that of the links.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -48,11 +49,12 @@ pub fn verify(
     }
     let settings = Settings::checked(values, &descriptor)?;
     let mut simulation = simulate(protocol, &SimulationSpec { settings: settings.clone(), ..spec.clone() })?;
+    let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
     let (mut reads, mut writes) = (Vec::new(), Vec::new());
     let mut claims = Claims { submitted: 0, acknowledged: IdSet::default() };
     for id in (0..WARM_UP + COMMANDS).map(CommandId) {
         let now = simulation.now();
-        simulation.submit(now, Command::new(id, &PAYLOAD), Time(u64::MAX));
+        simulation.submit(now, workload.command(id), Time(u64::MAX));
         claims.submitted += 1;
         if !simulation.run_until_answer(Time(now.0 + STALLED_AFTER_S * SECOND_NS)) {
             return Err(RunError::Stalled(STALLED_AFTER_S).into());

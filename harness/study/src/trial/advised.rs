@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use consensus_bench_data::advice::measured::enter_trial;
-use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::results::{Cell, Change, Recommendation, ScenarioResult, Status};
 use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 
@@ -113,14 +114,15 @@ pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limi
 fn cut(plan: &mut ExactPlan, cell: &Cell) {
     plan.topologies = vec![cell.topology.clone()];
     plan.replicas = vec![cell.replicas];
-    match cell.load {
-        CellLoad::Clients(clients) => (plan.clients, plan.rates_per_s) = (vec![clients], Vec::new()),
-        CellLoad::RatePerS(rate) => plan.rates_per_s = vec![rate],
+    match cell.load.into() {
+        LoadKind::Closed { clients } => (plan.clients, plan.rates_per_s) = (vec![clients], Vec::new()),
+        LoadKind::Open { rate_per_s } => plan.rates_per_s = vec![rate_per_s],
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::CellLoad;
     use consensus_bench_data::advice::measured::{gain_and_price, is_measured};
     use consensus_bench_data::results::{Confidence, Severity};
     use protocol_core::Order;

@@ -42,24 +42,10 @@ pub use advised::try_out;
 pub use advised::{goal_of, pair_of, verify};
 pub use block::open_loop;
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
+pub use consensus_bench_load::load_kind::LoadKind;
 pub use side_by_side::{Plan, SideBySide, Verdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};
-
-/// How a trial asks.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum LoadKind {
-    /// This many clients, each with one request in flight.
-    Closed {
-        /// How many.
-        clients: usize,
-    },
-    /// So many requests per second, whatever is answered.
-    Open {
-        /// How many.
-        rate_per_s: f64,
-    },
-}
 
 /// What is tried.
 pub struct Trial {

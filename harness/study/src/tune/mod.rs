@@ -21,12 +21,13 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::results::Effect;
+use consensus_bench_load::load_kind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::calibration::Calibration;
-use crate::trial::{Goal, LoadKind, P99Target, Sample, SettingValues, Trial, TrialError, Verdict, twin};
+use crate::trial::{Goal, P99Target, Sample, SettingValues, Trial, TrialError, Verdict, twin};
 
 pub use conditions::{conditions, this_program};
 pub use live::{LiveOptions, LiveRun, live};
@@ -206,7 +207,7 @@ pub fn tune(
         scenario: trial.pair.scenario.name.clone(),
         goal: trial.goal,
         target: trial.target.as_ref().map(P99Target::to_string),
-        load: load_in_words(trial.load),
+        load: load_kind::in_words(trial.load),
         place: trial.place(),
         settings: trial.pair.settings.clone(),
         searched_in: clock_in_words(trial, simulated.as_ref()),
@@ -298,13 +299,6 @@ fn missed_p99_ns(trial: &Trial, now: &Sample) -> Option<f64> {
     now.metric("response_ns_p99").filter(|_| missed)
 }
 
-fn load_in_words(load: LoadKind) -> String {
-    match load {
-        LoadKind::Closed { clients: 1 } => "1 client".into(),
-        LoadKind::Closed { clients } => format!("{clients} clients"),
-        LoadKind::Open { rate_per_s } => format!("{rate_per_s} requests/s"),
-    }
-}
 
 fn clock_in_words(trial: &Trial, simulated: Option<&Trial>) -> String {
     match simulated.and_then(|twin| twin.costs.as_ref()) {

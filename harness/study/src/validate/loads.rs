@@ -5,6 +5,7 @@ use std::f64::consts::LN_2;
 use std::time::Duration;
 
 use consensus_bench_data::scenario::{NetworkConfig, Scenario, StorageConfig, TransportKind};
+use consensus_bench_load::load_kind::LoadKind as Requests;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
 
@@ -42,11 +43,24 @@ pub struct Load {
 }
 
 impl Load {
+    /// When its clients send.
+    pub(super) fn requests(&self) -> Requests {
+        match self.kind {
+            LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => Requests::Open { rate_per_s },
+            LoadKind::Closed(clients) => Requests::Closed { clients },
+        }
+    }
+
+    /// Whether the leader crashes under it.
+    pub(super) fn has_crash(&self) -> bool {
+        matches!(self.kind, LoadKind::LeaderCrash(_))
+    }
+
     /// How large the error of a quantity may be under this load; none where nothing is promised. The
     /// throughput of an open loop is not compared: below saturation it is what was offered.
     pub fn aim(&self, quantity: Quantity) -> Option<f64> {
-        match (quantity, self.kind) {
-            (Quantity::Throughput | Quantity::PerCpuSecond, LoadKind::Closed(_)) => Some(AIM_THROUGHPUT),
+        match (quantity, self.requests()) {
+            (Quantity::Throughput | Quantity::PerCpuSecond, Requests::Closed { .. }) => Some(AIM_THROUGHPUT),
             (Quantity::P50, _) => Some(AIM_P50),
             (Quantity::P99, _) => Some(AIM_P99),
             (Quantity::Throughput | Quantity::PerCpuSecond | Quantity::Recovery, _) => None,
@@ -55,19 +69,17 @@ impl Load {
 
     /// Whether servers can bear it, which take a thousand times as long for a commit as libraries.
     pub fn is_for_servers(&self) -> bool {
-        match self.kind {
-            LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => rate_per_s <= 1_000.0,
-            LoadKind::Closed(clients) => clients <= 64,
+        match self.requests() {
+            Requests::Open { rate_per_s } => rate_per_s <= 1_000.0,
+            Requests::Closed { clients } => clients <= 64,
         }
     }
 
     /// How long the cluster rests between requests: the median of random arrivals.
     pub fn pause(&self) -> Duration {
-        match self.kind {
-            LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => {
-                Duration::from_secs_f64(LN_2 / rate_per_s)
-            }
-            LoadKind::Closed(_) => Duration::ZERO,
+        match self.requests() {
+            Requests::Open { rate_per_s } => Duration::from_secs_f64(LN_2 / rate_per_s),
+            Requests::Closed { .. } => Duration::ZERO,
         }
     }
 

@@ -7,6 +7,7 @@ use consensus_bench_data::scenario::{
     FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Scenario, StorageConfig,
 };
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
 use consensus_bench_run::place::is_server;
@@ -14,7 +15,7 @@ use consensus_bench_run::run::{RunError, complete};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::Spread;
 
-use super::{Effort, Load, LoadKind, Quantity};
+use super::{Effort, Load, Quantity};
 use crate::calibration::{Calibration, measure_rare_flushes, slowness};
 
 const WARM_UP: Duration = Duration::from_millis(300);
@@ -57,10 +58,10 @@ pub(super) fn run(
     let before = has_logs.then(flushes).transpose()?;
     let simulated = core.unwrap_or(registration);
     let slowness = slowness(simulated, calibration.of(&simulated.name)?, folder)?;
-    let (values, disturbed) = match load.kind {
-        LoadKind::Open(rate_per_s) => open_block(registration, &scenario, rate_per_s, effort, folder),
-        LoadKind::Closed(clients) => closed_block(registration, &scenario, clients, effort, folder),
-        LoadKind::LeaderCrash(rate_per_s) => crash_block(registration, scenario, rate_per_s, folder),
+    let (values, disturbed) = match load.requests() {
+        LoadKind::Open { rate_per_s } if load.has_crash() => crash_block(registration, scenario, rate_per_s, folder),
+        LoadKind::Open { rate_per_s } => open_block(registration, &scenario, rate_per_s, effort, folder),
+        LoadKind::Closed { clients } => closed_block(registration, &scenario, clients, effort, folder),
     }?;
     let after = has_logs.then(flushes).transpose()?;
     Ok(Block { values, disturbed, flushes: before.into_iter().chain(after).collect(), slowness })

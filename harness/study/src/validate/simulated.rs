@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use consensus_bench_data::scenario::{Arrivals, StorageConfig};
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::{Spread, median, nearest_rank};
 use protocol_core::{Settings, SharedCores, SimulationSpec};
 
 use super::real::Block;
-use super::{Load, LoadKind, Quantity};
+use super::{Load, Quantity};
 use crate::calibration::{Calibration, CostModel, WorkCosts};
 
 const WARM_UP_COMMITS: u64 = 200;
@@ -67,15 +68,15 @@ pub(super) fn run(
         seed,
         lateness: Some(&lateness),
     };
-    match load.kind {
-        LoadKind::Open(rate_per_s) => {
+    match load.requests() {
+        LoadKind::Open { rate_per_s } if !load.has_crash() => {
             let mut cluster = start(1)?;
             let record = cluster.open(&open(rate_per_s, REQUESTS / rate_per_s, 1));
             check_safety(&mut cluster)?;
             let at = |quantile| nearest_rank(&record.response_ns, quantile).unwrap_or(0) as f64;
             Ok(vec![(Quantity::P50, at(0.5)), (Quantity::P99, at(0.99))])
         }
-        LoadKind::Closed(clients) => {
+        LoadKind::Closed { clients } => {
             let mut cluster = start(1)?;
             let commits = (clients as u64 * COMMITS_PER_CLIENT).max(COMMITS_AT_LEAST);
             let record = cluster.closed(clients, commits)?;
@@ -86,7 +87,7 @@ pub(super) fn run(
             let per_cpu_second = busy.then_some((Quantity::PerCpuSecond, record.throughput_per_s()));
             Ok(std::iter::once(throughput).chain(per_cpu_second).collect())
         }
-        LoadKind::LeaderCrash(rate_per_s) => {
+        LoadKind::Open { rate_per_s } => {
             let mut sum = 0.0;
             for seed in 0..CRASHES {
                 let mut cluster = start(seed)?;

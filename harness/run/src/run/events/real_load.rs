@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
-use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
+use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, OpenLoop, Pacer, Trace, drain, run_phase};
+use consensus_bench_load::load::{Book, Pacer, Trace};
 use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
-use super::super::{Pair, RunError, Stage, await_first_commit};
+use super::super::open::OpenLoad;
+use super::super::{Pair, RunError, Stage};
 use crate::safety::{Claims, Registers};
 
 /// The load is sent in phases of this length, until the last cycle is over.
@@ -33,16 +33,9 @@ pub(super) fn under_load<T>(
 ) -> Result<(T, LoadRecord), RunError> {
     let (started, has_started) = channel();
     let over = Arc::new(AtomicBool::new(false));
-    let load = FaultLoad {
-        scenario: pair.scenario.clone(),
-        rate_per_s,
-        planned_s,
-        start_limit: pair.limits.start,
-        registers: pair.registers()?,
-        started,
-        over: over.clone(),
-        progress: progress.of_load(),
-    };
+    let mut open = OpenLoad::of(pair)?;
+    open.progress = progress.of_load();
+    let load = FaultLoad { open, rate_per_s, planned_s, started, over: over.clone() };
     let load = stage.start_load(move |cluster| load.drive(cluster))?;
     let patience = pair.limits.start + pair.limits.grace;
     let acted =
@@ -55,16 +48,12 @@ pub(super) fn under_load<T>(
 
 /// What is sent, and to whom it is told.
 struct FaultLoad {
-    scenario: Scenario,
+    open: OpenLoad,
     rate_per_s: f64,
     planned_s: f64,
-    /// How long the first commit may take.
-    start_limit: Duration,
-    registers: Option<Registers>,
     /// Gets the start of all times, and the book, once the cluster serves.
     started: Sender<(Instant, Arc<Book>)>,
     over: Arc<AtomicBool>,
-    progress: Progress,
 }
 
 /// What became of it.
@@ -77,36 +66,22 @@ pub(super) struct LoadRecord {
 impl FaultLoad {
     /// Sends until it is over, on its own thread.
     fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<LoadRecord, RunError> {
-        let FaultLoad { scenario, rate_per_s, registers, .. } = self;
-        keep_to_cores_of(Side::Generator);
-        let pacer = Pacer::start();
-        let book = Book::new(pacer.epoch(), scenario.timeout(), scenario.max_in_flight);
-        let book = Arc::new(book.traced().watched(registers));
-        let payload = vec![0x5A; scenario.payload_bytes];
-        await_first_commit(&pacer, cluster, &book, &payload, self.start_limit)?;
-        self.started.send((pacer.epoch(), book.clone())).ok();
+        let FaultLoad { open, rate_per_s, .. } = self;
+        let clients = open.start_with(cluster, Pacer::start(), Book::traced)?;
+        self.started.send((clients.pacer.epoch(), clients.book.clone())).ok();
         let began = Instant::now();
         for slice in 0.. {
             if self.over.load(Relaxed) {
                 break;
             }
-            let load = OpenLoop {
-                cluster,
-                book: &book,
-                arrivals: scenario.arrivals,
-                payload: &payload,
-                timeout: scenario.timeout(),
-                seed: scenario.seed.wrapping_add(slice << 32),
-                progress: &self.progress,
-            };
             let left_s = self.planned_s - began.elapsed().as_secs_f64();
             let left_s = if left_s > 0.0 { left_s + MARGIN_S } else { LATE_SLICE_S };
             // A whole number of requests keeps the rate.
             let duration_s = ((left_s * rate_per_s).ceil() / rate_per_s).min(SLICE_S);
             let phase = Phase { kind: PhaseKind::Steady, duration_s, requests: None, rate_per_s, ramp: None };
-            run_phase(&pacer, &load, &phase);
+            clients.run(slice, &phase);
         }
-        drain(&pacer, &book);
+        let book = clients.finish();
         let claims = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
         Ok(LoadRecord { claims, trace: book.take_trace_apart(), registers: book.take_registers() })
     }

@@ -1,16 +1,13 @@
 //! A rough estimate of the commits per second that a cluster can do. It chooses loads, and is no result.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
 use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, OpenLoop, Pacer, run_phase};
-use consensus_bench_load::progress::Progress;
+use consensus_bench_load::load::Pacer;
 
 use super::super::{Pair, RunError};
-use super::first_commit::await_first_commit;
+use super::open::OpenLoad;
 use super::stage::Stage;
 use crate::measure::Steadiness;
 
@@ -22,31 +19,18 @@ const GROWTH: f64 = 1.3;
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
 pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    let (scenario, limits) = (pair.scenario.clone(), pair.limits);
+    let load = OpenLoad::of(pair)?;
     let load = stage.start_load(move |cluster| {
-        let pacer = Pacer::start();
-        keep_to_cores_of(Side::Generator);
-        let book = Arc::new(Book::new(pacer.epoch(), scenario.timeout(), scenario.max_in_flight));
-        let (payload, progress) = (vec![0x5A; scenario.payload_bytes], Progress::default());
-        await_first_commit(&pacer, cluster, &book, &payload, limits.start)?;
-        let (arrivals, timeout, seed) = (scenario.arrivals, scenario.timeout(), scenario.seed);
-        let load = OpenLoop {
-            cluster,
-            book: &book,
-            arrivals,
-            payload: &payload,
-            timeout,
-            seed,
-            progress: &progress,
-        };
+        // Nothing of an estimate is checked.
+        let clients = load.start_with(cluster, Pacer::start(), |book| book.watched(None))?;
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: PROBE_S });
         Ok(most_commits(enough_per_s, |rate_per_s| {
             let probe =
                 Phase { kind: PhaseKind::Stress, duration_s: PROBE_S, requests: None, rate_per_s, ramp };
-            Steadiness::of(&run_phase(&pacer, &load, &probe)).achieved_per_s
+            Steadiness::of(&clients.run(0, &probe)).achieved_per_s
         }))
     })?;
-    load.wait(limits.start + limits.grace)
+    load.wait(pair.limits.start + pair.limits.grace)
 }
 
 /// `commits_at` offers a rate and returns the commits per second. One stall of the machine does not end the search.

@@ -23,9 +23,8 @@ impl ClosedStage {
     pub fn launch(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
         let stage = Stage::launch(pair, scenario, folder)?;
         let (cluster, runtime) = (stage.cluster().clone(), stage.runtime().clone());
-        let (payload_bytes, timeout) = (scenario.payload_bytes, scenario.timeout());
-        let clients = ClosedLoop::new(cluster, runtime, payload_bytes, timeout, pair.registers()?);
-        let clients = Arc::new(clients);
+        let workload = Pair { scenario: scenario.clone(), ..pair.clone() }.workload()?;
+        let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, workload, scenario.timeout()));
         Ok(ClosedStage { stage, clients })
     }
 

@@ -10,7 +10,8 @@ use consensus_bench_load::load::{
     Book, OpenLoop, Others, Pacer, PartOfPhase, Recorder, Share, drain, run_phase_with_others,
 };
 use consensus_bench_load::progress::Progress;
-use protocol_core::{Cluster, IdSet};
+use consensus_bench_load::workload::Workload;
+use protocol_core::{Cluster, IdSet, Settings};
 use protocol_live::said_to_us;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,8 @@ pub struct GeneratorPart {
     pub(super) invitation: String,
     pub(super) scenario: Scenario,
     pub(super) share: Share,
+    #[serde(default)]
+    pub(super) settings: Settings,
 }
 
 /// What it is told then.
@@ -67,17 +70,17 @@ impl GeneratorPart {
         let cluster = runtime.block_on(protocol.join(&self.invitation)).map_err(|error| error.to_string())?;
         // Ctrl-C is for the one that gives the orders.
         interrupt::listen_silently().map_err(|error| error.to_string())?;
-        self.obey(&cluster, &orders())
+        let workload = Workload::of(&protocol.descriptor(), &self.settings, self.scenario.payload_bytes);
+        self.obey(&cluster, &workload, &orders())
     }
 
-    fn obey(self, cluster: &Arc<dyn Cluster>, orders: &Receiver<Order>) -> Result<(), String> {
+    fn obey(self, cluster: &Arc<dyn Cluster>, workload: &Workload, orders: &Receiver<Order>) -> Result<(), String> {
         let GeneratorPart { scenario, share, .. } = self;
         let pacer = Pacer::start();
         let watch = StallWatch::start(&pacer, None);
         let in_flight = scenario.max_in_flight.div_ceil(share.of as usize);
-        let book = Book::new(pacer.epoch(), scenario.timeout(), in_flight).of_share(share);
+        let book = Book::new(pacer.epoch(), scenario.timeout(), in_flight).of_workload(workload).of_share(share);
         let book = Arc::new(book.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
-        let payload = vec![0x5A; scenario.payload_bytes];
         let progress = Progress::default();
         while let Ok(order) = orders.recv() {
             let answer = match order {
@@ -92,7 +95,7 @@ impl GeneratorPart {
                         cluster,
                         book: &book,
                         arrivals: scenario.arrivals,
-                        payload: &payload,
+                        payload: workload.payload(),
                         timeout: scenario.timeout(),
                         seed,
                         progress: &progress,

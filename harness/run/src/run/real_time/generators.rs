@@ -64,10 +64,12 @@ impl Generators {
                 "several generators: its cluster accepts commands from this process only".into(),
             ));
         };
+        let settings = pair.checked_settings()?;
         let question = |generator| {
             let (protocol, scenario) = (pair.name.clone(), pair.scenario.clone());
             let share = Share { generator, of };
-            let part = GeneratorPart { protocol, invitation: invitation.clone(), scenario, share };
+            let (invitation, settings) = (invitation.clone(), settings.clone());
+            let part = GeneratorPart { protocol, invitation, scenario, share, settings };
             let mut question = json!(part);
             question["part"] = "generator".into();
             question.to_string()

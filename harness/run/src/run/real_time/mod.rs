@@ -7,6 +7,7 @@ mod generator;
 mod generators;
 mod ladder;
 mod machine_record;
+pub(crate) mod open;
 mod own_memory;
 pub(crate) mod phases;
 mod probes;

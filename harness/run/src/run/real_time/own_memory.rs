@@ -4,19 +4,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
 use consensus_bench_data::results::{Metric, ScenarioResult};
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, OpenLoop, Pacer, drain, run_phase};
-use consensus_bench_load::progress::Progress;
 
 use super::super::{Pair, RunError};
-use super::first_commit::await_first_commit;
+use super::open::{OpenLoad, check_book};
 use super::stage::Stage;
 use crate::resources::HeapCounts;
-use crate::safety::Claims;
 
 /// The commands may take this many times as long as the measured phase.
 const LONGEST: f64 = 2.0;
@@ -33,31 +29,18 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
         return Ok(());
     };
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    let (scenario, limits, registers) = (pair.scenario.clone(), pair.limits, pair.registers()?);
+    let mut load = OpenLoad::of(pair)?;
+    load.arrivals = Arrivals::Constant;
     let load = stage.start_load(move |cluster| {
-        let pacer = Pacer::start();
-        keep_to_cores_of(Side::Generator);
-        let (timeout, seed) = (scenario.timeout(), scenario.seed);
-        let book = Arc::new(Book::new(pacer.epoch(), timeout, scenario.max_in_flight).watched(registers));
-        let (payload, progress) = (&vec![0x5A; scenario.payload_bytes], &Progress::default());
-        await_first_commit(&pacer, cluster, &book, payload, limits.start)?;
-        let load =
-            OpenLoop { cluster, book: &book, arrivals: Arrivals::Constant, payload, timeout, seed, progress };
-        run_phase(
-            &pacer,
-            &load,
-            &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None },
-        );
-        drain(&pacer, &book);
-        Ok(book)
+        let clients = load.start(cluster)?;
+        clients.run(0, &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None });
+        Ok(clients.finish())
     })?;
     let book = load.wait(pair.longest() * 2).map_err(|error| stage.cause_of(error))?;
     if interrupt::requested() {
         return Ok(());
     }
-    let mut safety =
-        stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
-    book.take_registers().into_iter().for_each(|registers| registers.judge(&mut safety));
+    let safety = check_book(&stage, &book)?;
     let is_complete = safety.acknowledged as f64 >= COMMITTED * MEMORY_COMMANDS as f64;
     // A request that the cluster still holds would keep the book alive, which would then count as the cluster's.
     let is_alone = Arc::into_inner(book).is_some();

@@ -7,23 +7,22 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::advice::bottlenecks;
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
 use consensus_bench_data::results::{
     Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
 };
 use consensus_bench_data::scenario::{Measure, Phase, PhaseKind, Scenario};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, OpenLoop, Pacer, PhaseRecord, Recorder, Turns, drain};
+use consensus_bench_load::load::{Book, Pacer, PhaseRecord, Recorder, Turns, drain};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::spin::{SPINS_UP_TO_PER_S, Spin};
 use hdrhistogram::Histogram;
 use protocol_core::{Cluster, Floors};
 
 use super::super::{Pair, RunError};
-use super::first_commit::await_first_commit;
 use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
+use super::open::OpenLoad;
 use super::own_memory;
 use super::probes::{LONGEST_CALM, Probing};
 use super::stage::Stage;
@@ -37,7 +36,7 @@ use crate::pair::Job;
 use crate::place::{is_program, is_server, most_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
-use crate::safety::{Claims, Registers};
+use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
@@ -119,12 +118,12 @@ impl Phases<'_> {
         // Samples of the cores that a run takes would include the spinning.
         let spins = self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(scenario);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
+        let mut open = OpenLoad::of(pair)?;
+        open.progress = self.progress.clone();
         let driver = Driver {
             scenario: scenario.clone(),
             cluster_thread: stage.cluster_thread(),
-            registers: pair.registers()?,
-            start_limit: pair.limits.start,
-            progress: self.progress.clone(),
+            open,
             turns,
             generators: Generators::start(pair, placement, &**stage.cluster())?,
             spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
@@ -226,9 +225,7 @@ struct DrivenPhase {
 struct Driver {
     scenario: Scenario,
     cluster_thread: Option<i32>,
-    registers: Option<Registers>,
-    start_limit: Duration,
-    progress: Progress,
+    open: OpenLoad,
     turns: Option<Box<dyn Turns + Send>>,
     generators: Generators,
     spin: Option<Arc<Spin>>,
@@ -240,9 +237,9 @@ struct Driver {
 /// Everything that the load does, on its own thread.
 fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunError> {
     let Driver {
-        cluster_thread, registers, start_limit, mut turns, mut generators, spin, mut ladder, ..
+        cluster_thread, open, mut turns, mut generators, spin, mut ladder, ..
     } = driver;
-    let (scenario, progress) = (&driver.scenario, &driver.progress);
+    let scenario = &driver.scenario;
     let pacer = Pacer::start();
     // Before this thread keeps to its core: the other threads would inherit that.
     let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
@@ -250,26 +247,15 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         (is_sampled(scenario) && ladder.is_none()).then(sample).transpose().map_err(HostError::Thread)?;
     // The control threads would take some percent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
-    keep_to_cores_of(Side::Generator);
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
-    let book = Book::new(pacer.epoch(), scenario.timeout(), scenario.max_in_flight);
-    let book = match generators.own_share() {
-        Some(share) => book.of_share(share),
-        None => book,
-    };
-    let book = Arc::new(book.watched(registers).beside(stalls).recording_parts(ladder.is_none()));
-    let payload = vec![0x5A; scenario.payload_bytes];
-    await_first_commit(&pacer, cluster, &book, &payload, start_limit)?;
-    let load = |seed_offset: u64| OpenLoop {
-        cluster,
-        book: &book,
-        arrivals: scenario.arrivals,
-        payload: &payload,
-        timeout: scenario.timeout(),
-        // Phases must not repeat each other's arrivals.
-        seed: scenario.seed.wrapping_add(seed_offset << 32),
-        progress,
-    };
+    let clients = open.start_with(cluster, pacer, |book| {
+        let book = match generators.own_share() {
+            Some(share) => book.of_share(share),
+            None => book,
+        };
+        book.beside(stalls).recording_parts(ladder.is_none())
+    })?;
+    let (pacer, book) = (&clients.pacer, clients.book.clone());
     let mut phases: Vec<DrivenPhase> = Vec::with_capacity(scenario.phases.len());
     for (index, phase) in scenario.phases.iter().enumerate() {
         if interrupt::requested() || cluster.refuses().is_some() {
@@ -283,10 +269,10 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
         let spun_before = spun_so_far();
         book.spin_with(spin.clone());
-        let record = generators.run_phase(&pacer, &load(index as u64), phase, turns)?;
+        let record = generators.run_phase(pacer, &clients.open_loop(index as u64), phase, turns)?;
         let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
         let windows = record.intervals.len() + usize::from(record.tail.is_some());
-        let machine = watch.as_ref().map(|watch| MachineRecord::of(watch, &pacer, &book, windows));
+        let machine = watch.as_ref().map(|watch| MachineRecord::of(watch, pacer, &book, windows));
         let machine = generators.all_machines(machine);
         let mut reads = book.take_reads();
         // What ended before the phase is not counted.
@@ -294,12 +280,12 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         let generators = generators.take_records();
         phases.push(DrivenPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
     }
-    drain(&pacer, &book);
+    drain(pacer, &book);
     if let Some(last) = phases.last_mut().filter(|last| last.record.tail.is_none()) {
         last.record.tail = Some(book.turn(Recorder::new(scenario.timeout())));
         last.reads.extend(book.take_reads());
         if let (Some(watch), Some(machine)) = (&watch, &mut last.machine) {
-            machine.outside_stalls.extend(outside_stalls(watch, &pacer, &book, 1));
+            machine.outside_stalls.extend(outside_stalls(watch, pacer, &book, 1));
             machine.periods = machine.periods.worse(watch.take_periods());
         }
     }
@@ -307,8 +293,8 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
     if let Some(ladder) = &mut ladder {
         let (first_seed, measures_cpu) = (scenario.phases.len() as u64, driver.measures_cpu);
         let turns = turns.as_deref_mut().map(|turns| turns as &mut (dyn Turns + Send));
-        Probing { pacer: &pacer, scenario, generators: &mut generators, turns, measures_cpu }
-            .run(ladder, |probe| load(first_seed + probe))?;
+        Probing { pacer, scenario, generators: &mut generators, turns, measures_cpu }
+            .run(ladder, |probe| clients.open_loop(first_seed + probe))?;
     }
     let own = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
     let (claims, sent_again) = generators.claims(own)?;

@@ -2,6 +2,7 @@
 //! promised is kept for the safety check. When to send what is up to the loads that are built on it.
 
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::workload::Workload;
 use protocol_core::{
     Answered, CommandId, CommandSource, IdSet, LaunchError, Order, Protocol, Simulation, SimulationSpec, Time,
 };
@@ -21,7 +22,7 @@ const SETTLING_NS: u64 = 10 * SECOND_NS;
 /// All clients of one simulation.
 pub(crate) struct VirtualClients {
     pub(crate) simulation: Box<dyn Simulation>,
-    payload: Vec<u8>,
+    workload: Workload,
     commands: CommandSource,
     submitted: u64,
     open: usize,
@@ -51,14 +52,15 @@ impl VirtualClients {
         payload_bytes: usize,
     ) -> Self {
         let descriptor = protocol.descriptor();
+        let workload = Workload::of(&descriptor, &spec.settings, payload_bytes);
         VirtualClients {
             simulation,
-            payload: vec![0x5A; payload_bytes],
             commands: CommandSource::default(),
             submitted: 0,
             open: 0,
             acknowledged: IdSet::default(),
-            registers: Registers::of(&descriptor, &spec.settings),
+            registers: workload.registers(),
+            workload,
             is_ordered: descriptor.order == Order::Total,
             heap: ThreadHeapCounts::now()
                 .filter(|_| !descriptor.particulars.heap_varies)
@@ -95,7 +97,7 @@ impl VirtualClients {
 
     /// Sends a request at `at`, which may lie ahead.
     pub(crate) fn send(&mut self, at: Time, deadline: Time) {
-        let command = self.commands.command(CommandId(self.submitted), &self.payload);
+        let command = self.workload.command_from(&mut self.commands, CommandId(self.submitted));
         if let Some(registers) = &mut self.registers {
             registers.invoke(command.id(), at.0);
         }

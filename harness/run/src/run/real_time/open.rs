@@ -1,0 +1,111 @@
+//! An open loop on stage: what the load's thread is handed, how it starts, and the check of what it sent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::{Arrivals, Phase};
+use consensus_bench_load::load::{Book, OpenLoop, Pacer, PhaseRecord, drain, run_phase};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_load::workload::Workload;
+use protocol_core::Cluster;
+
+use super::super::{Pair, RunError};
+use super::first_commit::await_first_commit;
+use super::stage::Stage;
+use crate::safety::Claims;
+
+/// The open loop of a pair, before it starts on the load's thread.
+pub struct OpenLoad {
+    /// How requests arrive.
+    pub arrivals: Arrivals,
+    /// Who wants to know how it goes.
+    pub progress: Progress,
+    workload: Workload,
+    timeout: Duration,
+    max_in_flight: usize,
+    seed: u64,
+    start_limit: Duration,
+}
+
+impl OpenLoad {
+    /// The load as the pair's scenario and settings describe it.
+    pub fn of(pair: &Pair) -> Result<OpenLoad, RunError> {
+        let scenario = &pair.scenario;
+        Ok(OpenLoad {
+            arrivals: scenario.arrivals,
+            progress: Progress::default(),
+            workload: pair.workload()?,
+            timeout: scenario.timeout(),
+            max_in_flight: scenario.max_in_flight,
+            seed: scenario.seed,
+            start_limit: pair.limits.start,
+        })
+    }
+
+    /// Makes this thread the generator, and returns after the cluster's first commit.
+    pub fn start(self, cluster: &Arc<dyn Cluster>) -> Result<OpenClients, RunError> {
+        self.start_with(cluster, Pacer::start(), |book| book)
+    }
+
+    /// The same on a clock that runs already, and with a book that records more or less than usual.
+    pub(crate) fn start_with(
+        self,
+        cluster: &Arc<dyn Cluster>,
+        pacer: Pacer,
+        adapt: impl FnOnce(Book) -> Book,
+    ) -> Result<OpenClients, RunError> {
+        keep_to_cores_of(Side::Generator);
+        let book = Book::new(pacer.epoch(), self.timeout, self.max_in_flight).of_workload(&self.workload);
+        let book = Arc::new(adapt(book));
+        await_first_commit(&pacer, cluster, &book, self.workload.payload(), self.start_limit)?;
+        Ok(OpenClients { pacer, book, cluster: cluster.clone(), load: self })
+    }
+}
+
+/// The clients of an open loop, on a cluster that commits.
+pub struct OpenClients {
+    /// The generator's clock.
+    pub pacer: Pacer,
+    /// What was sent, and what became of it.
+    pub book: Arc<Book>,
+    cluster: Arc<dyn Cluster>,
+    load: OpenLoad,
+}
+
+impl OpenClients {
+    /// What the phase with this number needs. Phases with different numbers don't repeat each other's arrivals.
+    pub(crate) fn open_loop(&self, number: u64) -> OpenLoop<'_> {
+        let OpenLoad { arrivals, progress, workload, timeout, seed, .. } = &self.load;
+        OpenLoop {
+            cluster: &self.cluster,
+            book: &self.book,
+            arrivals: *arrivals,
+            payload: workload.payload(),
+            timeout: *timeout,
+            seed: seed.wrapping_add(number << 32),
+            progress,
+        }
+    }
+
+    /// Runs the phase with this number.
+    pub fn run(&self, number: u64, phase: &Phase) -> PhaseRecord {
+        run_phase(&self.pacer, &self.open_loop(number), phase)
+    }
+
+    /// Waits until every request has ended.
+    pub fn finish(self) -> Arc<Book> {
+        drain(&self.pacer, &self.book);
+        self.book
+    }
+}
+
+/// Checks what replicas applied, and what clients read, against a book in which all requests have ended.
+pub fn check_book(stage: &Stage, book: &Book) -> Result<Safety, RunError> {
+    let mut safety = stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
+    if let Some(registers) = book.take_registers() {
+        registers.judge(&mut safety);
+    }
+    Ok(safety)
+}
