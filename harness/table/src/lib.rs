@@ -328,6 +328,33 @@ mod tests {
     }
 
     #[test]
+    fn guarantees_differ_by_what_is_promised_and_not_by_the_words_for_a_commit() {
+        let said = |promises: [&str; 2], commits: [&str; 2]| {
+            let mut rows = sample();
+            for (row, (promise, commit)) in rows.iter_mut().zip(promises.into_iter().zip(commits)) {
+                (row.promise, row.commit_means) = (promise.into(), commit.into());
+            }
+            notes::guarantee_notes(&[&rows[0], &rows[1]])
+        };
+        let commits = ["A commit means", "  - raft-rs: at a majority", "  - openraft: at a quorum"];
+        assert_eq!(said(["one order"; 2], ["at a majority", "at a quorum"]), commits);
+        let promises = ["These rows have different guarantees", "  - raft-rs: one order", "  - openraft: stale reads"];
+        assert_eq!(said(["one order", "stale reads"], ["at a majority"; 2]), promises);
+        assert_eq!(said(["one order", ""], ["at a majority"; 2]), [""; 0], "older results have no promise");
+    }
+
+    #[test]
+    fn spinning_of_some_rows_only_is_said() {
+        let mut rows = sample();
+        let said = |rows: &[ScenarioResult]| response_notes(&[&rows[0], &rows[1]]).join("\n");
+        let spun = consensus_bench_data::results::Metric::measured("spin_cpu_ns_per_request", 9e4, None, 1);
+        rows[0].metrics.push(spun.clone());
+        assert!(said(&rows).contains("Threads did not spin for openraft"), "{}", said(&rows));
+        rows[1].metrics.push(spun);
+        assert!(!said(&rows).contains("did not spin"), "{}", said(&rows));
+    }
+
+    #[test]
     fn protocols_of_the_same_quorums_share_a_line() {
         let quorums = |commit| {
             let steps = [("commit".to_string(), commit)].into();

@@ -1,7 +1,7 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, guarantee_in_words,
+    ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, guarantee_in_words,
     quorums_in_words, verdict_of,
 };
 
@@ -85,11 +85,25 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     for line in quorum_notes(rows) {
         note(line);
     }
-    if rows.iter().any(|result| result.commit_means != rows[0].commit_means) {
-        note("These rows have different guarantees; a commit means".into());
-        for result in rows {
-            note(format!("  - {}: {}", result.row_name(), guarantee_in_words(&result.commit_means)));
-        }
+    guarantee_notes(rows).into_iter().for_each(&mut note);
+    notes
+}
+
+/// What rows guarantee, and what they call a commit, where that differs. Adapters describe a commit in their own words, so
+/// only the guarantee says whether rows can be ranked together.
+pub(super) fn guarantee_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let promise = |result: &ScenarioResult| {
+        (!result.promise.is_empty() && result.protocol != NO_OP).then(|| guarantee_in_words(&result.promise))
+    };
+    let commit = |result: &ScenarioResult| Some(guarantee_in_words(&result.commit_means));
+    let lists = [
+        ("These rows have different guarantees", said_of_each(rows, promise)),
+        ("A commit means", said_of_each(rows, commit)),
+    ];
+    let mut notes = Vec::new();
+    for (heading, said) in lists.into_iter().filter(|(_, said)| said.len() > 1) {
+        notes.push(heading.into());
+        notes.extend(said.into_iter().map(|(words, names)| format!("  - {names}: {words}")));
     }
     notes
 }

@@ -56,6 +56,12 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
         notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
+        // Rows of one run are treated alike, but a table may hold rows of several.
+        let slept = rows.iter().filter(|row| row.metric("spin_cpu_ns_per_request").is_none());
+        let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
+        if !slept.is_empty() {
+            notes.push(format!("Threads did not spin for {slept}, which adds tens of µs to the response times"));
+        }
     }
     notes
 }
