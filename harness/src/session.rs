@@ -18,9 +18,9 @@ use consensus_bench_data::analysis::compare_protocols;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, say};
-use consensus_bench_data::plan::{PlannedRun, RunPlans};
+use consensus_bench_data::plan::{Plan, PlannedRun, RunPlans};
 use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{
     Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
@@ -204,12 +204,12 @@ impl Session {
     }
 
     /// The job under a load that suits its protocol, or under that of the baseline.
-    pub(crate) fn scaled(&self, job: Job, written: &Scenario) -> Job {
+    pub(crate) fn scaled(&self, job: Job, plan: &Plan) -> Job {
         let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.results);
         let mut earlier =
-            rows.filter(|row| row.protocol == job.pair.name && row.scenario.name == written.name);
+            rows.filter(|row| row.protocol == job.pair.name && row.scenario.name == plan.scenario.name);
         let earlier = earlier.next_back().map(|row| &row.scenario);
-        job.scaled(written, earlier, &self.store.home)
+        job.scaled(plan, earlier, &self.store.home)
     }
 
     /// Where logs and results will be.
@@ -227,19 +227,20 @@ impl Session {
             self.stopped = true;
             return self.failed(id, &format!("{error}\nnothing more runs"));
         }
-        self.keep_topologies(pair);
+        self.keep_topologies(job);
         let progress = Progress::default();
         let line = Line::show(id, &progress, self.options.verbosity);
-        let result = job.run(&folder.path, &progress);
+        let row = job.run(&folder.path, &progress);
         drop(line);
-        self.enter(id, job, &folder, result);
+        self.enter(id, job, &folder, row);
     }
 
     /// Takes in what a pair came to.
-    fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, mut result: ScenarioResult) {
+    fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
         let pair = &job.pair;
-        self.double(id, job, folder, &mut result);
-        self.plans.enter(&result, job.work.clone());
+        self.double(id, job, folder, &mut row);
+        self.plans.enter(&row);
+        let result = row.result;
         match &result.outcome {
             Outcome::Unsafe => {
                 print_violations(id, &result.safety.violations);
@@ -264,8 +265,8 @@ impl Session {
     }
 
     /// Keeps the topologies of files of one's own: such a file may change, or stay on this machine.
-    fn keep_topologies(&mut self, pair: &Pair) {
-        for name in pair.scenario.measure.topologies() {
+    fn keep_topologies(&mut self, job: &Job) {
+        for name in job.work.topologies() {
             // One that can't be read fails its pair, which says so.
             if topology::built_in(name).is_err()
                 && let Ok(read) = topology::resolve(name)

@@ -14,16 +14,18 @@ pub mod named_manifests;
 pub mod output;
 /// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
 pub mod plan {
+    pub use crate::released::placement::{generators, placement_of, use_generators, use_hosts};
+    pub use crate::released::stored_work::StoredWork;
+    pub use crate::released::work::scenario_of;
     pub use crate::results::topic::{Topic, groups_in};
     pub use crate::scenario::file::Plans;
-    pub use crate::scenario::legacy::{
-        generators, placement_of, scenario_of, use_generators, use_hosts, work_of,
-    };
     pub use crate::scenario::plan::*;
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
 }
 pub mod receipt;
+mod released;
 pub mod results;
+pub mod row;
 pub mod scenario;
 pub mod store;
 pub mod summary;

@@ -21,7 +21,7 @@ pub use verdicts::Tally;
 use crate::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
 };
-use crate::scenario::plan::Work;
+use crate::released::stored_work::StoredWork;
 use crate::scenario::{Hooks, Scenario};
 
 /// Metrics whose ratio between protocols that ran in turns should hold elsewhere.
@@ -62,7 +62,7 @@ pub struct ReceiptRow {
     /// What was done, where the scenario alone does not say it.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub plan: Option<Work>,
+    pub plan: Option<StoredWork>,
     /// Those that differ from the defaults.
     pub settings: BTreeMap<String, f64>,
     /// How it ended.

@@ -2,7 +2,7 @@
 //! crates of the harness, and not exported to programs.
 
 use crate::results::{CurvePoint, Metric, Number, OF, RUNG_CPU, ScenarioResult};
-use crate::scenario::legacy::placement_of;
+use crate::released::placement::placement_of;
 
 /// The highest rate that holds the target.
 pub const HIGHEST_RATE: &str = "sustainable_per_s";

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::child;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::plan::Work;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{Listed, Progress};
@@ -38,15 +38,15 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Whether these pairs of one scenario can take turns: several protocols, and a load that may pause. An overload may
 /// not, and neither may what follows it. A ladder pauses between its probes.
 pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
-    let may_pause = |Pair { protocol, scenario, .. }: &Pair| match scenario.measure {
+    let may_pause = |Job { pair: Pair { protocol, scenario, .. }, work, .. }: &Job| match work {
         // Servers that wait are not idle enough to leave another one its highest rate.
-        Measure::Throughput(_) => {
+        Work::Throughput(_) => {
             !is_server(&**protocol) && scenario.hooks.is_empty() && scenario.network.base_port.is_none()
         }
         _ => scenario.can_take_turns(),
     };
     // Several generators have their own agreement on when to send.
-    pairs.len() > 1 && pairs.iter().all(|(_, job)| job.placement.generators.is_none() && may_pause(&job.pair))
+    pairs.len() > 1 && pairs.iter().all(|(_, job)| job.placement.generators.is_none() && may_pause(job))
 }
 
 /// Runs pairs of one scenario in turns, and gives each result with its pair's place. Whatever becomes of a child is in

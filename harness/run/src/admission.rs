@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use consensus_bench_data::plan::{Plan, Refused, Where, Work, placement_of};
+use consensus_bench_data::plan::{Plan, Refused, Where, Work};
 use consensus_bench_data::results::NO_OP;
-use consensus_bench_data::scenario::Measure;
 
 use crate::pair::{Job, Limits};
 use crate::place::{is_program, is_server};
@@ -26,7 +25,7 @@ pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>
 /// The job that shows the instrument's floor beside the protocols of a suite; none where the plan has no such row.
 pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
     let is_here = |one: &Registration| {
-        !is_server(&*one.protocol) && !is_program(&*one.protocol) && placement_of(&one.name).place.is_none()
+        !is_server(&*one.protocol) && !is_program(&*one.protocol) && one.place().is_none()
     };
     let is_wanted = has_floor(plan) && suite.all().iter().any(is_here);
     suite.get(NO_OP).ok().filter(|_| is_wanted).map(|no_op| job_of(no_op, plan, limits))
@@ -35,10 +34,9 @@ pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
 /// Whether the instrument's floor is a row of this plan's table: under a constant load in this process.
 fn has_floor(plan: &Plan) -> bool {
     let scenario = &plan.scenario;
-    matches!(scenario.measure, Measure::Load | Measure::Latency | Measure::Resources)
+    matches!(plan.work, Work::Load | Work::Latency | Work::Resources)
         && scenario.phases.iter().all(|phase| phase.ramp.is_none())
         && scenario.hooks.is_empty()
-        && plan.work == Work::Loads
         && plan.read_percent.is_none()
         && plan.placement == Where::default()
 }

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
 use consensus_bench_data::results::ScenarioResult;
-use consensus_bench_data::scenario::{self, Measure};
+use consensus_bench_data::plan::{Event, EventKind, Plans, Work};
+use consensus_bench_data::scenario::{DiskTrouble, FaultTarget};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Protocol, Settings, Timing};
 use protocol_live::{DiskStall, Server, Usual};
 use serde::{Deserialize, Serialize};
 
 use crate::pair::Limits;
-use crate::suite::Registration;
+use crate::suite::{Registration, job_of};
 
 pub use protocol_live::{HostSurvey, Survey, Times};
 
@@ -125,13 +126,17 @@ pub fn longest_flush(survey: &Survey) -> Duration {
 }
 
 fn stall_of_library(one: &Registration) -> Option<DiskStall> {
-    let mut scenario = scenario::find(&scenario::profile("quick").ok()?, "virtual_disks").ok()?.clone();
-    if let Measure::VirtualFaultTolerance(plan) = &mut scenario.measure {
-        (plan.rate_per_s, plan.for_s, plan.seeds) = (100.0, STALL.as_secs_f64(), 1);
-    }
+    let mut plan = Plans::of_profile("quick").ok()?.take("virtual_disks").ok()?;
+    let stall = Event::new(EventKind::Disk(DiskTrouble::Stall), Some(FaultTarget::Leader));
+    plan.change_work(|work| {
+        if let Work::Events { load, faults, .. } = work {
+            (load.rate_per_s, load.for_s, load.repeats) = (100.0, STALL.as_secs_f64(), 1);
+            *faults = vec![stall];
+        }
+    });
     let folder = tempfile::tempdir().ok()?;
-    let result = one.pair(&scenario, Limits::default()).run(folder.path(), &Progress::default());
-    let fault = result.faults.iter().find(|fault| fault.fault == "disk_stall_leader")?;
+    let row = job_of(one, &plan, Limits::default()).run(folder.path(), &Progress::default());
+    let fault = row.faults.first()?;
     let metric =
         |name: &str| fault.metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
     let outage = Duration::from_nanos(metric("unavailability_ns")? as u64);

@@ -1,7 +1,7 @@
 //! The search for the highest rate of gossip.
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{Measure, Target};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::Target;
 
 /// Gossip spreads an update in rounds, so its target is this many milliseconds and not that of a commit.
 const GOSSIP_P99_MS: f64 = 1_000.0;
@@ -11,8 +11,9 @@ const GOSSIP_START_PER_S: f64 = 200.0;
 const GOSSIP_PROBE_S: f64 = 2.0;
 
 /// Gives a search over gossip a target and a load of its kind, unless the plan has a target of its own.
-pub(crate) fn suit_gossip(Plan { scenario, .. }: &mut Plan) {
-    let Measure::Throughput(search) = &mut scenario.measure else { return };
+pub(crate) fn suit_gossip(plan: &mut Plan) {
+    let Work::Throughput(mut search) = plan.work else { return };
+    let scenario = &mut plan.scenario;
     if scenario.target != Target::default() {
         return;
     }
@@ -28,4 +29,5 @@ pub(crate) fn suit_gossip(Plan { scenario, .. }: &mut Plan) {
         phase.requests = phase.requests.map(|requests| (requests as f64 * lower).ceil() as u64);
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= lower);
     }
+    plan.change_work(|work| *work = Work::Throughput(search));
 }

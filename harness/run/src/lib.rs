@@ -24,6 +24,7 @@ pub mod measure;
 pub mod pair;
 pub mod place;
 pub mod reading;
+mod released;
 pub mod resources;
 pub mod run;
 pub mod safety;

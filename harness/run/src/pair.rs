@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Where, Work, placement_of, work_of};
+use consensus_bench_data::plan::{Where, Work};
 use consensus_bench_data::scenario::Scenario;
 use protocol_core::{Protocol, patient};
 
@@ -35,15 +35,17 @@ impl Pair {
 pub struct Job {
     /// The protocol with its settings, and the scenario with the sizes that the protocol can have.
     pub pair: Pair,
-    /// What is done to its clusters.
+    /// What is done to its clusters. It changes only through [`Job::change_work`].
     pub work: Work,
     /// Where its replicas and generators run.
     pub placement: Where,
 }
 
-impl From<Pair> for Job {
-    fn from(pair: Pair) -> Job {
-        Job { work: work_of(&pair.scenario), placement: placement_of(&pair.name), pair }
+impl Job {
+    /// Changes the work, and with it what the scenario says of the work.
+    pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
+        change(&mut self.work);
+        self.work.write_into(&mut self.pair.scenario);
     }
 }
 

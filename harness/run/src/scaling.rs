@@ -3,7 +3,8 @@
 
 use std::path::Path;
 
-use consensus_bench_data::scenario::{Measure, Phase, Ramp, Scenario};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{Phase, Ramp, Scenario};
 use protocol_core::Order;
 
 use crate::pair::Job;
@@ -22,16 +23,17 @@ const STEPS: [f64; 7] = [1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0];
 const FACTORS: (f64, f64) = (1e-4, 100.0);
 
 impl Job {
-    /// The job under a load that suits its protocol. `written` is the scenario of its plan, and `earlier` the scenario of a
+    /// The job under a load that suits its protocol. `earlier` is the scenario of a
     /// result that it will be compared with, whose load it takes over. A cluster that fails here fails again in the run.
-    pub fn scaled(mut self, written: &Scenario, earlier: Option<&Scenario>, folder: &Path) -> Job {
-        let pair = &self.pair;
+    pub fn scaled(mut self, plan: &Plan, earlier: Option<&Scenario>, folder: &Path) -> Job {
+        let (pair, written) = (&self.pair, &plan.scenario);
         let capacity = |enough_per_s| estimate_capacity(pair, enough_per_s, folder).ok();
-        if matches!(written.measure, Measure::Throughput(_)) {
+        if matches!(plan.work, Work::Throughput(_)) {
             let is_gossip = pair.protocol.descriptor().order == Order::Set;
             if is_gossip && capacity(PROMPT_PER_S).is_some_and(|capacity| capacity >= PROMPT_PER_S) {
                 let Scenario { replicas, network, .. } = pair.scenario.clone();
                 self.pair.scenario = Scenario { replicas, network, ..written.clone() };
+                self.change_work(|work| work.clone_from(&plan.work));
             }
             return self;
         }

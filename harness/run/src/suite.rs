@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, Plan, Where, Work, placement_of};
-use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, Sweep, TransportKind};
+use consensus_bench_data::plan::{Event, Plan, Where, Work};
+use consensus_bench_data::scenario::{ExactPlan, Scenario, Sweep, TransportKind};
 use consensus_bench_load::no_op::{NO_OP, NoOp};
 use consensus_bench_load::reference::{REFERENCE, Reference};
 use protocol_core::{
@@ -16,6 +16,7 @@ use protocol_live::Service;
 use thiserror::Error;
 
 use crate::gossip::suit_gossip;
+use crate::released::registered_at;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};
@@ -396,6 +397,12 @@ impl Registration {
         sizes
     }
 
+    /// Where its replicas run; none when they are threads of this process.
+    #[doc(hidden)]
+    pub fn place(&self) -> Option<Place> {
+        registered_at(&self.name).place
+    }
+
     /// Whether the protocol runs in virtual time; the error is the reason why not.
     pub fn simulates(&self) -> Result<(), LaunchError> {
         let smallest = self.protocol.descriptor().size_for(3);
@@ -416,14 +423,14 @@ pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
         suit_gossip(&mut plan);
     }
     let Plan { mut scenario, work, placement, .. } = plan;
-    let own = placement_of(&one.name);
+    let own = registered_at(&one.name);
     let placement = Where {
         place: own.place,
         hosts: placement.hosts.or(own.hosts),
         generators: placement.generators.or(own.generators),
     };
     // Processes have no channels between them.
-    if placement.place.is_some() && !scenario.measure.is_virtual() {
+    if placement.place.is_some() && !work.is_virtual() {
         scenario.network.kind = TransportKind::Tcp;
     }
     let limits = limits.for_start_of(one.protocol.slowest_start());
@@ -448,22 +455,22 @@ fn with_sizes_for(protocol: &Descriptor, mut plan: Plan) -> Plan {
     let raise = |size: &mut usize| *size = if *size == 0 { 0 } else { protocol.size_for(*size) };
     let fits = |size: usize| size == 0 || protocol.fits(size);
     raise(&mut plan.scenario.replicas);
-    if let Measure::Scalability(Sweep { replicas, .. }) | Measure::Exact(ExactPlan { replicas, .. }) =
-        &mut plan.scenario.measure
-    {
-        replicas.iter_mut().for_each(raise);
-        replicas.dedup();
-        if replicas.iter().any(|&size| protocol.fits(size)) {
-            replicas.retain(|&size| fits(size));
+    plan.change_work(|work| match work {
+        Work::Scalability(Sweep { replicas, .. }) | Work::Exact(ExactPlan { replicas, .. }) => {
+            replicas.iter_mut().for_each(raise);
+            replicas.dedup();
+            if replicas.iter().any(|&size| protocol.fits(size)) {
+                replicas.retain(|&size| fits(size));
+            }
         }
-    }
-    let mut work = plan.work.clone();
-    if let Work::Events { faults, .. } = &mut work {
-        faults.iter_mut().filter_map(|event| event.replicas.as_mut()).for_each(raise);
-        let fits = |event: &Event| event.replicas.is_none_or(fits);
-        if faults.iter().any(fits) {
-            faults.retain(fits);
+        Work::Events { faults, .. } => {
+            faults.iter_mut().filter_map(|event| event.replicas.as_mut()).for_each(raise);
+            let fits = |event: &Event| event.replicas.is_none_or(fits);
+            if faults.iter().any(fits) {
+                faults.retain(fits);
+            }
         }
-    }
-    plan.with_work(work)
+        _ => {}
+    });
+    plan
 }

@@ -1,9 +1,8 @@
 //! Filters that match nothing. A slip such as `raft_rs` for `raft-rs` must not look like a run in which all is well.
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{Measure, Scenario};
-use consensus_bench_run::run::Limits;
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::suite::Suite;
 use protocol_core::Order;
 
@@ -20,7 +19,7 @@ pub(super) fn without_match(
 ) -> Option<u8> {
     let pattern = asked(args)?;
     let mut all =
-        plans.iter().flat_map(|(plan, suite)| ids(args, suite, std::slice::from_ref(&plan.scenario), loops));
+        plans.iter().flat_map(|(plan, suite)| ids(args, suite, std::slice::from_ref(*plan), loops));
     if all.any(|id| args.wants(&id)) {
         return None;
     }
@@ -58,13 +57,13 @@ fn explained(pattern: &str, protocols: &[&str]) -> String {
 }
 
 /// The benchmarks of a target.
-fn ids(args: &BenchArgs, suite: &Suite, scenarios: &[Scenario], loops: Closed) -> Vec<String> {
+fn ids(args: &BenchArgs, suite: &Suite, plans: &[Plan], loops: Closed) -> Vec<String> {
     let mut ids = Vec::new();
-    for scenario in scenarios {
+    for Plan { scenario, work, .. } in plans {
         let own = [scenario.clients];
         let clients: &[usize] = match loops {
             Closed::Only(clients) => clients,
-            Closed::Scenario if scenario.measure == Measure::Load => &own,
+            Closed::Scenario if *work == Work::Load => &own,
             Closed::Scenario | Closed::Nothing => &[],
         };
         for protocol in suite.all() {
@@ -75,8 +74,7 @@ fn ids(args: &BenchArgs, suite: &Suite, scenarios: &[Scenario], loops: Closed) -
                 ids.extend(clients.iter().map(name));
             }
             if !matches!(loops, Closed::Only(_)) && !args.profile {
-                let pair = protocol.pair(scenario, Limits::default());
-                ids.push(format!("{}/{}", pair.id(), scenario.measure.id()));
+                ids.push(format!("{}/{}/{}", scenario.name, protocol.name, work.id()));
             }
         }
     }
@@ -86,10 +84,9 @@ fn ids(args: &BenchArgs, suite: &Suite, scenarios: &[Scenario], loops: Closed) -
 /// Whether any target of these scenarios would have a match.
 fn matches_elsewhere(args: &BenchArgs, suite: &Suite) -> bool {
     let plans = configured_plans().map(|file| file.all).unwrap_or_default();
-    let scenarios: Vec<Scenario> = plans.into_iter().map(|plan| plan.scenario).collect();
-    let commit = [Scenario::named("commit")];
+    let commit = [Plan::from(Scenario::named("commit"))];
     let all = [
-        ids(args, suite, &scenarios, Closed::Scenario),
+        ids(args, suite, &plans, Closed::Scenario),
         ids(args, suite, &commit, Closed::Only(&COMMIT_CLIENTS)),
     ];
     all.iter().flatten().any(|id| args.wants(id))

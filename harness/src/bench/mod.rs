@@ -25,8 +25,8 @@ use aside::Aside;
 use closed::ClosedLoops;
 use consensus_bench_data::caller::folder_of_caller;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_USAGE, exit_code_of};
-use consensus_bench_data::plan::{Plan, Plans};
-use consensus_bench_data::scenario::{self, Measure, Scenario, ScenarioError};
+use consensus_bench_data::plan::{Plan, Plans, Work};
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_gate::answer::take_over;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
@@ -291,7 +291,7 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
         let own_clients = [scenario.clients];
         let clients = match closed_loops {
             Closed::Only(clients) => clients,
-            Closed::Scenario if scenario.measure == Measure::Load => &own_clients,
+            Closed::Scenario if plan.work == Work::Load => &own_clients,
             Closed::Scenario | Closed::Nothing => &[],
         };
         if !clients.is_empty() {
@@ -331,7 +331,7 @@ fn open(session: &mut Session, args: &BenchArgs, suite: &Suite, plan: &Plan) {
         return;
     }
     let plan = if args.test { plan.brief() } else { plan.clone() };
-    let with_id = |job: Job| (format!("{}/{}", job.pair.id(), plan.scenario.measure.id()), job);
+    let with_id = |job: Job| (format!("{}/{}", job.pair.id(), plan.work.id()), job);
     let jobs = suite.all().iter().map(|protocol| with_id(job_of(protocol, &plan, Limits::default())));
     let mut wanted = Vec::from_iter(jobs.filter(|(id, _)| args.wants(id)));
     // The floor belongs to the table, whichever protocols it has. Tools that run single benchmarks do not get it.
@@ -339,7 +339,7 @@ fn open(session: &mut Session, args: &BenchArgs, suite: &Suite, plan: &Plan) {
         wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
     }
     if !(args.list || args.test) && has_quick_loads() {
-        wanted = wanted.into_iter().map(|(id, job)| (id, session.scaled(job, &plan.scenario))).collect();
+        wanted = wanted.into_iter().map(|(id, job)| (id, session.scaled(job, &plan))).collect();
     }
     if args.list {
         wanted.iter().for_each(|(id, _)| println!("{id}: benchmark"));

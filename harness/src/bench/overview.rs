@@ -2,7 +2,7 @@
 //! another target or the gate's exact tier measures too.
 
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{FaultTarget, Measure, PhaseKind, Scenario};
+use consensus_bench_data::scenario::{FaultTarget, PhaseKind};
 
 use super::args::Manner;
 use super::{BenchArgs, FILE_VARIABLE, PROTOCOLS_VARIABLE, chosen_preset};
@@ -28,22 +28,22 @@ pub(super) fn is_plain(args: &BenchArgs) -> bool {
 
 /// The plan with only its first faults and sizes in real time, and with a shorter ramp before a search.
 pub(super) fn shortened(mut plan: Plan) -> Plan {
-    let Scenario { measure, phases, .. } = &mut plan.scenario;
-    match (measure, &plan.work) {
-        (Measure::FaultTolerance(_), Work::Events { faults, timeline }) if timeline.is_empty() => {
-            // The outage of a cluster without its majority is only the length of the fault.
-            let tolerated =
-                faults.iter().copied().filter(|fault| fault.target != Some(FaultTarget::Majority));
-            let first = Work::apart(tolerated.take(FAULTS));
-            return plan.with_work(first);
-        }
-        (Measure::Scalability(sweep), _) => sweep.replicas.truncate(FIRST),
-        (Measure::Throughput(_), _) => phases.iter_mut().for_each(|phase| {
+    if let Work::Throughput(_) = plan.work {
+        for phase in &mut plan.scenario.phases {
             let longest_s = if phase.kind == PhaseKind::WarmUp { WARM_UP_S } else { RAMP_S };
             phase.duration_s = phase.duration_s.min(longest_s);
-        }),
-        _ => {}
+        }
     }
+    let is_real = !plan.work.is_virtual();
+    plan.change_work(|work| match work {
+        Work::Events { faults, timeline, .. } if is_real && timeline.is_empty() => {
+            // The outage of a cluster without its majority is only the length of the fault.
+            faults.retain(|fault| fault.target != Some(FaultTarget::Majority));
+            faults.truncate(FAULTS);
+        }
+        Work::Scalability(sweep) => sweep.replicas.truncate(FIRST),
+        _ => {}
+    });
     plan
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Measure, StorageConfig, TransportKind};
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
 use consensus_bench_run::run::Pair;
 
 use super::failure::Failure;
@@ -59,21 +59,19 @@ impl Overrides {
             }
             None => {}
         }
+        // These bring their own sizes, which an override must not leave as they are.
+        plan.change_work(|work| match (work, self.replicas) {
+            (Work::Scalability(sweep), Some(replicas)) => sweep.replicas = vec![replicas],
+            (Work::Exact(plan), Some(replicas)) => plan.replicas = vec![replicas],
+            _ => {}
+        });
         let scenario = &mut plan.scenario;
         let network = &mut scenario.network;
         network.kind = self.network.unwrap_or(network.kind);
         network.delay_ms = self.delay_ms.unwrap_or(network.delay_ms);
         network.base_port = self.base_port.or(network.base_port);
         scenario.storage = self.storage.unwrap_or(scenario.storage);
-        if let Some(replicas) = self.replicas {
-            scenario.replicas = replicas;
-            // These bring their own sizes, which an override must not leave as they are.
-            match &mut scenario.measure {
-                Measure::Scalability(sweep) => sweep.replicas = vec![replicas],
-                Measure::Exact(plan) => plan.replicas = vec![replicas],
-                _ => {}
-            }
-        }
+        scenario.replicas = self.replicas.unwrap_or(scenario.replicas);
         scenario.seed = self.seed.unwrap_or(scenario.seed);
         if self.speed.is_some() && scenario.phases.is_empty() {
             eprintln!("{}: it has no phases, so --speed changes nothing", scenario.name);
@@ -140,16 +138,14 @@ impl Overrides {
 
 /// Every event as often, also one that has its own number.
 fn repeat_events(plan: &mut Plan, cycles: usize) {
-    match &mut plan.scenario.measure {
-        Measure::FaultTolerance(measure) => measure.cycles = cycles,
-        Measure::VirtualFaultTolerance(measure) => measure.seeds = cycles,
-        _ => eprintln!("{}: it has no faults, so --cycles changes nothing", plan.scenario.name),
-    }
-    let mut work = plan.work.clone();
-    if let Work::Events { faults, .. } = &mut work {
-        faults.iter_mut().for_each(|event| event.cycles = None);
-    }
-    *plan = plan.clone().with_work(work);
+    let name = plan.scenario.name.clone();
+    plan.change_work(|work| match work {
+        Work::Events { load, faults, .. } => {
+            load.repeats = cycles;
+            faults.iter_mut().for_each(|event| event.cycles = None);
+        }
+        _ => eprintln!("{name}: it has no faults, so --cycles changes nothing"),
+    });
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{say, with_own_command};
-use consensus_bench_data::plan::{Plan, placement_of};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::{
@@ -157,13 +157,13 @@ impl MakeProfile {
         let mut plan = self.source.plans()?.take(scenario)?;
         Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut plan);
         let scenario = &plan.scenario;
-        if scenario.measure.is_virtual() {
+        if plan.work.is_virtual() {
             return Err(Failure::usage(format!(
                 "scenario `{}` runs in virtual time, where nothing takes real CPU time: profile another one",
                 scenario.name
             )));
         }
-        if let Some(why) = beyond_one_load(scenario, "a profile") {
+        if let Some(why) = beyond_one_load(&plan.work, "a profile") {
             return Err(Failure::usage(format!("{}: {why}", scenario.name)));
         }
         let suite = settings::applied(
@@ -181,7 +181,7 @@ impl MakeProfile {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
             }
         }
-        Ok(single_job(&suite, Plan { scenario: at_its_own_size(plan.scenario), ..plan })?.pair)
+        Ok(single_job(&suite, at_its_own_size(plan))?.pair)
     }
 
     /// The scenario's clients in a closed loop, unless something else is asked for or can't be had.
@@ -360,7 +360,7 @@ fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option
     if is_program(&*protocol.protocol) {
         return Some("use a profiler of the program's language, or `perf record -p`, during a `run`".into());
     }
-    if let Some(place) = placement_of(&protocol.name).place {
+    if let Some(place) = protocol.place() {
         let here = protocol.name.replace(&place.name_of(""), "");
         return Some(format!("profile `{here}`, which runs the same code in this process"));
     }

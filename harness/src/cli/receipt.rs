@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::plan::work_of;
+use consensus_bench_data::plan::{StoredWork, Work};
 use consensus_bench_data::receipt::{Receipt, digest};
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::store::lock_file_of;
@@ -44,7 +44,8 @@ impl WriteReceipt {
         let folder = folder.or_else(|| store.folder_of(run));
         let plans = store.plans(&self.run)?;
         for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
-            row.plan = Some(plans.work_of(result)).filter(|work| *work != work_of(&result.scenario));
+            let work = plans.work(result);
+            row.plan = (work != Work::from(&result.scenario)).then(|| StoredWork::from(&work));
             row.histogram = histogram(result, folder.as_deref());
             if !result.scenario.hooks.is_empty() {
                 eprintln!("{}: its hooks are left out", row.id());

@@ -146,8 +146,12 @@ impl Reproduce {
             write_atomically(&path, text.as_bytes())?;
             *name = path.display().to_string();
         }
-        let plan = Plan::from(scenario);
-        let plan = row.plan.clone().map_or(plan.clone(), |work| plan.with_work(work));
+        let mut plan = Plan::from(scenario);
+        if let Some(stored) = &row.plan {
+            let contradiction = || self.refused("a row's plan contradicts its scenario; ask for the original");
+            let work = stored.under(&plan.scenario).ok_or_else(contradiction)?;
+            plan = plan.with_work(work);
+        }
         plan.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
             let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());

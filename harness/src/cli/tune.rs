@@ -7,7 +7,7 @@ use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
-use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_run::suite::Suite;
@@ -139,7 +139,7 @@ impl Tune {
         let suite = settings::applied(suite, name, self.settings_file.as_deref(), &self.settings)?;
         let mut plan = self.source.plans()?.take(&self.scenario)?;
         self.overrides.apply(&mut plan);
-        self.choose_topology(&mut plan.scenario)?;
+        self.choose_topology(&mut plan)?;
         let pair = single_job(&suite, plan)?.pair;
         self.overrides.check([&pair])?;
         check_costs(std::slice::from_ref(&pair))?;
@@ -154,11 +154,14 @@ impl Tune {
         Ok(trial)
     }
 
-    fn choose_topology(&self, chosen: &mut Scenario) -> Result<(), Failure> {
+    fn choose_topology(&self, chosen: &mut Plan) -> Result<(), Failure> {
         let Some(topology) = &self.topology else { return Ok(()) };
-        let name = &chosen.name;
-        match &mut chosen.measure {
-            Measure::Exact(plan) => plan.topologies = vec![topology.clone()],
+        let name = &chosen.scenario.name;
+        match chosen.work.clone() {
+            Work::Exact(mut plan) => {
+                plan.topologies = vec![topology.clone()];
+                chosen.change_work(|work| *work = Work::Exact(plan));
+            }
             _ => {
                 return Err(Failure::usage(format!(
                     "{name}: `--topology` is for loads in virtual time; `--delay-ms` sets the link delay for other loads"

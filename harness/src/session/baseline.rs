@@ -78,9 +78,7 @@ impl Session {
             let paths: Vec<_> =
                 others.iter().map(|run| self.store.home.join(run).join(RESULTS_FILE)).collect();
             now.runs.splice(0..0, paths.iter().flat_map(|path| read_results(path)));
-            plans
-                .plans
-                .extend(paths.iter().flat_map(|path| RunPlans::read(path)).flat_map(|other| other.plans));
+            paths.iter().flat_map(|path| RunPlans::read(path)).for_each(|other| plans.extend(other));
         }
         if self.is_over() {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);

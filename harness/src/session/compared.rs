@@ -5,12 +5,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::channel;
 
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::row::Row;
 use consensus_bench_gate::turns::{can_take_turns, run_in_turns};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_run::job::{Admission, Job};
-use consensus_bench_run::run::Pair;
 
 use super::Session;
 
@@ -28,7 +27,10 @@ impl Session {
                 break;
             }
             if can_take_turns(of_scenario) {
-                self.run_together(of_scenario, "interleaved", run_in_turns);
+                self.run_together(of_scenario, "interleaved", |jobs, folder, progress| {
+                    let results = run_in_turns(jobs, folder, progress).into_iter();
+                    results.map(|(place, result)| (place, jobs[place].1.row(result))).collect()
+                });
             } else if can_run_at_once(of_scenario) {
                 self.run_together(of_scenario, "at once", run_at_once);
             } else {
@@ -50,7 +52,7 @@ impl Session {
         &mut self,
         jobs: &[(String, Job)],
         how: &str,
-        run: impl FnOnce(&[(String, Job)], &Path, &Progress) -> Vec<(usize, ScenarioResult)>,
+        run: impl FnOnce(&[(String, Job)], &Path, &Progress) -> Vec<(usize, Row)>,
     ) {
         let Some((_, first)) = jobs.first() else { return };
         let name = &first.pair.scenario.name;
@@ -58,7 +60,7 @@ impl Session {
             Ok(folder) => folder,
             Err(error) => return self.failed(name, &error.to_string()),
         };
-        jobs.iter().for_each(|(_, job)| self.keep_topologies(&job.pair));
+        jobs.iter().for_each(|(_, job)| self.keep_topologies(job));
         let progress = Progress::default();
         let id = format!("{name}: {} protocols {how}", jobs.len());
         let line = Line::show(&id, &progress, self.options.verbosity);
@@ -73,12 +75,12 @@ impl Session {
 
 /// Virtual time passes alike whatever else runs, and hooks expect to be alone.
 fn can_run_at_once(jobs: &[(String, Job)]) -> bool {
-    let fits = |pair: &Pair| pair.scenario.measure.is_virtual() && pair.scenario.hooks.is_empty();
-    jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(&job.pair))
+    let fits = |job: &Job| job.work.is_virtual() && job.pair.scenario.hooks.is_empty();
+    jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(job))
 }
 
 /// Runs jobs on all cores, each on one. An interrupt starts no more of them.
-fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, ScenarioResult)> {
+fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(jobs.len());
     let next = AtomicUsize::new(0);
     let (sender, ended) = channel();
@@ -93,7 +95,7 @@ fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Ve
             });
         }
         drop(sender);
-        let mut results: Vec<(usize, ScenarioResult)> = Vec::with_capacity(jobs.len());
+        let mut results: Vec<(usize, Row)> = Vec::with_capacity(jobs.len());
         for result in ended {
             results.push(result);
             progress.step(&format!("{} of {}", results.len(), jobs.len()));

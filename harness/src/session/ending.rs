@@ -8,7 +8,6 @@ use consensus_bench_data::advice::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::placement_of;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::store::{RunFolder, StoreError};
@@ -142,14 +141,11 @@ impl Session {
     /// Prints which place in the code costs most, or how to find it. Only replicas in this process can be profiled.
     fn tell_of_code(&self) {
         let manifest = &self.results.manifest;
-        let measured: Vec<(&str, &str)> = self
-            .results
-            .results
+        let rows = self.plans.rows(&self.results);
+        let measured: Vec<(&str, &str)> = rows
             .iter()
-            .filter(|one| {
-                !one.scenario.measure.is_virtual() && beyond_one_load(&one.scenario, "a profile").is_none()
-            })
-            .filter(|one| placement_of(&one.protocol).place.is_none() && one.protocol != NO_OP)
+            .filter(|one| !one.work.is_virtual() && beyond_one_load(&one.work, "a profile").is_none())
+            .filter(|one| one.placement.place.is_none() && one.protocol != NO_OP)
             .filter(|one| one.metric(THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))

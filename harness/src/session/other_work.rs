@@ -14,7 +14,7 @@ pub(crate) fn refuse_other_work(
     for (name, of_a, of_b) in paired_rows(a.0, b.0) {
         let rows = &mut judged.comparison.rows;
         let Some(index) = rows.iter().position(|row| row.name == name) else { continue };
-        if a.1.work_of(of_a.result) != b.1.work_of(of_b.result) {
+        if a.1.work(of_a.result) != b.1.work(of_b.result) {
             rows.remove(index);
             judged.side_by_side.retain(|row| row.name != name);
             let reason =

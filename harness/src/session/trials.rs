@@ -9,7 +9,7 @@ use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::subject::Subject;
+use consensus_bench_data::plan::Work;
 use consensus_bench_study::trial::{Plan, TrialError, goal_of, pair_of, try_out};
 
 use super::Session;
@@ -72,7 +72,7 @@ fn candidate<'a>(
             let mut rows = material.runs.iter().flat_map(|run| run.results.iter().map(move |row| (run, row)));
             let (run, row) =
                 rows.find(|(_, row)| row.protocol == protocol && row.scenario.name == one.scenario)?;
-            let is_one_load = !matches!(Subject::of(&row.scenario), Subject::Events | Subject::Groups);
+            let is_one_load = !matches!(Work::from(&row.scenario), Work::Events { .. } | Work::Groups { .. });
             (is_one_load && row.outcome == Outcome::Completed).then_some((one, run, row))
         })
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::plan::{Event, Plan, Plans, Work};
+use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{NO_OP, Number, ScenarioResult};
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
 use consensus_bench_data::summary::{
@@ -129,8 +129,12 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let outage = known("outage", OUTAGE, silence_s * 1e9, LOOSE);
     let available = known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE);
     let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
-    let first = crash.plan.work.events().take(1).map(|event| Event { for_s: Some(fault_s), ..*event });
-    crash.plan = crash.plan.clone().with_work(Work::apart(first));
+    crash.plan.change_work(|work| {
+        if let Work::Events { faults, .. } = work {
+            faults.truncate(1);
+            faults.iter_mut().for_each(|first| first.for_s = Some(fault_s));
+        }
+    });
     crash.plan.scenario.replicas = 3;
 
     let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", "response_ns_p50")])?;
@@ -200,11 +204,11 @@ impl Experiment {
     pub fn run(&self, folder: &Path) -> Result<Vec<Check>, AccuracyError> {
         let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
         job.pair.settings.clone_from(&self.settings);
-        let mut result = complete(job.run(folder, &Progress::default()))?;
+        let mut result = complete(job.run(folder, &Progress::default()).result)?;
         // The driver's own 100 kB would hide a few bytes per command, so the same job is run with nothing planted.
         if let Some(memory) = result.metrics.iter_mut().find(|metric| metric.name == OWN_MEMORY) {
             job.pair.settings.clear();
-            let floor = complete(job.run(folder, &Progress::default()))?;
+            let floor = complete(job.run(folder, &Progress::default()).result)?;
             memory.value -= floor.metric(OWN_MEMORY).map_or(0.0, |floor| floor.value);
         }
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })

@@ -1,6 +1,6 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
-use consensus_bench_data::plan::{Topic, groups_in, work_of};
+use consensus_bench_data::plan::{Topic, Work, groups_in};
 use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
 
@@ -55,7 +55,7 @@ const GROUPS: Sheet = Sheet {
 
 /// The sheet of a scenario that runs a series.
 pub fn sheet_of(scenario: &Scenario) -> Option<&'static Sheet> {
-    sheet_about(Topic::of_work(&work_of(scenario)))
+    sheet_about(Topic::of_work(&Work::from(scenario)))
 }
 
 /// The sheet that shows all of these rows; none where their table is another one.

@@ -15,9 +15,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Class, KneeLimit, Knob, Metric, OF, OUTSIDE_STALLS, ScenarioResult};
-use crate::scenario::Measure;
-use crate::scenario::legacy::placement_of;
-use crate::scenario::plan::{Clock, EventLoad};
+use crate::released::placement::placement_of;
+use crate::scenario::plan::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
 pub const FEWEST_BEYOND: f64 = 15.0;
@@ -245,10 +244,10 @@ impl ScenarioResult {
         let (name, timeout_ns) = (base_name(&metric.name), self.scenario.timeout_ms * 1e6);
         // Histograms keep three digits.
         let timed_out = name.contains("response_ns_p") && metric.value >= 0.999 * timeout_ns;
-        if timed_out && number.kind.is_value() && !matches!(self.scenario.measure, Measure::Exact(_)) {
+        if timed_out && number.kind.is_value() && !matches!(Work::from(&self.scenario), Work::Exact(_)) {
             number = number.bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
-        if let Some(load) = EventLoad::of(&self.scenario.measure).filter(|load| load.clock == Clock::Real) {
+        if let Some(load) = Work::from(&self.scenario).event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if name.ends_with("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
                 number = number.absent(TOO_FEW);

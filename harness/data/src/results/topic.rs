@@ -1,7 +1,7 @@
 //! What results are about, which decides their tables. Results name their events, so stored ones need no plan for it.
 
 use super::ScenarioResult;
-use crate::scenario::plan::{EventKind, EventLoad, Work};
+use crate::scenario::plan::{EventKind, Work};
 
 /// What the rows of a scenario are about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,19 +24,19 @@ impl Topic {
     /// The topic of a plan's work.
     pub fn of_work(work: &Work) -> Topic {
         match work {
-            Work::Loads => Topic::Loads,
             Work::Groups { .. } => Topic::Groups,
-            Work::Events { faults, timeline } if timeline.is_empty() => {
+            Work::Events { faults, timeline, .. } if timeline.is_empty() => {
                 Topic::of_all(faults.iter().map(|event| Topic::of_kind(event.kind)))
             }
             Work::Events { .. } => Topic::Events,
+            _ => Topic::Loads,
         }
     }
 
     /// The topic of the rows of one scenario.
     pub fn of_rows(rows: &[&ScenarioResult]) -> Topic {
         let Some(first) = rows.first().map(|first| &first.scenario) else { return Topic::Loads };
-        if EventLoad::of(&first.measure).is_some() {
+        if Work::from(first).event_load().is_some() {
             Topic::of_all(
                 rows.iter().flat_map(|row| &row.faults).map(|fault| Topic::of_episode(&fault.fault)),
             )

@@ -1,8 +1,9 @@
 //! Ranges of every value of a scenario, with errors that name file, key and range on one line.
 
+use super::plan::{Clock, EventLoad, Work};
 use super::{
-    CostsConfig, ExactPlan, Hooks, KneeSearch, Measure, NetworkConfig, Phase, Scenario, ScenarioError, Sweep,
-    Target, TimingConfig, VirtualFaultPlan,
+    CostsConfig, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, Scenario, ScenarioError, Sweep, Target,
+    TimingConfig,
 };
 
 use crate::output::{printable, shown};
@@ -29,8 +30,8 @@ impl Checker<'_> {
     /// Requests that a simulation is given at once, at most; each takes a few hundred bytes until it is answered.
     pub(super) const MOST_VIRTUAL_REQUESTS: f64 = 1e7;
 
-    /// All values but the lists of events. `has_loads` is false where a plan has other work than the scenario's loads.
-    pub(super) fn check(&self, scenario: &Scenario, has_loads: bool) -> Result<(), ScenarioError> {
+    /// All values but the lists of events.
+    pub(super) fn check(&self, scenario: &Scenario, work: &Work) -> Result<(), ScenarioError> {
         let whole = |value: usize| value as f64;
         let safe_name = !scenario.name.is_empty()
             && scenario.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
@@ -46,18 +47,14 @@ impl Checker<'_> {
         }
         self.check_target(&scenario.target)?;
         self.check_hooks(&scenario.hooks)?;
-        match &scenario.measure {
-            Measure::Load | Measure::Latency | Measure::Resources => {}
-            Measure::Throughput(search) => self.check_knee_search(search)?,
-            Measure::Scalability(sweep) => self.check_sweep(sweep)?,
-            Measure::FaultTolerance(plan) => {
-                self.check_fault_times(plan.rate_per_s, [plan.before_s, plan.for_s, plan.after_s])?;
-                self.within("measure.cycles", plan.cycles as f64, 1.0, 100_000.0, "1 to 100000")?;
-            }
-            Measure::Exact(plan) => self.check_exact(scenario, plan)?,
-            Measure::VirtualFaultTolerance(plan) => self.check_virtual_faults(scenario, plan)?,
+        match work {
+            Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+            Work::Throughput(search) => self.check_knee_search(search)?,
+            Work::Scalability(sweep) => self.check_sweep(sweep)?,
+            Work::Exact(plan) => self.check_exact(scenario, plan)?,
+            Work::Events { load, .. } => self.check_event_load(scenario, load)?,
         }
-        if scenario.measure.needs_phases() && has_loads {
+        if work.needs_phases() {
             self.require(!scenario.phases.is_empty(), "phase", "[]", "at least one phase")?;
             let measured = scenario.measured_phase().is_some();
             self.require(measured, "phase", "none measured", "at least one `steady` or `stress` phase")?;
@@ -207,22 +204,16 @@ impl Checker<'_> {
             .try_for_each(|&rate| self.within("measure.rates_per_s", rate, 1.0, 1e7, "1 to 10000000"))
     }
 
-    fn check_virtual_faults(
-        &self,
-        scenario: &Scenario,
-        plan: &VirtualFaultPlan,
-    ) -> Result<(), ScenarioError> {
-        self.check_no_network(scenario)?;
-        self.within("measure.clients", plan.clients as f64, 1.0, 100_000.0, "1 to 100000")?;
-        self.within("measure.seeds", plan.seeds as f64, 1.0, 100_000.0, "1 to 100000")?;
-        self.check_fault_times(plan.rate_per_s, [plan.before_s, plan.for_s, plan.after_s])
-    }
-
-    fn check_fault_times(
-        &self,
-        rate_per_s: f64,
-        [before_s, for_s, after_s]: [f64; 3],
-    ) -> Result<(), ScenarioError> {
+    fn check_event_load(&self, scenario: &Scenario, load: &EventLoad) -> Result<(), ScenarioError> {
+        let EventLoad { rate_per_s, before_s, for_s, after_s, repeats, .. } = *load;
+        match load.clock {
+            Clock::Real => self.within("measure.cycles", repeats as f64, 1.0, 100_000.0, "1 to 100000")?,
+            Clock::Virtual { clients, .. } => {
+                self.check_no_network(scenario)?;
+                self.within("measure.clients", clients as f64, 1.0, 100_000.0, "1 to 100000")?;
+                self.within("measure.seeds", repeats as f64, 1.0, 100_000.0, "1 to 100000")?;
+            }
+        }
         self.within("measure.rate_per_s", rate_per_s, 10.0, 1e6, "10 to 1000000")?;
         self.within("measure.before_s", before_s, 0.1, 3_600.0, "0.1 to 3600")?;
         self.within("measure.for_s", for_s, 0.05, 3_600.0, "0.05 to 3600")?;

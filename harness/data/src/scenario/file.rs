@@ -7,11 +7,11 @@ use std::sync::OnceLock;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::legacy;
 use super::plan::{Plan, Where};
 use super::tables::ScenarioTable;
 use super::{Place, Scenario, ScenarioError};
 use crate::output::printable;
+use crate::released::work::scenario_of;
 use crate::{text, topology};
 
 /// More than this on one machine would be a mistake, and hosts have no more.
@@ -100,7 +100,7 @@ impl Plans {
 
     /// The scenarios alone. A plan that says more than a scenario can hold is refused.
     fn scenarios(self) -> Result<Vec<Scenario>, ScenarioError> {
-        self.all.into_iter().map(|plan| legacy::scenario_of(plan, &self.source)).collect()
+        self.all.into_iter().map(|plan| scenario_of(plan, &self.source)).collect()
     }
 }
 
@@ -163,9 +163,8 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
     for table in tables {
         let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
-            for reference in plan.scenario.measure.topologies_mut() {
-                *reference = topology::beside(folder, reference);
-            }
+            let beside = |reference: &mut String| *reference = topology::beside(folder, reference);
+            plan.change_work(|work| work.topologies_mut().into_iter().for_each(beside));
         }
         plan.check(file)?;
         let name = plan.scenario.name.clone();

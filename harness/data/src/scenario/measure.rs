@@ -7,90 +7,12 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::CostsConfig;
 
-/// What is measured. Every kind runs the scenario's phases first, if there are any, and its tables
-/// show what it is about.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Measure {
-    /// Throughput, latency and cost of the phases.
-    #[default]
-    #[serde(deserialize_with = "no_more_keys")]
-    Load,
-    /// Then the highest rate that holds the target, by bisection.
-    Throughput(KneeSearch),
-    /// Latency in detail, and where it goes inside the cluster.
-    #[serde(deserialize_with = "no_more_keys")]
-    Latency,
-    /// What the load costs in CPU, memory, network and storage, and what limits it.
-    #[serde(deserialize_with = "no_more_keys")]
-    Resources,
-    /// Closed loops over sizes of the cluster and numbers of clients.
-    Scalability(Sweep),
-    /// Faults under load, one after the other. Files also call it `disks`, when it lists no fault.
-    #[serde(alias = "disks")]
-    FaultTolerance(FaultPlan),
-    /// Counts and latencies in virtual time: the same on every machine.
-    Exact(ExactPlan),
-    /// Faults under a constant load in virtual time: the same on every machine. Files also call it `virtual_disks`.
-    #[serde(alias = "virtual_disks")]
-    VirtualFaultTolerance(VirtualFaultPlan),
-}
-
 /// Kinds without keys of their own refuse the keys of others, which they would otherwise drop in silence.
-pub(super) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+pub(crate) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Nothing {}
     Nothing::deserialize(deserializer).map(|Nothing {}| ())
-}
-
-impl Measure {
-    /// The name in files.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Measure::Load => "load",
-            Measure::Throughput(_) => "throughput",
-            Measure::Latency => "latency",
-            Measure::Resources => "resources",
-            Measure::Scalability(_) => "scalability",
-            Measure::FaultTolerance(_) => "fault_tolerance",
-            Measure::Exact(_) => "exact",
-            Measure::VirtualFaultTolerance(_) => "virtual_fault_tolerance",
-        }
-    }
-
-    /// What a benchmark's id ends in.
-    pub fn id(&self) -> &'static str {
-        if matches!(self, Measure::Load) { "open_loop" } else { self.name() }
-    }
-
-    /// Whether it is the scenario's phases that give the numbers.
-    pub fn needs_phases(&self) -> bool {
-        !matches!(self, Measure::Scalability(_) | Measure::FaultTolerance(_)) && !self.is_virtual()
-    }
-
-    /// The topologies that it runs over, as the scenario calls them.
-    pub fn topologies(&self) -> Vec<&str> {
-        match self {
-            Measure::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![&plan.topology],
-            _ => Vec::new(),
-        }
-    }
-
-    /// The same, to be changed.
-    pub fn topologies_mut(&mut self) -> Vec<&mut String> {
-        match self {
-            Measure::Exact(plan) => plan.topologies.iter_mut().collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![&mut plan.topology],
-            _ => Vec::new(),
-        }
-    }
-
-    /// Whether it runs in virtual time, over links of a topology.
-    pub fn is_virtual(&self) -> bool {
-        matches!(self, Measure::Exact(_) | Measure::VirtualFaultTolerance(_))
-    }
 }
 
 /// What a rate has to hold to count as sustained.
@@ -352,9 +274,9 @@ fn named_target<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FaultTarge
 }
 
 /// The share of messages that `loss` loses by default.
-pub(super) const LOSS: f64 = 0.1;
+pub(crate) const LOSS: f64 = 0.1;
 /// The delay that `slow` adds by default.
-pub(super) const SLOW_BY_MS: f64 = 20.0;
+pub(crate) const SLOW_BY_MS: f64 = 20.0;
 
 fn default_loss() -> f64 {
     LOSS

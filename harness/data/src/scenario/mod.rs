@@ -5,15 +5,14 @@ mod check;
 mod costs;
 mod disk_trouble;
 pub(crate) mod file;
-pub(crate) mod legacy;
-mod measure;
-mod place;
+pub(crate) mod measure;
+pub(crate) mod place;
 pub(crate) mod plan;
 mod procedure;
 mod tables;
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -24,13 +23,14 @@ use thiserror::Error;
 
 use crate::output::read_printable;
 
+pub use crate::released::measure::Measure;
+pub use crate::released::series::{PlannedFault, Series};
 pub use consensus_bench_load::phase::{Arrivals, Phase, PhaseKind, Ramp};
 pub use costs::{CostsConfig, NamedCosts, WorkCosts};
 pub use disk_trouble::DiskTrouble;
 pub use file::{MOST_GENERATORS, find, parse, profile, read, read_with_place, use_profile, usual_profile};
-pub use legacy::{PlannedFault, Series};
 pub use measure::{
-    ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Measure, Sweep, Target,
+    ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Sweep, Target,
     VirtualFaultPlan,
 };
 pub use place::Place;
@@ -239,7 +239,7 @@ impl Scenario {
             network: NetworkConfig::default(),
             storage: StorageConfig::default(),
             timing: None,
-            measure: Measure::default(),
+            measure: Default::default(),
             target: Target::default(),
             hooks: Hooks::default(),
             phases: Vec::new(),
@@ -255,20 +255,6 @@ impl Scenario {
     pub fn measured_phase(&self) -> Option<usize> {
         let position = |kind| self.phases.iter().position(|phase| phase.kind == kind);
         position(PhaseKind::Steady).or_else(|| position(PhaseKind::Stress))
-    }
-
-    /// Whether several protocols can run it in turns.
-    pub fn can_take_turns(&self) -> bool {
-        matches!(self.measure, Measure::Load | Measure::Latency)
-            && !self.phases.iter().any(|phase| matches!(phase.kind, PhaseKind::Stress | PhaseKind::Recovery))
-            && self.hooks.is_empty()
-            // Clusters that are there at the same time can't listen on the same ports.
-            && self.network.base_port.is_none()
-    }
-
-    /// How messages move: in virtual time over neither channels nor sockets.
-    pub fn network_name(&self) -> &'static str {
-        if self.measure.is_virtual() { "virtual" } else { self.network.kind.name() }
     }
 
     /// The same cluster without a load, under another name.
@@ -317,19 +303,6 @@ impl Scenario {
             },
             None => Timing::for_delay(millis(self.network.delay_ms + self.network.jitter_ms)),
         }
-    }
-
-    /// The scenario as far as it changes what is measured: what it says about itself does not, nor does the folder of
-    /// a topology's file.
-    pub fn as_measured(&self) -> Scenario {
-        let mut scenario = Scenario { about: String::new(), ..self.clone() };
-        let name_only = |reference: &mut String| {
-            if let Some(name) = Path::new(reference.as_str()).file_name() {
-                *reference = name.to_string_lossy().into_owned();
-            }
-        };
-        scenario.measure.topologies_mut().into_iter().for_each(name_only);
-        scenario
     }
 
     /// How long a request may take.

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Between the name of a protocol and its place.
-pub(super) const AT: char = '@';
+pub(crate) const AT: char = '@';
 
 /// Where replicas run, when not all in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, JsonSchema)]

@@ -3,17 +3,18 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::legacy;
 use super::measure::{
     default_after, default_before, default_cycles, default_fault_rate, default_for, default_seeds,
     default_topology, default_virtual_clients, default_virtual_fault_rate, no_more_keys,
 };
-use super::plan::{Event, Plan, Where, Work};
+use super::plan::{Clock, Event, EventLoad, Plan, Where, Work, disk_faults, joinings, member_changes};
 use super::{
-    Arrivals, ExactPlan, FaultPlan, Hooks, KneeSearch, Measure, NetworkConfig, Phase, Scenario,
-    StorageConfig, Sweep, Target, TimingConfig, VirtualFaultPlan,
+    Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, Scenario, StorageConfig, Sweep, Target,
+    TimingConfig,
 };
 use crate::output::{read_printable, shown};
+use crate::released::series::hint_for;
+use crate::released::work::without_idle_keys;
 
 /// Events that the description of a timeline names, at most.
 const DESCRIBED: usize = 6;
@@ -103,17 +104,14 @@ enum BuiltIn {
     Joining,
 }
 
-/// A measure, and its work where the table states any.
-type Stated = (Measure, Option<Work>);
-
 impl ScenarioTable {
     /// The plan, and a hint where it follows from the rules of released versions. An error is one line without the file.
     pub(super) fn into_plan(self, placement: Where) -> Result<(Plan, Option<String>), String> {
-        let (measure, work) =
-            self.measure.stated().map_err(|why| format!("scenario `{}`: {why}", shown(&self.name)))?;
+        let lists_sizes = matches!(self.measure, MeasureTable::Joining(_) | MeasureTable::VirtualJoining(_));
+        let work = self.measure.stated().map_err(|why| format!("scenario `{}`: {why}", shown(&self.name)))?;
         let usual = Scenario::named(&self.name);
         let mut scenario = Scenario {
-            about: if self.about.is_empty() { describe(work.as_ref()) } else { self.about },
+            about: if self.about.is_empty() { describe(&work) } else { self.about },
             replicas: self.replicas.unwrap_or(usual.replicas),
             payload_bytes: self.payload_bytes.unwrap_or(usual.payload_bytes),
             clients: self.clients.unwrap_or(usual.clients),
@@ -127,20 +125,21 @@ impl ScenarioTable {
             hooks: self.hooks.unwrap_or(usual.hooks),
             timing: self.timing,
             phases: self.phase,
-            name: self.name,
-            measure,
+            ..usual
         };
         scenario.phases.iter_mut().for_each(Phase::settle_duration);
-        let hint = legacy::hint_for(&scenario).filter(|_| work.is_none());
-        let work = work.unwrap_or_else(|| legacy::work_of(&scenario));
-        let plan = Plan { scenario, work: Work::Loads, read_percent: self.read_percent, placement };
-        Ok((plan.with_work(work), hint))
+        work.write_into(&mut scenario);
+        // What states neither events nor groups may imply them.
+        let is_stated = work.events().next().is_some() || matches!(work, Work::Groups { .. });
+        let hint = hint_for(&scenario).filter(|_| !is_stated && !lists_sizes);
+        let work = if hint.is_some() { Work::from(&scenario) } else { work };
+        Ok((Plan { scenario, work, read_percent: self.read_percent, placement }, hint))
     }
 }
 
 /// The events of a timeline in words, for a scenario that does not describe itself.
-fn describe(work: Option<&Work>) -> String {
-    let Some(Work::Events { timeline, .. }) = work else { return String::new() };
+fn describe(work: &Work) -> String {
+    let Work::Events { timeline, .. } = work else { return String::new() };
     let one = |event: &Event| format!("{} at {} s", event.name(), event.at_s.unwrap_or(0.0));
     let mut words: Vec<String> = timeline.iter().take(DESCRIBED).map(one).collect();
     if timeline.len() > DESCRIBED {
@@ -150,17 +149,16 @@ fn describe(work: Option<&Work>) -> String {
 }
 
 impl MeasureTable {
-    fn stated(self) -> Result<Stated, String> {
-        let loads = |measure| Ok((measure, None));
+    fn stated(self) -> Result<Work, String> {
         match self {
-            MeasureTable::Load => loads(Measure::Load),
-            MeasureTable::Throughput(search) => loads(Measure::Throughput(search)),
-            MeasureTable::Latency => loads(Measure::Latency),
-            MeasureTable::Resources => loads(Measure::Resources),
-            MeasureTable::Scalability(sweep) => loads(Measure::Scalability(sweep)),
-            MeasureTable::Exact(plan) => loads(Measure::Exact(plan)),
+            MeasureTable::Load => Ok(Work::Load),
+            MeasureTable::Throughput(search) => Ok(Work::Throughput(search)),
+            MeasureTable::Latency => Ok(Work::Latency),
+            MeasureTable::Resources => Ok(Work::Resources),
+            MeasureTable::Scalability(sweep) => Ok(Work::Scalability(sweep)),
+            MeasureTable::Exact(plan) => Ok(Work::Exact(plan)),
             MeasureTable::Groups(GroupsTable { groups }) => {
-                Ok((Measure::Resources, Some(Work::Groups { counts: groups.unwrap_or(Work::GROUPS.into()) })))
+                Ok(Work::Groups { counts: groups.unwrap_or(Work::GROUPS.into()) })
             }
             MeasureTable::FaultTolerance(table) => table.in_real_time(BuiltIn::Nothing),
             MeasureTable::Disks(table) => table.in_real_time(BuiltIn::Disks),
@@ -175,7 +173,7 @@ impl MeasureTable {
 }
 
 impl EventsTable {
-    fn in_real_time(self, built_in: BuiltIn) -> Result<Stated, String> {
+    fn in_real_time(self, built_in: BuiltIn) -> Result<Work, String> {
         let given = [
             ("topology", self.topology.is_some()),
             ("clients", self.clients.is_some()),
@@ -186,52 +184,51 @@ impl EventsTable {
                 "measure.{key} is a key of virtual time: remove it, or put `virtual_` before the kind"
             ));
         }
-        let plan = FaultPlan {
-            rate_per_s: self.rate_per_s.unwrap_or_else(default_fault_rate),
-            before_s: self.before_s.unwrap_or_else(default_before),
-            for_s: self.for_s.unwrap_or_else(default_for),
-            after_s: self.after_s.unwrap_or_else(default_after),
-            cycles: self.cycles.unwrap_or_else(default_cycles),
-            faults: Vec::new(),
-        };
-        Ok((Measure::FaultTolerance(plan), self.work(built_in)?))
+        let rate_per_s = self.rate_per_s.unwrap_or_else(default_fault_rate);
+        let load = self.load(Clock::Real, rate_per_s, self.cycles.unwrap_or_else(default_cycles));
+        self.work(load, built_in)
     }
 
-    fn in_virtual_time(mut self, built_in: BuiltIn) -> Result<Stated, String> {
+    fn in_virtual_time(mut self, built_in: BuiltIn) -> Result<Work, String> {
         if self.cycles.is_some() {
             return Err("measure.cycles is a key of real time: write `seeds` instead".into());
         }
-        let plan = VirtualFaultPlan {
-            topology: self.topology.take().unwrap_or_else(default_topology),
-            rate_per_s: self.rate_per_s.unwrap_or_else(default_virtual_fault_rate),
-            clients: self.clients.unwrap_or_else(default_virtual_clients),
+        let topology = self.topology.take().unwrap_or_else(default_topology);
+        let clock = Clock::Virtual { topology, clients: self.clients.unwrap_or_else(default_virtual_clients) };
+        let rate_per_s = self.rate_per_s.unwrap_or_else(default_virtual_fault_rate);
+        let load = self.load(clock, rate_per_s, self.seeds.unwrap_or_else(default_seeds));
+        self.work(load, built_in)
+    }
+
+    fn load(&self, clock: Clock, rate_per_s: f64, repeats: usize) -> EventLoad {
+        EventLoad {
+            clock,
+            rate_per_s,
             before_s: self.before_s.unwrap_or_else(default_before),
             for_s: self.for_s.unwrap_or_else(default_for),
             after_s: self.after_s.unwrap_or_else(default_after),
-            seeds: self.seeds.unwrap_or_else(default_seeds),
-            faults: Vec::new(),
-        };
-        Ok((Measure::VirtualFaultTolerance(plan), self.work(built_in)?))
+            repeats,
+        }
     }
 
-    /// None where the table states no events at all.
-    fn work(self, built_in: BuiltIn) -> Result<Option<Work>, String> {
+    fn work(self, load: EventLoad, built_in: BuiltIn) -> Result<Work, String> {
         if self.state_mb.is_some() && built_in != BuiltIn::Joining {
             return Err("measure.state_mb is a key of the kinds `joining` and `virtual_joining`, and of the events `join` and `return`".into());
         }
         let has_list = !self.fault.is_empty() || !self.event.is_empty();
         Ok(match built_in {
-            BuiltIn::Nothing | BuiltIn::Disks if has_list => Some(Work::Events {
-                faults: self.fault.into_iter().map(legacy::without_idle_keys).collect(),
+            BuiltIn::Nothing | BuiltIn::Disks if has_list => Work::Events {
+                load,
+                faults: self.fault.into_iter().map(without_idle_keys).collect(),
                 timeline: self.event,
-            }),
+            },
             BuiltIn::Members | BuiltIn::Joining if has_list => {
                 return Err("this kind has its own events: list yours under the kind `fault_tolerance` or `virtual_fault_tolerance`".into());
             }
-            BuiltIn::Nothing => None,
-            BuiltIn::Disks => Some(Work::disks()),
-            BuiltIn::Members => Some(Work::members()),
-            BuiltIn::Joining => Some(Work::joining(&self.state_mb.unwrap_or(Work::STATES_MB.into()))),
+            BuiltIn::Nothing => Work::apart(load, []),
+            BuiltIn::Disks => Work::apart(load, disk_faults()),
+            BuiltIn::Members => Work::apart(load, member_changes()),
+            BuiltIn::Joining => Work::apart(load, joinings(&self.state_mb.unwrap_or(Work::STATES_MB.into()))),
         })
     }
 }
@@ -246,27 +243,32 @@ mod tests {
         Plans::parse("s.toml", &text).map_err(|error| error.to_string())
     }
 
+    fn events(plans: &Plans) -> Vec<Event> {
+        plans.all[0].work.events().copied().collect()
+    }
+
     #[test]
     fn a_stated_kind_wins_over_the_name() {
-        for (name, measure, work) in [
-            ("disks_5_members", "kind = 'virtual_disks'", Work::disks()),
-            ("joining_1gb", "kind = 'members'", Work::members()),
-            ("joining_7mb", "kind = 'virtual_joining', state_mb = [5]", Work::joining(&[5])),
-            ("groups_500", "kind = 'groups', groups = [2, 3]", Work::Groups { counts: vec![2, 3] }),
+        for (name, measure, expected) in [
+            ("disks_5_members", "kind = 'virtual_disks'", disk_faults()),
+            ("joining_1gb", "kind = 'members'", member_changes()),
+            ("joining_7mb", "kind = 'virtual_joining', state_mb = [5]", joinings(&[5])),
         ] {
             let plans = plans(name, measure).unwrap();
-            assert_eq!((&plans.all[0].work, plans.hints.len()), (&work, 0), "{name}");
+            assert_eq!((events(&plans), plans.hints.len()), (expected, 0), "{name}");
         }
+        let groups = plans("groups_500", "kind = 'groups', groups = [2, 3]").unwrap();
+        assert_eq!((&groups.all[0].work, groups.hints.len()), (&Work::Groups { counts: vec![2, 3] }, 0));
     }
 
     #[test]
     fn an_old_file_keeps_its_meaning_and_gets_a_hint() {
-        for (name, work, keys) in [
-            ("crashes", Work::disks(), "`kind = \"virtual_disks\"`"),
-            ("joining_5MiB", Work::joining(&[10, 100]), "`kind = \"virtual_joining\", state_mb = [10, 100]`"),
+        for (name, expected, keys) in [
+            ("crashes", disk_faults(), "`kind = \"virtual_disks\"`"),
+            ("joining_5MiB", joinings(&[10, 100]), "`kind = \"virtual_joining\", state_mb = [10, 100]`"),
         ] {
             let plans = plans(name, "kind = 'virtual_fault_tolerance'").unwrap();
-            assert_eq!(plans.all[0].work, work);
+            assert_eq!(events(&plans), expected);
             assert!(plans.hints[0].1.contains(keys), "{:?}", plans.hints);
         }
         assert!(

@@ -113,7 +113,7 @@ impl Store {
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
         let mut all = RunPlans::default();
         for path in rows_in(&folder)? {
-            all.plans.extend(RunPlans::read(&path)?.plans);
+            all.extend(RunPlans::read(&path)?);
         }
         Ok(all)
     }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FileError, RESULTS};
 use crate::results::{Knob, Metric, Qualified, RunResults, ScenarioResult};
-use crate::scenario::legacy::work_of;
+use crate::released::stored_work::StoredWork;
+use crate::row::{Record, Row};
 use crate::scenario::plan::Work;
 
 /// What was planned for a run, beyond what the scenarios of its results say.
@@ -16,7 +17,10 @@ use crate::scenario::plan::Work;
 pub struct RunPlans {
     /// What was done in each row, by its scenario and its name. Older files have none: their scenarios say it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub plans: BTreeMap<String, Work>,
+    pub plans: BTreeMap<String, StoredWork>,
+    /// What happened in each row that has events.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub records: BTreeMap<String, Record>,
     /// What was asked for and did not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<Refused>,
@@ -64,9 +68,13 @@ impl RunPlans {
         RESULTS.read(path)
     }
 
-    /// Notes what was done in a row, and what its numbers are.
-    pub fn enter(&mut self, result: &ScenarioResult, work: Work) {
-        self.plans.insert(row_of(result), work);
+    /// Notes what was done in a row, what happened, and what its numbers are.
+    pub fn enter(&mut self, row: &Row) {
+        let result = &row.result;
+        self.plans.insert(row_of(result), StoredWork::from(&row.work));
+        if !row.record.is_empty() {
+            self.records.insert(row_of(result), row.record.clone());
+        }
         let qualified =
             |metric: &Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
         let numbers: BTreeMap<_, _> = result.metrics.iter().filter_map(qualified).collect();
@@ -86,15 +94,33 @@ impl RunPlans {
     }
 
     /// What was done in a row.
-    pub fn work_of(&self, result: &ScenarioResult) -> Work {
-        self.plans.get(&row_of(result)).cloned().unwrap_or_else(|| work_of(&result.scenario))
+    pub fn work(&self, result: &ScenarioResult) -> Work {
+        let stored = self.plans.get(&row_of(result)).and_then(|work| work.under(&result.scenario));
+        stored.unwrap_or_else(|| Work::from(&result.scenario))
+    }
+
+    /// A result of the same file as a row.
+    pub fn row(&self, result: &ScenarioResult) -> Row {
+        let record = self.records.get(&row_of(result)).cloned().unwrap_or_default();
+        Row { work: self.work(result), record, ..Row::from(result.clone()) }
+    }
+
+    /// All results of the same file as rows.
+    pub fn rows(&self, run: &RunResults) -> Vec<Row> {
+        run.results.iter().map(|result| self.row(result)).collect()
+    }
+
+    /// Takes in the plans and records of other rows.
+    pub fn extend(&mut self, other: RunPlans) {
+        self.plans.extend(other.plans);
+        self.records.extend(other.records);
     }
 
     /// The plan of one row alone.
     pub(super) fn of(&self, result: &ScenarioResult) -> RunPlans {
         let mut plans = RunPlans::default();
-        if let Some(work) = self.plans.get(&row_of(result)) {
-            plans.enter(result, work.clone());
+        if self.plans.contains_key(&row_of(result)) {
+            plans.enter(&self.row(result));
         }
         plans
     }

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use consensus_bench_data::plan::{Work, work_of};
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
-use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::run::Pair;
 
 use crate::policy::{Policy, PolicyError};
@@ -32,15 +32,15 @@ fn names_of(scenario: &Scenario) -> Vec<String> {
     let after = |prefix: String, metrics: &[KnownMetric]| {
         metrics.iter().map(|metric| format!("{prefix}_{}", metric.name)).collect::<Vec<_>>()
     };
-    let work = work_of(scenario);
-    let own: Vec<String> = match (&work, &scenario.measure) {
-        (Work::Groups { counts }, _) => {
+    let work = Work::from(scenario);
+    let own: Vec<String> = match &work {
+        Work::Groups { counts } => {
             counts.iter().flat_map(|count| after(format!("groups_{count}"), OF_GROUPS)).collect()
         }
-        (Work::Events { .. }, _) => {
+        Work::Events { .. } => {
             work.episodes(scenario).into_iter().flat_map(|episode| after(episode.name, OF_FAULTS)).collect()
         }
-        (_, Measure::Scalability(sweep)) => {
+        Work::Scalability(sweep) => {
             let of_size = |&size: &usize| {
                 let of_clients = |clients| format!("replicas_{size}_clients_{clients}_throughput_per_s");
                 let peaks = after(format!("replicas_{size}"), OF_SIZES);

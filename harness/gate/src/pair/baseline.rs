@@ -12,7 +12,7 @@ use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
-use consensus_bench_study::subject::Subject;
+use consensus_bench_data::plan::Work;
 use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};
 
@@ -138,23 +138,23 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
     if scenario.measure.is_virtual() {
         return None;
     }
-    Some(match Subject::of(scenario) {
-        Subject::Load if constant_rate(scenario).is_some_and(|rate| rate < LOWEST_OWN_PER_S) => {
+    Some(match Work::from(scenario) {
+        Work::Load | Work::Latency | Work::Resources if constant_rate(scenario).is_some_and(|rate| rate < LOWEST_OWN_PER_S) => {
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
-        Subject::Load | Subject::Counts => return None,
-        Subject::HighestRate => {
+        Work::Load | Work::Latency | Work::Resources | Work::Exact(_) => return None,
+        Work::Throughput(_) => {
             "the search for the highest rate is too long for short blocks; compare `high_load`"
         }
-        Subject::Sizes(_) => {
+        Work::Scalability(_) => {
             "a sweep over sizes is too long for short blocks; compare `virtual_scalability`, or `high_load` with \
              `--replicas`"
         }
-        Subject::Events => {
+        Work::Events { .. } => {
             "faults and membership changes in real time are too long for short blocks; compare them in virtual time, \
              as in `virtual_fault_tolerance`"
         }
-        Subject::Groups => {
+        Work::Groups { .. } => {
             "many groups are too slow to start for short blocks; compare `cost`, which counts the idle messages of one group"
         }
     })

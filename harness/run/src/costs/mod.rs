@@ -18,7 +18,8 @@ pub use machine_times::MachineTimes;
 
 use consensus_bench_data::machine;
 use consensus_bench_data::results::Machine;
-use consensus_bench_data::scenario::{CostsConfig, ExactPlan, Measure, NamedCosts, WorkCosts};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, WorkCosts};
 use consensus_bench_data::store::Store;
 
 use crate::pair::Pair;
@@ -171,7 +172,7 @@ impl CostModel {
 /// Refuses pairs whose costs were to be measured and were not, before anything runs.
 pub fn check_costs(pairs: &[Pair]) -> Result<(), CalibrationError> {
     for pair in pairs {
-        if let Measure::Exact(plan) = &pair.scenario.measure {
+        if let Work::Exact(plan) = &Work::from(&pair.scenario) {
             CostModel::of_pair(pair, plan)?;
         }
     }

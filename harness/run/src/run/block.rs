@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Safety, ScenarioResult};
-use consensus_bench_data::scenario::{Hooks, Measure, Phase, PhaseKind, Scenario};
+use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind, Scenario};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
 use protocol_core::ProcessUse;
@@ -152,13 +153,13 @@ pub fn measure_open(
         rate_per_s,
         ramp: None,
     };
-    let scenario = Scenario {
-        measure: Measure::Load,
+    let mut scenario = Scenario {
         phases: vec![phase(PhaseKind::WarmUp, warm_up), phase(PhaseKind::Steady, length)],
         // They are for runs whose results are kept.
         hooks: Hooks::default(),
         ..pair.scenario.clone()
     };
+    Work::Load.write_into(&mut scenario);
     complete(Pair { scenario, ..pair.clone() }.run(folder, &Progress::default()))
 }
 

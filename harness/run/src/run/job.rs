@@ -10,7 +10,8 @@ use consensus_bench_data::plan::{Episode, Work};
 use consensus_bench_data::results::{
     ClusterQuorums, ExactResult, FaultResult, Metric, NO_OP, Outcome, ScenarioResult, THROUGH_PIPE,
 };
-use consensus_bench_data::scenario::{Measure, StorageConfig};
+use consensus_bench_data::row::{Record, Row};
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
@@ -26,20 +27,20 @@ use crate::place::{is_program, is_server, runs_already};
 impl Job {
     /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
     /// and the cluster is stopped in every case.
-    pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
+    pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
         self.run_waiting(Waiting::Spins, folder, progress)
     }
 
-    pub(super) fn run_waiting(&self, waiting: Waiting, folder: &Path, progress: &Progress) -> ScenarioResult {
+    pub(super) fn run_waiting(&self, waiting: Waiting, folder: &Path, progress: &Progress) -> Row {
         let pair = &self.pair;
-        self.guarded(folder, |result| match (&self.work, &pair.scenario.measure) {
-            (Work::Groups { counts }, _) => groups::run(pair, counts, progress, result),
-            (Work::Events { .. }, _) => {
-                events::run(pair, self.placement.place, &self.episodes(), folder, progress, result)
+        self.guarded(folder, |result, record| match &self.work {
+            Work::Groups { counts } => groups::run(pair, counts, progress, result),
+            Work::Events { .. } => {
+                events::run(pair, self.placement.place, &self.episodes(), folder, progress, result, record)
             }
-            (_, Measure::Scalability(sweep)) => real_time::sweep::run(pair, sweep, folder, progress, result),
-            (_, Measure::Exact(plan)) => virtual_time::exact::run(pair, plan, progress, result),
-            _ => Phases { job: self, folder, progress, waiting }.run(None, result),
+            Work::Scalability(sweep) => real_time::sweep::run(pair, sweep, folder, progress, result),
+            Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
+            Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => Phases { job: self, folder, progress, waiting }.run(None, result),
         })
     }
 
@@ -49,8 +50,8 @@ impl Job {
         folder: &Path,
         turns: Box<dyn Turns + Send>,
         progress: &Progress,
-    ) -> ScenarioResult {
-        self.guarded(folder, |result| {
+    ) -> Row {
+        self.guarded(folder, |result, _| {
             Phases { job: self, folder, progress, waiting: Waiting::Spins }.run(Some(turns), result)
         })
     }
@@ -77,7 +78,7 @@ impl Job {
             let why = "a replica program runs as one cluster in one child process, without a place, generators or groups";
             return Ok(Some(why.into()));
         }
-        if pair.scenario.measure.is_virtual() {
+        if self.work.is_virtual() {
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match protocol.simulate(&smallest) {
                 Err(_) if self.placement.place.is_some() && !is_server(protocol) => {
@@ -91,7 +92,6 @@ impl Job {
             return Ok(Some(why.into()));
         }
         match &self.work {
-            Work::Loads => Ok(None),
             Work::Groups { .. } => Ok(groups::refusal(pair).map(String::from)),
             Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
                 "it has no replicas to spare for faults or changes; use `reference`, which has a planted outage".into(),
@@ -102,6 +102,7 @@ impl Job {
                     .into(),
             )),
             Work::Events { .. } => self.events_refusal(),
+            _ => Ok(None),
         }
     }
 
@@ -144,6 +145,11 @@ impl Job {
         ScenarioResult { quorums, ..self.pair.blank() }
     }
 
+    /// A result of this job as a row, without a record of events.
+    pub fn row(&self, result: ScenarioResult) -> Row {
+        Row { result, work: self.work.clone(), placement: self.placement.clone(), record: Record::default() }
+    }
+
     /// The result for a program that asks for the run although it is refused.
     fn refused(&self, why: String) -> ScenarioResult {
         let not_run = |episode: Episode| FaultResult {
@@ -153,7 +159,7 @@ impl Job {
         let exact = ExactResult { not_simulated: Some(why.clone()), ..ExactResult::default() };
         ScenarioResult {
             faults: self.episodes().into_iter().map(not_run).collect(),
-            exact: self.pair.scenario.measure.is_virtual().then_some(exact),
+            exact: self.work.is_virtual().then_some(exact),
             outcome: Outcome::Failed { reason: format!("not run: {why}") },
             ..self.blank()
         }
@@ -162,18 +168,18 @@ impl Job {
     fn guarded(
         &self,
         folder: &Path,
-        measure: impl FnOnce(&mut ScenarioResult) -> Result<(), RunError>,
-    ) -> ScenarioResult {
+        measure: impl FnOnce(&mut ScenarioResult, &mut Record) -> Result<(), RunError>,
+    ) -> Row {
         if let Some(why) = self.refusal() {
-            return self.refused(why);
+            return self.row(self.refused(why));
         }
-        let mut result = self.blank();
-        match catch_unwind(AssertUnwindSafe(|| measure(&mut result))) {
+        let (mut result, mut record) = (self.blank(), Record::default());
+        match catch_unwind(AssertUnwindSafe(|| measure(&mut result, &mut record))) {
             Ok(Ok(())) => {}
             // What was cut off has not failed.
             Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
             Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => {
-                return self.refused(error.to_string());
+                return self.row(self.refused(error.to_string()));
             }
             Ok(Err(error)) => result.outcome = Outcome::Failed { reason: error.to_string() },
             Err(panic) => match Stopped::of(&*panic) {
@@ -191,7 +197,7 @@ impl Job {
             Outcome::Completed | Outcome::Interrupted => {}
         }
         result.disturbed.extend(self.free_flushes(folder));
-        let is_real = result.outcome == Outcome::Completed && !self.pair.scenario.measure.is_virtual();
+        let is_real = result.outcome == Outcome::Completed && !self.work.is_virtual();
         // Outages stand beside the election time-out, in both clocks and whatever became of other faults.
         if is_real || result.faults.iter().any(|fault| !fault.metrics.is_empty()) {
             result.metrics.extend(self.pair.own_election_window());
@@ -202,13 +208,13 @@ impl Job {
             let is_piped = is_program(&*self.pair.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }
-        result
+        Row { record, ..self.row(result) }
     }
 
     /// What is wrong with the costs of logs that no disk keeps.
     fn free_flushes(&self, folder: &Path) -> Option<String> {
         let scenario = &self.pair.scenario;
-        let writes = scenario.storage == StorageConfig::Wal && !scenario.measure.is_virtual();
+        let writes = scenario.storage == StorageConfig::Wal && !self.work.is_virtual();
         let kind = in_memory(folder).filter(|_| writes)?;
         Some(format!(
             "logs are on {kind}, in memory, where an fsync costs nothing: set CONSENSUS_BENCH_HOME to a folder on a disk"

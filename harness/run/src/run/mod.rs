@@ -29,11 +29,11 @@ pub use virtual_time::{
     count_commits, simulate, simulation_spec, stoppable, time_limit,
 };
 
-use consensus_bench_data::plan::work_of;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{
     ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, ScenarioResult, TimingUsed,
 };
-use consensus_bench_data::scenario::{Measure, Scenario, StorageConfig};
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology, TopologyError};
 use consensus_bench_load::load::{ClosedLoopError, Turns};
 use consensus_bench_load::progress::Progress;
@@ -114,7 +114,7 @@ impl Pair {
     /// included, is in the outcome, and the cluster is stopped in every case. Threads sleep between requests, as they did
     /// when costs and noise were calibrated.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
-        Job::from(self.clone()).run_waiting(Waiting::Sleeps, folder, progress)
+        Job::from(self.clone()).run_waiting(Waiting::Sleeps, folder, progress).result
     }
 
     /// The same for phases of load that take turns with others.
@@ -129,7 +129,7 @@ impl Pair {
         turns: Box<dyn Turns + Send>,
         progress: &Progress,
     ) -> ScenarioResult {
-        Job::from(self.clone()).run_in_turns(folder, turns, progress)
+        Job::from(self.clone()).run_in_turns(folder, turns, progress).result
     }
 
     /// The spec to launch with, with logs in `folder` when there are any.
@@ -170,14 +170,15 @@ impl Pair {
     /// The sizes of the scenario's clusters, each with the scenario's failure detection there.
     fn clusters(&self) -> impl Iterator<Item = (usize, Timing)> {
         let scenario = &self.scenario;
-        let places: Vec<Option<Topology>> = match &scenario.measure {
+        let work = Work::from(scenario);
+        let sizes = work.sizes(scenario);
+        let places: Vec<Option<Topology>> = match work.is_virtual() {
             // A missing topology is reported when the run asks for it.
-            Measure::Exact(plan) => plan.topologies.iter().map(|name| topology::resolve(name).ok()).collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![topology::resolve(&plan.topology).ok()],
-            _ => vec![None],
+            true => work.topologies().into_iter().map(|name| topology::resolve(name).ok()).collect(),
+            false => vec![None],
         };
         let at = move |place: Option<Topology>| {
-            work_of(scenario).sizes(scenario).into_iter().map(move |replicas| match &place {
+            sizes.clone().into_iter().map(move |replicas| match &place {
                 Some(topology) => (replicas, virtual_time::simulated::timing(scenario, topology, replicas)),
                 None => (replicas, scenario.timing()),
             })
@@ -202,7 +203,7 @@ impl Pair {
             return Vec::new();
         }
         let times = ELECTION_WINDOW.into_iter().zip([shortest, longest]);
-        let metric = |(name, time): (&str, Duration)| match self.scenario.measure.is_virtual() {
+        let metric = |(name, time): (&str, Duration)| match Work::from(&self.scenario).is_virtual() {
             true => Metric::exact(name, time.as_nanos() as f64),
             false => Metric::measured(name, time.as_nanos() as f64, None, 1),
         };
@@ -237,7 +238,7 @@ impl Pair {
             quorums: ClusterQuorums::of(
                 &descriptor,
                 &self.settings,
-                work_of(&self.scenario).sizes(&self.scenario),
+                Work::from(&self.scenario).sizes(&self.scenario),
             ),
             scenario: self.scenario.clone(),
             settings: self.settings.clone(),

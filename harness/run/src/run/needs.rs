@@ -5,7 +5,7 @@ use std::path::Path;
 
 use consensus_bench_data::machine::{file_system, free_memory_bytes};
 use consensus_bench_data::plan::{Clock, Episode, Work};
-use consensus_bench_data::scenario::{Measure, Phase, Scenario};
+use consensus_bench_data::scenario::{Phase, Scenario};
 use consensus_bench_load::quantity::in_unit;
 
 use super::groups;
@@ -56,21 +56,21 @@ impl Job {
     /// groups take, a few are started.
     pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
         let scenario = &self.pair.scenario;
-        let parts: Vec<Needs> = match (&self.work, &scenario.measure) {
-            (Work::Groups { counts }, _) => {
+        let parts: Vec<Needs> = match &self.work {
+            Work::Groups { counts } => {
                 let memory_bytes = groups::memory_of(&self.pair, counts.first().copied().unwrap_or(1))?;
                 vec![Needs::of(groups::IDLE.as_secs_f64() * counts.len() as f64, memory_bytes)]
             }
-            (Work::Events { .. }, _) => {
+            Work::Events { .. } => {
                 self.episodes().iter().map(|episode| of_episode(scenario, episode)).collect()
             }
-            (_, Measure::Scalability(sweep)) => {
+            Work::Scalability(sweep) => {
                 let seconds = sweep.rounds as f64 * sweep.round_s;
                 cells(&sweep.replicas, &sweep.clients)
                     .map(|cell| Needs::of(seconds, under_way(scenario, cell)))
                     .collect()
             }
-            (_, Measure::Exact(plan)) => {
+            Work::Exact(plan) => {
                 let commits = (plan.warm_up_commits + plan.commits) as f64 * plan.topologies.len() as f64;
                 let of_cell =
                     |cell: (f64, f64)| Needs::of(commits * cell.0 * SIMULATED_S, under_way(scenario, cell));

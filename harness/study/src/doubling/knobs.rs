@@ -2,7 +2,7 @@
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Knob;
-use consensus_bench_data::scenario::{Measure, Phase};
+use consensus_bench_data::scenario::Phase;
 use consensus_bench_run::job::Job;
 
 /// The setting that all adapters with a log have for their compaction.
@@ -32,17 +32,15 @@ fn double_faults(job: &mut Job) {
     if job.work.events().all(|event| event.procedure().is_some()) {
         return;
     }
-    match &mut job.pair.scenario.measure {
-        Measure::FaultTolerance(plan) => plan.for_s *= 2.0,
-        Measure::VirtualFaultTolerance(plan) => plan.for_s *= 2.0,
-        _ => {}
-    }
-    if let Work::Events { faults, timeline } = &mut job.work {
-        // Events of a timeline keep their order and their overlaps.
-        for event in faults.iter_mut().chain(timeline) {
-            [&mut event.for_s, &mut event.at_s].into_iter().flatten().for_each(|seconds| *seconds *= 2.0);
+    job.change_work(|work| {
+        if let Work::Events { load, faults, timeline } = work {
+            load.for_s *= 2.0;
+            // Events of a timeline keep their order and their overlaps.
+            for event in faults.iter_mut().chain(timeline) {
+                [&mut event.for_s, &mut event.at_s].into_iter().flatten().for_each(|seconds| *seconds *= 2.0);
+            }
         }
-    }
+    });
 }
 
 fn double_requests(phase: &mut Phase) {
@@ -50,16 +48,12 @@ fn double_requests(phase: &mut Phase) {
 }
 
 fn double_rate(job: &mut Job) {
-    let scenario = &mut job.pair.scenario;
-    match &mut scenario.measure {
-        Measure::FaultTolerance(plan) => plan.rate_per_s *= 2.0,
-        Measure::VirtualFaultTolerance(plan) => plan.rate_per_s *= 2.0,
-        Measure::Throughput(search) => {
-            search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s)
-        }
+    job.change_work(|work| match work {
+        Work::Events { load, .. } => load.rate_per_s *= 2.0,
+        Work::Throughput(search) => search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s),
         _ => {}
-    }
-    for phase in &mut scenario.phases {
+    });
+    for phase in &mut job.pair.scenario.phases {
         phase.rate_per_s *= 2.0;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= 2.0);
         double_requests(phase);
@@ -67,17 +61,15 @@ fn double_rate(job: &mut Job) {
 }
 
 fn double_duration(job: &mut Job) {
-    let scenario = &mut job.pair.scenario;
     let double = |times: [&mut f64; 2]| times.into_iter().for_each(|seconds| *seconds *= 2.0);
-    match &mut scenario.measure {
-        Measure::FaultTolerance(plan) => double([&mut plan.before_s, &mut plan.after_s]),
-        Measure::VirtualFaultTolerance(plan) => double([&mut plan.before_s, &mut plan.after_s]),
-        Measure::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
-        Measure::Scalability(sweep) => sweep.round_s *= 2.0,
-        Measure::Exact(plan) => plan.commits *= 2,
-        Measure::Load | Measure::Latency | Measure::Resources => {}
-    }
-    for phase in &mut scenario.phases {
+    job.change_work(|work| match work {
+        Work::Events { load, .. } => double([&mut load.before_s, &mut load.after_s]),
+        Work::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
+        Work::Scalability(sweep) => sweep.round_s *= 2.0,
+        Work::Exact(plan) => plan.commits *= 2,
+        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+    });
+    for phase in &mut job.pair.scenario.phases {
         phase.duration_s *= 2.0;
         double_requests(phase);
     }

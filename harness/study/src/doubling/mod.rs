@@ -46,7 +46,7 @@ pub fn mark_followers(
         if let Some(refused) = Admission::of([(job.pair.id(), job.clone())], folder).refused.pop() {
             return Err(refused.reason);
         }
-        let other = job.run(own.path(), progress);
+        let other = job.run(own.path(), progress).result;
         let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
         violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
-use consensus_bench_data::scenario::{CostsConfig, Measure, NetworkConfig, StorageConfig};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use serde::{Deserialize, Serialize};
 
@@ -197,7 +198,7 @@ fn cells_of(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
         cores,
         settings: result.settings.clone(),
     };
-    if let (Measure::Exact(plan), Some(exact)) = (&scenario.measure, &result.exact) {
+    if let (Work::Exact(plan), Some(exact)) = (&Work::from(scenario), &result.exact) {
         let cells = exact.cells.iter();
         let in_place = |cell: &ExactCell| {
             let place = place(Some(&cell.topology), plan.costs, plan.cores);

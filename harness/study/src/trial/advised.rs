@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use consensus_bench_data::advice::measured::enter_trial;
 use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
-use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 
@@ -103,8 +104,9 @@ pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limi
     let registration = suite.get(&result.protocol).ok()?;
     let settings = result.settings.clone();
     let mut pair = Pair { settings, ..registration.pair(&result.scenario, limits) };
-    if let (Measure::Exact(plan), Some(cell)) = (&mut pair.scenario.measure, cell) {
-        cut(plan, cell);
+    if let (Work::Exact(mut plan), Some(cell)) = (Work::from(&pair.scenario), cell) {
+        cut(&mut plan, cell);
+        Work::Exact(plan).write_into(&mut pair.scenario);
     }
     Some(pair)
 }

@@ -30,7 +30,8 @@ mod tests;
 
 use std::time::Duration;
 
-use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::run::{Pair, RunError};
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
@@ -123,14 +124,14 @@ impl Trial {
     /// clients, of which a sweep or a plan of virtual time has the most that it lists; other goals take the rate of the
     /// scenario's measured phase, or the first that such a plan offers, and a closed loop where there is none.
     pub fn of(pair: Pair, goal: Goal) -> Trial {
-        let pair = Pair { scenario: at_its_own_size(pair.scenario), ..pair };
-        let scenario = &pair.scenario;
-        let clients = match &scenario.measure {
-            Measure::Exact(plan) => plan.clients.iter().copied().max(),
+        let pair = Pair { scenario: at_its_own_size(pair.scenario.into()).scenario, ..pair };
+        let (scenario, work) = (&pair.scenario, Work::from(&pair.scenario));
+        let clients = match &work {
+            Work::Exact(plan) => plan.clients.iter().copied().max(),
             _ => None,
         };
-        let rate = match &scenario.measure {
-            Measure::Exact(plan) => plan.rates_per_s.first().copied(),
+        let rate = match &work {
+            Work::Exact(plan) => plan.rates_per_s.first().copied(),
             _ => scenario.measured_phase().map(|index| scenario.phases[index].rate_per_s),
         };
         let closed = LoadKind::Closed { clients: clients.unwrap_or(scenario.clients).max(1) };
@@ -143,8 +144,8 @@ impl Trial {
 
     /// Size of the cluster that it measures.
     pub fn replicas(&self) -> usize {
-        let planned = match &self.pair.scenario.measure {
-            Measure::Exact(plan) => plan.replicas.first().copied(),
+        let planned = match &self.work() {
+            Work::Exact(plan) => plan.replicas.first().copied(),
             _ => None,
         };
         planned.unwrap_or(self.pair.scenario.replicas)
@@ -154,8 +155,8 @@ impl Trial {
     pub fn place(&self) -> String {
         let scenario = &self.pair.scenario;
         let delay_ms = scenario.network.delay_ms;
-        let links = match &scenario.measure {
-            Measure::Exact(plan) => plan.topologies.first().cloned(),
+        let links = match &self.work() {
+            Work::Exact(plan) => plan.topologies.first().cloned(),
             _ => None,
         };
         let links = links.unwrap_or_else(|| match delay_ms > 0.0 {
@@ -170,7 +171,11 @@ impl Trial {
 
     /// Whether its clock is virtual.
     pub fn is_virtual(&self) -> bool {
-        self.pair.scenario.measure.is_virtual()
+        self.work().is_virtual()
+    }
+
+    fn work(&self) -> Work {
+        Work::from(&self.pair.scenario)
     }
 
     /// Refuses what no trial can measure, before anything runs: one cluster at one place, under a load without
@@ -187,7 +192,7 @@ impl Trial {
             }
             _ => {}
         }
-        if let Some(why) = beyond_one_load(&self.pair.scenario, "a trial") {
+        if let Some(why) = beyond_one_load(&self.work(), "a trial") {
             return unsuitable(&why);
         }
         if closed && self.pair.protocol.descriptor().order == Order::Set {

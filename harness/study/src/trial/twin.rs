@@ -1,7 +1,8 @@
 //! A real-time scenario in virtual time: the same cluster, links and load, with the costs of this machine where
 //! they were measured. What a simulation finds is a guess to be confirmed for real.
 
-use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::{ExactPlan, Scenario, StorageConfig};
 use consensus_bench_run::run::{Pair, RunError};
 use consensus_bench_stats::Spread;
 use protocol_core::{SharedCores, SimulationSpec};
@@ -61,7 +62,8 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
         recovery: false,
         ..ExactPlan::default()
     };
-    let simulated = Scenario { measure: Measure::Exact(plan), phases: Vec::new(), ..scenario.clone() };
+    let mut simulated = Scenario { phases: Vec::new(), ..scenario.clone() };
+    Work::Exact(plan).write_into(&mut simulated);
     Some(Trial {
         pair: Pair { scenario: simulated, ..trial.pair.clone() },
         goal: trial.goal,

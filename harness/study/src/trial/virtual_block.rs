@@ -1,6 +1,7 @@
 //! A block in virtual time: as many commands as the scenario counts, on the first of its places and sizes.
 
-use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_run::run::{Pair, RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, SimulationSpec};
@@ -66,13 +67,13 @@ pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, R
 pub fn spec(trial: &Trial, pair: &Pair, seed: u64) -> Result<SimulationSpec, RunError> {
     match &trial.costs {
         Some(costs) => costs.spec(pair, seed),
-        None => spec_of_plan(pair, plan_of(pair)?, seed),
+        None => spec_of_plan(pair, &plan_of(pair)?, seed),
     }
 }
 
-fn plan_of(pair: &Pair) -> Result<&ExactPlan, RunError> {
-    match &pair.scenario.measure {
-        Measure::Exact(plan) => Ok(plan),
+fn plan_of(pair: &Pair) -> Result<ExactPlan, RunError> {
+    match Work::from(&pair.scenario) {
+        Work::Exact(plan) => Ok(plan),
         _ => Err(RunError::Failed("this scenario has no load in virtual time".into())),
     }
 }

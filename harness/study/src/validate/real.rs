@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::scenario::{
-    FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Scenario, StorageConfig,
-};
+use consensus_bench_data::plan::{Clock, Event, EventKind, EventLoad, Work};
+use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario, StorageConfig};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
@@ -71,12 +70,12 @@ type Measured = (Vec<(Quantity, f64)>, bool);
 
 fn crash_block(
     registration: &Registration,
-    scenario: Scenario,
+    mut scenario: Scenario,
     rate_per_s: f64,
     folder: &Path,
 ) -> Result<Measured, RunError> {
     let lasts_s = if is_server(&*registration.protocol) { OUTAGE_OF_SERVERS_S } else { OUTAGE_S };
-    let scenario = Scenario { measure: crash_plan(rate_per_s, lasts_s), ..scenario };
+    crashes(rate_per_s, lasts_s).write_into(&mut scenario);
     let result =
         complete(registration.pair(&scenario, Default::default()).run(folder, &Progress::default()))?;
     let cycles = result.faults.iter().flat_map(|fault| &fault.cycles);
@@ -119,21 +118,7 @@ fn closed_block(
     Ok((values, block.run_delay.is_some_and(|share| share > RUN_DELAY_AT_MOST)))
 }
 
-fn crash_plan(rate_per_s: f64, for_s: f64) -> Measure {
-    Measure::FaultTolerance(FaultPlan {
-        rate_per_s,
-        before_s: 0.3,
-        for_s,
-        after_s: 0.3,
-        cycles: CRASHES,
-        faults: vec![FaultConfig {
-            kind: FaultKind::Crash,
-            target: FaultTarget::Leader,
-            for_s: None,
-            replicas: None,
-            cycles: None,
-            loss: 0.0,
-            extra_delay_ms: 0.0,
-        }],
-    })
+fn crashes(rate_per_s: f64, for_s: f64) -> Work {
+    let load = EventLoad { clock: Clock::Real, rate_per_s, before_s: 0.3, for_s, after_s: 0.3, repeats: CRASHES };
+    Work::apart(load, [Event::new(EventKind::Fault(FaultKind::Crash), Some(FaultTarget::Leader))])
 }

@@ -1,7 +1,7 @@
 //! Episodes: the events of a plan as they run, each group on a cluster of its own and with every default filled in.
 
-use super::super::{Measure, Procedure, Scenario};
-use super::{Event, Work};
+use super::super::Procedure;
+use super::Event;
 
 /// What the episode of a timeline is called in tables and metrics.
 pub const TIMELINE: &str = "timeline";
@@ -50,43 +50,6 @@ pub enum Clock {
         /// The clients that share the rate.
         clients: usize,
     },
-}
-
-impl EventLoad {
-    /// The load of a scenario; none where it measures something else.
-    pub fn of(measure: &Measure) -> Option<EventLoad> {
-        let (clock, [rate_per_s, before_s, for_s, after_s], repeats) = match measure {
-            Measure::FaultTolerance(plan) => {
-                (Clock::Real, [plan.rate_per_s, plan.before_s, plan.for_s, plan.after_s], plan.cycles)
-            }
-            Measure::VirtualFaultTolerance(plan) => (
-                Clock::Virtual { topology: plan.topology.clone(), clients: plan.clients },
-                [plan.rate_per_s, plan.before_s, plan.for_s, plan.after_s],
-                plan.seeds,
-            ),
-            _ => return None,
-        };
-        Some(EventLoad { clock, rate_per_s, before_s, for_s, after_s, repeats })
-    }
-}
-
-impl Work {
-    /// The episodes under a scenario; none for work without events.
-    pub fn episodes(&self, scenario: &Scenario) -> Vec<Episode> {
-        let Some(load) = EventLoad::of(&scenario.measure) else { return Vec::new() };
-        let (faults, timeline) = self.lists();
-        let episode = |name, events: Vec<Event>| Episode {
-            name,
-            members: events[0].replicas.unwrap_or(scenario.replicas),
-            repeats: events[0].cycles.unwrap_or(load.repeats),
-            events,
-            load: load.clone(),
-        };
-        let mut timeline = timeline.to_vec();
-        timeline.sort_by(|a, b| a.at_s.unwrap_or(0.0).total_cmp(&b.at_s.unwrap_or(0.0)));
-        let together = (!timeline.is_empty()).then(|| episode(TIMELINE.into(), timeline));
-        faults.iter().map(|event| episode(event.name(), vec![*event])).chain(together).collect()
-    }
 }
 
 impl Episode {

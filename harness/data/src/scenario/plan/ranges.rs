@@ -18,17 +18,16 @@ type Checked = Result<(), ScenarioError>;
 pub(super) fn check(file: &str, plan: &Plan) -> Checked {
     let (scenario, name) = (&plan.scenario, shown(&plan.scenario.name));
     let checker = Checker { file, scenario: &name };
-    checker.check(scenario, plan.work == Work::Loads)?;
+    checker.check(scenario, &plan.work)?;
     checker.within("read_percent", plan.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
-    match (&plan.work, EventLoad::of(&scenario.measure)) {
-        (Work::Loads, None) => Ok(()),
-        (Work::Groups { counts }, None) => groups(&checker, counts),
-        (Work::Events { faults, timeline }, Some(load)) => {
-            let lists = Lists { checker: &checker, scenario, load };
+    match &plan.work {
+        Work::Groups { counts } => groups(&checker, counts),
+        Work::Events { load, faults, timeline } => {
+            let lists = Lists { checker: &checker, scenario, load: load.clone() };
             lists.check(faults, timeline)?;
             plan.work.episodes(scenario).iter().try_for_each(|episode| lists.check_episode(episode))
         }
-        _ => checker.require(false, "measure.kind", scenario.measure.name(), "the kind of its plan"),
+        _ => Ok(()),
     }
 }
 

@@ -19,6 +19,7 @@ use std::path::Path;
 
 use consensus_bench_data::plan::{Clock, Episode};
 use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety, ScenarioResult};
+use consensus_bench_data::row::Record;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::Order;
@@ -62,9 +63,10 @@ pub(super) fn run(
     folder: &Path,
     progress: &Progress,
     result: &mut ScenarioResult,
+    _record: &mut Record,
 ) -> Result<(), RunError> {
     let mut failed = Vec::new();
-    result.exact = pair.scenario.measure.is_virtual().then(ExactResult::default);
+    result.exact = episodes.iter().any(|episode| episode.load.clock != Clock::Real).then(ExactResult::default);
     for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
         let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
         let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerated);

@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::VecDeque;
 
-use consensus_bench_data::scenario::{KneeSearch, Measure, Scenario, Target};
+use consensus_bench_data::scenario::{KneeSearch, Phase, Target};
 use consensus_bench_stats::order;
 
 use super::rung::{Judge, Probe, Rung};
@@ -33,13 +33,11 @@ const BELOW_A_LIMIT: f64 = 1.1;
 
 /// Keeps a ladder, and the phases before it, below what a cluster may be asked: what is refused here says nothing about the
 /// cluster, and is answered sooner than anything.
-pub(super) fn keep_below(scenario: &mut Scenario, most_per_s: f64) {
-    if let Measure::Throughput(search) = &mut scenario.measure {
-        search.highest_per_s = search.highest_per_s.min(most_per_s / BELOW_A_LIMIT);
-        search.start_per_s = search.start_per_s.min(search.highest_per_s);
-        for phase in &mut scenario.phases {
-            phase.rate_per_s = phase.rate_per_s.min(search.highest_per_s);
-        }
+pub(super) fn keep_below(search: &mut KneeSearch, phases: &mut [Phase], most_per_s: f64) {
+    search.highest_per_s = search.highest_per_s.min(most_per_s / BELOW_A_LIMIT);
+    search.start_per_s = search.start_per_s.min(search.highest_per_s);
+    for phase in phases {
+        phase.rate_per_s = phase.rate_per_s.min(search.highest_per_s);
     }
 }
 

@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::advice::bottlenecks;
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{
     Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
 };
-use consensus_bench_data::scenario::{Measure, Phase, PhaseKind, Scenario};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, OpenLoop, Pacer, PhaseRecord, Recorder, Turns, drain};
 use consensus_bench_load::progress::Progress;
@@ -69,17 +70,17 @@ impl Phases<'_> {
     ) -> Result<(), RunError> {
         let pair = &self.job.pair;
         let mut scenario = pair.scenario.clone();
-        if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
-            ladder::keep_below(&mut scenario, most_per_s);
-        }
-        let Measure::Throughput(search) = scenario.measure else {
+        let Work::Throughput(mut search) = self.job.work else {
             report(pair, self.on_fresh_cluster(&scenario, turns, None, result)?, self.folder, result)?;
             let has_numbers = result.safety.violations.is_empty() && !interrupt::requested();
-            if has_numbers && scenario.measure == Measure::Resources && self.is_in_this_process() {
+            if has_numbers && self.job.work == Work::Resources && self.is_in_this_process() {
                 own_memory::measure(pair, self.folder, result)?;
             }
             return Ok(());
         };
+        if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
+            ladder::keep_below(&mut search, &mut scenario.phases, most_per_s);
+        }
         // A ramp may end in an overload, which must not pause, so all phases are one turn.
         turns.iter_mut().for_each(|turns| turns.wait());
         let mut load = self.on_fresh_cluster(&scenario, None, None, result)?;
@@ -117,7 +118,7 @@ impl Phases<'_> {
         // Who gives the turns also notices when one does not end.
         let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
         // Samples of the cores that a run takes would include the spinning.
-        let spins = self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(scenario);
+        let spins = self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(&self.job.work);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let driver = Driver {
             scenario: scenario.clone(),
@@ -128,6 +129,7 @@ impl Phases<'_> {
             turns,
             generators: Generators::start(pair, placement, &**stage.cluster())?,
             spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
+            is_sampled: is_sampled(&self.job.work) && ladder.is_none(),
             ladder,
             measures_cpu: !is_program(&*pair.protocol),
         };
@@ -159,8 +161,8 @@ impl Phases<'_> {
 /// twice the time.
 pub(crate) fn limit(pair: &Pair) -> Duration {
     let planned: f64 = pair.scenario.phases.iter().map(|phase| phase.duration_s).sum();
-    let search = match &pair.scenario.measure {
-        Measure::Throughput(search) => {
+    let search = match &Work::from(&pair.scenario) {
+        Work::Throughput(search) => {
             let after_probe_s = (pair.scenario.timeout() + LONGEST_CALM).as_secs_f64();
             ladder::longest_s(search, after_probe_s)
         }
@@ -233,6 +235,8 @@ struct Driver {
     generators: Generators,
     spin: Option<Arc<Spin>>,
     ladder: Option<Ladder>,
+    /// Whether what the run takes is sampled.
+    is_sampled: bool,
     /// Whether probes read the CPU time of the replicas.
     measures_cpu: bool,
 }
@@ -247,7 +251,7 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
     // Before this thread keeps to its core: the other threads would inherit that.
     let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
     let sampler =
-        (is_sampled(scenario) && ladder.is_none()).then(sample).transpose().map_err(HostError::Thread)?;
+        driver.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
     // The control threads would take some percent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
     keep_to_cores_of(Side::Generator);
@@ -332,8 +336,8 @@ fn is_low_and_constant(phase: &Phase) -> bool {
 }
 
 /// Whether what the run takes is sampled. That costs little, but under a low load not little in comparison.
-fn is_sampled(scenario: &Scenario) -> bool {
-    matches!(scenario.measure, Measure::Resources | Measure::Throughput(_))
+fn is_sampled(work: &Work) -> bool {
+    matches!(work, Work::Resources | Work::Throughput(_))
 }
 
 fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {

@@ -165,14 +165,12 @@ fn a_stopped_ladder_claims_nothing() {
 #[test]
 fn nothing_is_asked_beyond_the_limit_of_a_cluster() {
     let text = "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 1, rate_per_s = 1000 }]";
-    let scenario =
-        || Scenario { measure: Measure::Throughput(QUICK), ..parse("test", text).unwrap().remove(0) };
-    let mut limited = scenario();
-    keep_below(&mut limited, 550.0);
-    assert_eq!(limited.phases[0].rate_per_s.round(), 500.0);
-    let Measure::Throughput(search) = limited.measure else { panic!("{limited:?}") };
+    let usual = || (QUICK, parse("test", text).unwrap().remove(0).phases);
+    let (mut search, mut phases) = usual();
+    keep_below(&mut search, &mut phases, 550.0);
+    assert_eq!(phases[0].rate_per_s.round(), 500.0);
     assert_eq!(highest(&of_queue(search, Queue::of(1e6), 1)).round(), 500.0);
-    let mut unlimited = scenario();
-    keep_below(&mut unlimited, 1e9);
-    assert_eq!(unlimited, scenario());
+    let (mut search, mut phases) = usual();
+    keep_below(&mut search, &mut phases, 1e9);
+    assert_eq!((search, phases), usual());
 }

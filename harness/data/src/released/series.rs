@@ -1,41 +1,12 @@
-//! The rules of released versions, and the conversions between their types and a [`Plan`].
-//!
-//! Released types can't gain fields or variants. So released versions took from a name, from an empty list or from a static
-//! what a plan states. Those rules hold for old files and programs, and this is the only file that knows them.
+//! The series of events and sizes that released versions took from a scenario's name or from an empty list.
 
-use std::sync::OnceLock;
-
-use super::measure::{LOSS, SLOW_BY_MS};
-use super::place::AT;
-use super::plan::{Event, EventKind, Plan, Where, Work};
-use super::{
-    DiskTrouble, FaultConfig, FaultKind, FaultPlan, FaultTarget, Measure, Place, Procedure, Scenario,
-    ScenarioError, VirtualFaultPlan,
+use crate::scenario::plan::{Event, Plan, Work, disk_faults, joinings, member_changes};
+use crate::scenario::{
+    DiskTrouble, FaultConfig, FaultPlan, FaultTarget, Measure, Procedure, Scenario, VirtualFaultPlan,
 };
 
-static HOSTS: OnceLock<String> = OnceLock::new();
-static GENERATORS: OnceLock<u64> = OnceLock::new();
-
-impl From<Scenario> for Plan {
-    fn from(scenario: Scenario) -> Plan {
-        Plan { work: work_of(&scenario), scenario, read_percent: None, placement: Where::default() }
-    }
-}
-
-/// What a released scenario does.
-pub fn work_of(scenario: &Scenario) -> Work {
-    match (scenario.series(), listed(&scenario.measure)) {
-        (Some(Series::Disks), _) => Work::disks(),
-        (Some(Series::Members), _) => Work::members(),
-        (Some(Series::Joining(sizes)), _) => Work::joining(&sizes),
-        (Some(Series::Groups(counts)), _) => Work::Groups { counts },
-        (None, Some(faults)) => Work::apart(faults.iter().map(event_of)),
-        (None, None) => Work::Loads,
-    }
-}
-
 /// What a scenario without a list runs, and how its file would state that; none where nothing is implied.
-pub(super) fn hint_for(scenario: &Scenario) -> Option<String> {
+pub(crate) fn hint_for(scenario: &Scenario) -> Option<String> {
     let clock = if scenario.measure.is_virtual() { "virtual_" } else { "" };
     let (runs, keys) = match scenario.series()? {
         Series::Disks => {
@@ -56,31 +27,7 @@ pub(super) fn hint_for(scenario: &Scenario) -> Option<String> {
     Some(format!("{runs}: write `{keys}` in its `measure`, or what you meant instead"))
 }
 
-/// The scenario of a plan, if released rules read the whole plan from it.
-pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
-    let lost = match plan.read_percent {
-        Some(_) => "its `read_percent`",
-        None if work_of(&plan.scenario) != plan.work => "its events or sizes",
-        None => return Ok(plan.scenario),
-    };
-    let name = &plan.scenario.name;
-    let reason =
-        format!("scenario `{name}`: {lost} can't be used here: run it with `run --file` or `cargo bench`");
-    Err(ScenarioError::Syntax { file: file.into(), reason })
-}
-
 impl Plan {
-    /// The plan with other work. Its scenario, which results show, lists the faults that released types can hold.
-    pub fn with_work(mut self, work: Work) -> Plan {
-        if let Measure::FaultTolerance(FaultPlan { faults, .. })
-        | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. }) = &mut self.scenario.measure
-            && let Work::Events { faults: events, .. } = &work
-        {
-            *faults = events.iter().filter_map(config_of).collect();
-        }
-        Plan { work, ..self }
-    }
-
     /// The plan with one size, of the state in megabytes or of groups; none where it has no sizes. The size also ends the
     /// scenario's name, by which stored baselines and histories know such rows.
     pub fn resized(&self, size: u64) -> Option<Plan> {
@@ -90,68 +37,6 @@ impl Plan {
         let words: Vec<&str> = self.scenario.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
         plan.scenario.name = format!("{}_{size}{unit}", words.join("_"));
         Some(plan)
-    }
-}
-
-fn listed(measure: &Measure) -> Option<&[FaultConfig]> {
-    match measure {
-        Measure::FaultTolerance(FaultPlan { faults, .. })
-        | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. }) => Some(faults),
-        _ => None,
-    }
-}
-
-fn event_of(fault: &FaultConfig) -> Event {
-    let FaultConfig { kind, target, for_s, replicas, cycles, loss, extra_delay_ms } = *fault;
-    let (loss, extra_delay_ms) = (Some(loss), Some(extra_delay_ms));
-    let event = Event::new(EventKind::Fault(kind), Some(target));
-    without_idle_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
-}
-
-/// Released files may give every fault a `loss` and an `extra_delay_ms`, whether its kind uses them or not.
-pub(super) fn without_idle_keys(event: Event) -> Event {
-    let EventKind::Fault(kind) = event.kind else { return event };
-    Event {
-        loss: event.loss.filter(|&loss| kind == FaultKind::Loss && loss != LOSS),
-        extra_delay_ms: event.extra_delay_ms.filter(|&ms| kind == FaultKind::Slow && ms != SLOW_BY_MS),
-        ..event
-    }
-}
-
-fn config_of(event: &Event) -> Option<FaultConfig> {
-    let Event { kind: EventKind::Fault(kind), target, for_s, replicas, cycles, .. } = *event else {
-        return None;
-    };
-    let (loss, extra_delay_ms) = (event.loss.unwrap_or(LOSS), event.extra_delay_ms.unwrap_or(SLOW_BY_MS));
-    Some(FaultConfig { kind, target: target?, for_s, replicas, cycles, loss, extra_delay_ms })
-}
-
-/// Where a protocol of this name runs, and what the program chose for all of its runs.
-pub fn placement_of(protocol: &str) -> Where {
-    Where { place: Place::in_name(protocol), hosts: HOSTS.get().cloned(), generators: generators() }
-}
-
-/// Uses these hosts instead of those of the environment: names separated by commas, each perhaps with its address
-/// behind `=`.
-pub fn use_hosts(list: &str) {
-    HOSTS.set(list.into()).ok();
-}
-
-/// Has this many generators send each load from now on.
-pub fn use_generators(count: u64) {
-    GENERATORS.set(count).ok();
-}
-
-/// What [`use_generators`] chose; none when this process sends the load.
-pub fn generators() -> Option<u64> {
-    GENERATORS.get().copied()
-}
-
-impl Place {
-    /// Where a protocol of this name runs; none when its replicas are threads of one process.
-    pub fn in_name(protocol: &str) -> Option<Place> {
-        let (_, place) = protocol.rsplit_once(AT)?;
-        Place::ALL.into_iter().find(|known| known.name() == place)
     }
 }
 
@@ -172,12 +57,12 @@ pub enum Series {
 impl Series {
     /// What an operator does in it.
     pub fn procedures(&self) -> Vec<Procedure> {
-        let work = match self {
-            Series::Members => Work::members(),
-            Series::Joining(sizes) => Work::joining(sizes),
-            Series::Disks | Series::Groups(_) => Work::Loads,
+        let events = match self {
+            Series::Members => member_changes(),
+            Series::Joining(sizes) => joinings(sizes),
+            Series::Disks | Series::Groups(_) => Vec::new(),
         };
-        work.events().filter_map(Event::procedure).collect()
+        events.iter().filter_map(Event::procedure).collect()
     }
 }
 
@@ -243,7 +128,7 @@ impl PlannedFault {
             return listed.iter().copied().map(PlannedFault::Listed).collect();
         }
         let of_disk = |event: &Event| Some(PlannedFault::Disk(event.disk_trouble()?, event.target?));
-        Work::disks().events().filter_map(of_disk).collect()
+        disk_faults().iter().filter_map(of_disk).collect()
     }
 
     fn listed(&self) -> Option<&FaultConfig> {

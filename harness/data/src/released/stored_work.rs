@@ -1,0 +1,55 @@
+//! The work of a plan as results and receipts store it: what their scenarios can't hold.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::scenario::Scenario;
+use crate::scenario::plan::{Event, Work};
+
+/// What is done to a cluster.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "work", rename_all = "snake_case")]
+#[schemars(rename = "Work")]
+pub enum StoredWork {
+    /// Nothing but the loads of the scenario: phases, sweeps or counts.
+    Loads,
+    /// Many groups run in one process.
+    Groups {
+        /// The numbers of groups that are measured.
+        counts: Vec<u64>,
+    },
+    /// Events happen under a constant load.
+    Events {
+        /// Events that each have a cluster of their own.
+        faults: Vec<Event>,
+        /// Events that happen to one cluster, each at its time.
+        timeline: Vec<Event>,
+    },
+}
+
+impl From<&Work> for StoredWork {
+    fn from(work: &Work) -> StoredWork {
+        match work.clone() {
+            Work::Groups { counts } => StoredWork::Groups { counts },
+            Work::Events { faults, timeline, .. } => StoredWork::Events { faults, timeline },
+            _ => StoredWork::Loads,
+        }
+    }
+}
+
+impl StoredWork {
+    /// The whole work, with what the scenario beside it says; none if the two contradict each other.
+    pub fn under(&self, scenario: &Scenario) -> Option<Work> {
+        match (self.clone(), Work::from(scenario)) {
+            (StoredWork::Events { faults, timeline }, Work::Events { load, .. }) => {
+                Some(Work::Events { load, faults, timeline })
+            }
+            (StoredWork::Groups { counts }, Work::Resources | Work::Groups { .. }) => {
+                Some(Work::Groups { counts })
+            }
+            (StoredWork::Loads, Work::Events { .. } | Work::Groups { .. }) => None,
+            (StoredWork::Loads, work) => Some(work),
+            (StoredWork::Events { .. } | StoredWork::Groups { .. }, _) => None,
+        }
+    }
+}

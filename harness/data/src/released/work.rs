@@ -1,0 +1,134 @@
+//! Conversions between a released scenario and the work of a plan. The scenario of a plan always says as much of the plan's
+//! work as it can hold, because results store it and released functions read it.
+
+use super::measure::Measure;
+use super::placement::placement_of;
+use super::series::Series;
+use crate::results::ScenarioResult;
+use crate::row::{Record, Row};
+use crate::scenario::measure::{LOSS, SLOW_BY_MS};
+use crate::scenario::plan::{
+    Clock, Event, EventKind, EventLoad, Plan, Where, Work, disk_faults, joinings, member_changes,
+};
+use crate::scenario::{FaultConfig, FaultKind, FaultPlan, Scenario, ScenarioError, VirtualFaultPlan};
+
+impl From<Scenario> for Plan {
+    fn from(scenario: Scenario) -> Plan {
+        Plan { work: Work::from(&scenario), scenario, read_percent: None, placement: Where::default() }
+    }
+}
+
+/// The row of a result that is all there is: that of an old file, or of a released function.
+impl From<ScenarioResult> for Row {
+    fn from(result: ScenarioResult) -> Row {
+        let placement = Where { place: placement_of(&result.protocol).place, ..Where::default() };
+        Row { work: Work::from(&result.scenario), placement, record: Record::default(), result }
+    }
+}
+
+/// What a released scenario does. A plan's own work may say more, such as a timeline.
+impl From<&Scenario> for Work {
+    fn from(scenario: &Scenario) -> Work {
+        let series = scenario.series();
+        let events = |load, listed: &[FaultConfig]| match &series {
+            Some(Series::Disks) => Work::apart(load, disk_faults()),
+            Some(Series::Members) => Work::apart(load, member_changes()),
+            Some(Series::Joining(sizes)) => Work::apart(load, joinings(sizes)),
+            Some(Series::Groups(_)) | None => Work::apart(load, listed.iter().map(event_of)),
+        };
+        match &scenario.measure {
+            Measure::Load => Work::Load,
+            Measure::Latency => Work::Latency,
+            Measure::Resources => match &series {
+                Some(Series::Groups(counts)) => Work::Groups { counts: counts.clone() },
+                _ => Work::Resources,
+            },
+            Measure::Throughput(search) => Work::Throughput(*search),
+            Measure::Scalability(sweep) => Work::Scalability(sweep.clone()),
+            Measure::Exact(plan) => Work::Exact(plan.clone()),
+            Measure::FaultTolerance(plan) => {
+                let FaultPlan { rate_per_s, before_s, for_s, after_s, cycles: repeats, .. } = *plan;
+                let load = EventLoad { clock: Clock::Real, rate_per_s, before_s, for_s, after_s, repeats };
+                events(load, &plan.faults)
+            }
+            Measure::VirtualFaultTolerance(plan) => {
+                let VirtualFaultPlan { rate_per_s, before_s, for_s, after_s, seeds: repeats, .. } = *plan;
+                let clock = Clock::Virtual { topology: plan.topology.clone(), clients: plan.clients };
+                events(EventLoad { clock, rate_per_s, before_s, for_s, after_s, repeats }, &plan.faults)
+            }
+        }
+    }
+}
+
+impl Work {
+    /// Makes a scenario say as much of this work as it can hold.
+    pub fn write_into(&self, scenario: &mut Scenario) {
+        scenario.measure = match self.clone() {
+            Work::Load => Measure::Load,
+            Work::Latency => Measure::Latency,
+            Work::Resources | Work::Groups { .. } => Measure::Resources,
+            Work::Throughput(search) => Measure::Throughput(search),
+            Work::Scalability(sweep) => Measure::Scalability(sweep),
+            Work::Exact(plan) => Measure::Exact(plan),
+            Work::Events { load, faults, .. } => measure_of_events(load, &faults),
+        };
+    }
+}
+
+fn measure_of_events(load: EventLoad, events: &[Event]) -> Measure {
+    let EventLoad { clock, rate_per_s, before_s, for_s, after_s, repeats } = load;
+    let faults = events.iter().filter_map(config_of).collect();
+    match clock {
+        Clock::Real => {
+            Measure::FaultTolerance(FaultPlan { rate_per_s, before_s, for_s, after_s, cycles: repeats, faults })
+        }
+        Clock::Virtual { topology, clients } => Measure::VirtualFaultTolerance(VirtualFaultPlan {
+            topology,
+            rate_per_s,
+            clients,
+            before_s,
+            for_s,
+            after_s,
+            seeds: repeats,
+            faults,
+        }),
+    }
+}
+
+/// The scenario of a plan, if released rules read the whole plan from it.
+pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
+    let lost = match plan.read_percent {
+        Some(_) => "its `read_percent`",
+        None if Work::from(&plan.scenario) != plan.work => "its events or sizes",
+        None => return Ok(plan.scenario),
+    };
+    let name = &plan.scenario.name;
+    let reason =
+        format!("scenario `{name}`: {lost} can't be used here: run it with `run --file` or `cargo bench`");
+    Err(ScenarioError::Syntax { file: file.into(), reason })
+}
+
+fn event_of(fault: &FaultConfig) -> Event {
+    let FaultConfig { kind, target, for_s, replicas, cycles, loss, extra_delay_ms } = *fault;
+    let (loss, extra_delay_ms) = (Some(loss), Some(extra_delay_ms));
+    let event = Event::new(EventKind::Fault(kind), Some(target));
+    without_idle_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
+}
+
+/// Released files may give every fault a `loss` and an `extra_delay_ms`, whether its kind uses them or not.
+pub(crate) fn without_idle_keys(event: Event) -> Event {
+    let EventKind::Fault(kind) = event.kind else { return event };
+    Event {
+        loss: event.loss.filter(|&loss| kind == FaultKind::Loss && loss != LOSS),
+        extra_delay_ms: event.extra_delay_ms.filter(|&ms| kind == FaultKind::Slow && ms != SLOW_BY_MS),
+        ..event
+    }
+}
+
+fn config_of(event: &Event) -> Option<FaultConfig> {
+    let Event { kind: EventKind::Fault(kind), target, for_s, replicas, cycles, .. } = *event else {
+        return None;
+    };
+    let (loss, extra_delay_ms) = (event.loss.unwrap_or(LOSS), event.extra_delay_ms.unwrap_or(SLOW_BY_MS));
+    Some(FaultConfig { kind, target: target?, for_s, replicas, cycles, loss, extra_delay_ms })
+}

@@ -1,0 +1,16 @@
+//! What released types mean in terms of jobs.
+
+use consensus_bench_data::plan::{Where, Work, placement_of};
+
+use crate::pair::{Job, Pair};
+
+impl From<Pair> for Job {
+    fn from(pair: Pair) -> Job {
+        Job { work: Work::from(&pair.scenario), placement: placement_of(&pair.name), pair }
+    }
+}
+
+/// Where a protocol of this name runs, and the hosts and generators that the program chose for all of its runs.
+pub(crate) fn registered_at(name: &str) -> Where {
+    placement_of(name)
+}
