@@ -84,7 +84,8 @@ impl ClosedLoops<'_> {
         if !table.is_empty() && !talks {
             say!("{table}");
             if !without.is_empty() {
-                say!("No closed loop for {}: gossip does not guarantee delivery.", without.join(", "));
+                let names = without.join(", ");
+                say!("Not timed here: {names}. One update that gossip fails to deliver would stop this long loop.");
             }
         }
     }

@@ -13,6 +13,9 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
     let (mut bounds, mut lines) = (Vec::new(), Vec::new());
     for number in numbers {
         bounds.extend(number.bounds_text().map(|_| match number.kind {
+            NumberKind::Range if number.metric.n <= 1 && number.metric.lower.is_some() => {
+                "(a to b): the value lies between these two"
+            }
             NumberKind::Range => "(a to b, n): the range of n repetitions",
             _ => "[a, b]: the 95 % interval",
         }));

@@ -157,8 +157,8 @@ impl Book {
         self
     }
 
-    /// Whether the parts of each service time are recorded. Their six histograms are a fifth of what the harness takes from
-    /// the cluster's thread for a request.
+    /// Whether the parts of each service time are recorded. Their six histograms take time from the cluster's thread
+    /// for every request.
     #[doc(hidden)]
     pub fn recording_parts(self, records_parts: bool) -> Self {
         Book { records_parts, ..self }

@@ -210,7 +210,10 @@ fn columns(rows: &Rows) -> (String, Vec<Column>) {
                 ));
             }
             if rows.shown().any(|row| resident_memory(row).is_some()) {
-                columns.push(derived(head_of("rss_bytes_max"), resident_memory));
+                let is_library = |row: &ScenarioResult| row.metric("messages_per_commit").is_some();
+                let is_placed = rows.shown().any(|row| is_library(row) && resident_memory(row).is_some());
+                let head = if is_placed { "resident, with harness" } else { head_of("rss_bytes_max") };
+                columns.push(derived(head, resident_memory));
             }
             (about("what a commit takes"), at_its_rate(columns))
         }

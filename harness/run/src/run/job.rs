@@ -38,7 +38,7 @@ impl Job {
             Work::Events { .. } => {
                 events::run(pair, self.placement.place, &self.episodes(), folder, progress, result, record)
             }
-            Work::Scalability(sweep) => real_time::sweep::run(pair, sweep, folder, progress, result),
+            Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => Phases { job: self, folder, progress, waiting }.run(None, result),
         })

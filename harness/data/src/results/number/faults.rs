@@ -77,7 +77,10 @@ impl FaultResult {
     /// The shortest fault of those from which the cluster did not recover while they lasted.
     fn unrecovered_ns(&self) -> Option<f64> {
         let lasted_throughout = |cycle: &&FaultCycle| match self.tolerated {
-            true => cycle.first_commit_ns.unwrap_or(u64::MAX).max(cycle.unavailability_ns) >= cycle.fault_ns,
+            true => {
+                let longest_ns = cycle.first_commit_ns.unwrap_or(u64::MAX).max(cycle.unavailability_ns);
+                longest_ns as f64 >= NEARLY_ALL * cycle.fault_ns as f64
+            }
             false => cycle.unavailability_ns as f64 >= THROUGHOUT * cycle.fault_ns as f64,
         };
         let faults = self.cycles.iter().filter(|_| !self.is_procedure());

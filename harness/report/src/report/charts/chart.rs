@@ -209,6 +209,14 @@ impl Point {
 }
 
 impl ChartData {
+    /// Ends the scale of a chart of commits at this rate if a burst exceeds it, and says so.
+    pub(super) fn clip_bursts(&mut self, most_per_s: f64) {
+        if self.series.iter().flat_map(|series| &series.points).any(|point| point.y > most_per_s) {
+            self.y_at_most = Some(most_per_s);
+            self.notes.push("Bursts at the upper end exceed the scale: waiting requests are served at once.".into());
+        }
+    }
+
     /// A chart of lines without bands, references and notes.
     pub fn lines(title: String, x: Axis, y: Axis, series: Vec<Series>) -> ChartData {
         ChartData::new(title, Form::Lines, x, y, series)

@@ -62,12 +62,7 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
     );
     let longest = cycles.iter().map(|(_, cycle)| cycle.fault_ns).max().unwrap_or(0) as f64 / 1e9;
     let rate = cycles.iter().map(|(_, cycle)| cycle.rate_before_per_s).fold(0.0, f64::max);
-    if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > MOST_OF_RATE * rate) {
-        chart.y_at_most = Some(MOST_OF_RATE * rate);
-        chart
-            .notes
-            .push("Bursts at the upper end exceed the scale: waiting requests are served at once.".into());
-    }
+    chart.clip_bursts(MOST_OF_RATE * rate);
     chart.bands = vec![Band { from: 0.0, to: longest, label: in_words(name), is_fault: true }];
     chart
 }

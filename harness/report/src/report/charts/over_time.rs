@@ -12,6 +12,9 @@ const LOAD: &str = "Each interval of the load, with phases shaded. Where a line 
                     system no longer keeps up. A ramp that continues to the breaking point differs between protocols.";
 const RESOURCES: &str = "Samples of the whole process, the load generator included, while the load ran.";
 
+/// The scale of commits ends at this many times the highest offered rate. Only a backlog can exceed that rate.
+const MOST_OF_OFFERED: f64 = 1.25;
+
 /// What is drawn of an interval.
 type OfInterval = fn(&Interval) -> f64;
 const OF_INTERVALS: [(&str, &str, OfInterval); 3] = [
@@ -74,6 +77,10 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
         Axis::of(what, unit, Scale::Linear),
         series,
     );
+    if what.starts_with("commits") {
+        let offered = rows.shown().flat_map(intervals).map(|(_, one)| one.offered_per_s);
+        chart.clip_bursts(MOST_OF_OFFERED * offered.fold(0.0, f64::max));
+    }
     chart.bands = longest.map(phases).unwrap_or_default();
     chart
 }

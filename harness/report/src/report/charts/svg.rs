@@ -113,10 +113,13 @@ fn rule(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
             }
             text.rule-name x=(number(x.at(reference.at) + 4.0)) y=(number(TOP + 12.0)) { (reference.label) }
         } @else {
+            // Above the plot is the title of the axis.
+            @let at = y.at(reference.at);
+            @let label_y = if at < TOP + 16.0 { at + 13.0 } else { at - 5.0 };
             path.rule d={ "M" (number(LEFT)) " " (number(y.at(reference.at))) "H" (number(right)) } {
                 title { (reference.label) }
             }
-            text.rule-name x=(number(LEFT + 4.0)) y=(number(y.at(reference.at) - 5.0)) {
+            text.rule-name x=(number(LEFT + 4.0)) y=(number(label_y)) {
                 (reference.label)
             }
         }

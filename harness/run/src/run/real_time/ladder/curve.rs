@@ -86,7 +86,7 @@ impl Ladder {
         highest_rate.lower = Some(capacities.iter().copied().fold(held, f64::min));
         let highest = capacities.into_iter().reduce(f64::max).filter(|&highest| highest > held);
         highest_rate.upper = broke.map(|broke| highest.unwrap_or(broke));
-        highest_rate.n = self.rounds() as u64;
+        highest_rate.n = if highest.is_some() { self.rounds() as u64 } else { 1 };
     }
 
     /// The rung with the most commits per second among those that kept the replicas busy.
