@@ -18,10 +18,10 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use file::digest;
 pub use verdicts::Tally;
 
+use crate::released::stored_work::StoredWork;
 use crate::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
 };
-use crate::released::stored_work::StoredWork;
 use crate::scenario::{Hooks, Scenario};
 
 /// Metrics whose ratio between protocols that ran in turns should hold elsewhere.

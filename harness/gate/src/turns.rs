@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::child;
 use consensus_bench_data::output::say;
-use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{Listed, Progress};

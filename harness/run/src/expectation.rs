@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
-use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::plan::{Event, EventKind, Plans, Work};
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::{DiskTrouble, FaultTarget};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Protocol, Settings, Timing};

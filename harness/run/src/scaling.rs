@@ -110,7 +110,7 @@ mod tests {
         for factor in [0.015, 0.3, 1.0, 7.0] {
             let mut earlier = written.clone();
             scale(&mut earlier.phases, nearest_step(factor));
-            let scaled = job.clone().scaled(&written, Some(&earlier), Path::new("unused"));
+            let scaled = job.clone().scaled(&written.clone().into(), Some(&earlier), Path::new("unused"));
             assert_eq!(scaled.pair.scenario, earlier);
             assert_eq!(earlier.phases[3].ramp.unwrap().increment_per_s, (150_000.0 * factor).round());
         }

@@ -16,10 +16,10 @@ use protocol_live::Service;
 use thiserror::Error;
 
 use crate::gossip::suit_gossip;
-use crate::released::registered_at;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};
+use crate::released::registered_at;
 
 /// A protocol as it is registered.
 #[derive(Clone)]

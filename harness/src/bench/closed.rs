@@ -85,7 +85,9 @@ impl ClosedLoops<'_> {
             say!("{table}");
             if !without.is_empty() {
                 let names = without.join(", ");
-                say!("Not timed here: {names}. One update that gossip fails to deliver would stop this long loop.");
+                say!(
+                    "Not timed here: {names}. One update that gossip fails to deliver would stop this long loop."
+                );
             }
         }
     }

@@ -18,8 +18,7 @@ pub(super) fn without_match(
     loops: Closed,
 ) -> Option<u8> {
     let pattern = asked(args)?;
-    let mut all =
-        plans.iter().flat_map(|(plan, suite)| ids(args, suite, std::slice::from_ref(*plan), loops));
+    let mut all = plans.iter().flat_map(|(plan, suite)| ids(args, suite, std::slice::from_ref(*plan), loops));
     if all.any(|id| args.wants(&id)) {
         return None;
     }

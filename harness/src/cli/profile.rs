@@ -7,7 +7,6 @@ use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{say, with_own_command};
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::{

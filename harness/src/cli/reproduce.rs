@@ -148,7 +148,8 @@ impl Reproduce {
         }
         let mut plan = Plan::from(scenario);
         if let Some(stored) = &row.plan {
-            let contradiction = || self.refused("a row's plan contradicts its scenario; ask for the original");
+            let contradiction =
+                || self.refused("a row's plan contradicts its scenario; ask for the original");
             let work = stored.under(&plan.scenario).ok_or_else(contradiction)?;
             plan = plan.with_work(work);
         }

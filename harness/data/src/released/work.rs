@@ -79,9 +79,14 @@ fn measure_of_events(load: EventLoad, events: &[Event]) -> Measure {
     let EventLoad { clock, rate_per_s, before_s, for_s, after_s, repeats } = load;
     let faults = events.iter().filter_map(config_of).collect();
     match clock {
-        Clock::Real => {
-            Measure::FaultTolerance(FaultPlan { rate_per_s, before_s, for_s, after_s, cycles: repeats, faults })
-        }
+        Clock::Real => Measure::FaultTolerance(FaultPlan {
+            rate_per_s,
+            before_s,
+            for_s,
+            after_s,
+            cycles: repeats,
+            faults,
+        }),
         Clock::Virtual { topology, clients } => Measure::VirtualFaultTolerance(VirtualFaultPlan {
             topology,
             rate_per_s,

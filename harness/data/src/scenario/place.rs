@@ -25,7 +25,7 @@ impl Place {
     /// All places.
     pub const ALL: [Place; 4] = [Place::Processes, Place::Ssh, Place::Slurm, Place::Kubernetes];
 
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Place::Processes => "processes",
             Place::Ssh => "ssh",

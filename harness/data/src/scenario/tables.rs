@@ -194,7 +194,8 @@ impl EventsTable {
             return Err("measure.cycles is a key of real time: write `seeds` instead".into());
         }
         let topology = self.topology.take().unwrap_or_else(default_topology);
-        let clock = Clock::Virtual { topology, clients: self.clients.unwrap_or_else(default_virtual_clients) };
+        let clock =
+            Clock::Virtual { topology, clients: self.clients.unwrap_or_else(default_virtual_clients) };
         let rate_per_s = self.rate_per_s.unwrap_or_else(default_virtual_fault_rate);
         let load = self.load(clock, rate_per_s, self.seeds.unwrap_or_else(default_seeds));
         self.work(load, built_in)

@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FileError, RESULTS};
-use crate::results::{Knob, Metric, Qualified, RunResults, ScenarioResult};
 use crate::released::stored_work::StoredWork;
+use crate::results::{Knob, Metric, Qualified, RunResults, ScenarioResult};
 use crate::row::{Record, Row};
 use crate::scenario::plan::Work;
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 use consensus_bench_compare::{
     Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
 };
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
-use consensus_bench_data::plan::Work;
 use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};
 
@@ -139,7 +139,9 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
         return None;
     }
     Some(match Work::from(scenario) {
-        Work::Load | Work::Latency | Work::Resources if constant_rate(scenario).is_some_and(|rate| rate < LOWEST_OWN_PER_S) => {
+        Work::Load | Work::Latency | Work::Resources
+            if constant_rate(scenario).is_some_and(|rate| rate < LOWEST_OWN_PER_S) =>
+        {
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
         Work::Load | Work::Latency | Work::Resources | Work::Exact(_) => return None,

@@ -17,8 +17,8 @@ pub use fit::{fit, within};
 pub use machine_times::MachineTimes;
 
 use consensus_bench_data::machine;
-use consensus_bench_data::results::Machine;
 use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::Machine;
 use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, WorkCosts};
 use consensus_bench_data::store::Store;
 

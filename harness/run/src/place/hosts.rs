@@ -20,7 +20,10 @@ pub fn hosts_for_children() -> Option<(&'static str, String)> {
 
 /// The hosts of a plan, or else those that the program chose, or else those of the environment.
 fn chosen(planned: Option<&str>) -> Option<String> {
-    let list = planned.map(String::from).or(crate::released::registered_at("").hosts).or_else(|| std::env::var(HOSTS).ok());
+    let list = planned
+        .map(String::from)
+        .or(crate::released::registered_at("").hosts)
+        .or_else(|| std::env::var(HOSTS).ok());
     list.filter(|list| !list.trim().is_empty())
 }
 

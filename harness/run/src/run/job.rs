@@ -40,17 +40,14 @@ impl Job {
             }
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
-            Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => Phases { job: self, folder, progress, waiting }.run(None, result),
+            Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
+                Phases { job: self, folder, progress, waiting }.run(None, result)
+            }
         })
     }
 
     /// The same for phases of load that take turns with others.
-    pub fn run_in_turns(
-        &self,
-        folder: &Path,
-        turns: Box<dyn Turns + Send>,
-        progress: &Progress,
-    ) -> Row {
+    pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
         self.guarded(folder, |result, _| {
             Phases { job: self, folder, progress, waiting: Waiting::Spins }.run(Some(turns), result)
         })

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
 use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use serde::{Deserialize, Serialize};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use consensus_bench_data::advice::measured::enter_trial;
-use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
 use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;

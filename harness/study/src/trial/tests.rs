@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind};
+use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Measure, Phase, PhaseKind};
 use consensus_bench_run::run::Limits;
 use protocol_core::{Descriptor, Family, Protocol, Tunable};
 

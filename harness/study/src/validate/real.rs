@@ -119,6 +119,7 @@ fn closed_block(
 }
 
 fn crashes(rate_per_s: f64, for_s: f64) -> Work {
-    let load = EventLoad { clock: Clock::Real, rate_per_s, before_s: 0.3, for_s, after_s: 0.3, repeats: CRASHES };
+    let load =
+        EventLoad { clock: Clock::Real, rate_per_s, before_s: 0.3, for_s, after_s: 0.3, repeats: CRASHES };
     Work::apart(load, [Event::new(EventKind::Fault(FaultKind::Crash), Some(FaultTarget::Leader))])
 }

@@ -82,7 +82,9 @@ impl Work {
     pub fn topologies(&self) -> Vec<&str> {
         match self {
             Work::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
-            Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => vec![topology],
+            Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => {
+                vec![topology]
+            }
             _ => Vec::new(),
         }
     }
@@ -91,7 +93,9 @@ impl Work {
     pub fn topologies_mut(&mut self) -> Vec<&mut String> {
         match self {
             Work::Exact(plan) => plan.topologies.iter_mut().collect(),
-            Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => vec![topology],
+            Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => {
+                vec![topology]
+            }
             _ => Vec::new(),
         }
     }
@@ -129,7 +133,9 @@ impl Work {
     pub fn sizes(&self, scenario: &Scenario) -> Vec<usize> {
         match self {
             Work::Events { .. } => self.episodes(scenario).iter().map(|episode| episode.members).collect(),
-            Work::Scalability(Sweep { replicas, .. }) | Work::Exact(ExactPlan { replicas, .. }) => replicas.clone(),
+            Work::Scalability(Sweep { replicas, .. }) | Work::Exact(ExactPlan { replicas, .. }) => {
+                replicas.clone()
+            }
             _ => vec![scenario.replicas],
         }
     }
@@ -167,5 +173,8 @@ pub fn member_changes() -> Vec<Event> {
 /// A replica joins, and one returns, with a state of each of these sizes.
 pub fn joinings(states_mb: &[u64]) -> Vec<Event> {
     let event = |kind, size| Event { state_mb: Some(size), ..Event::new(kind, None) };
-    states_mb.iter().flat_map(|&size| [event(EventKind::Join, size), event(EventKind::Return, size)]).collect()
+    states_mb
+        .iter()
+        .flat_map(|&size| [event(EventKind::Join, size), event(EventKind::Return, size)])
+        .collect()
 }

@@ -213,7 +213,9 @@ impl ChartData {
     pub(super) fn clip_bursts(&mut self, most_per_s: f64) {
         if self.series.iter().flat_map(|series| &series.points).any(|point| point.y > most_per_s) {
             self.y_at_most = Some(most_per_s);
-            self.notes.push("Bursts at the upper end exceed the scale: waiting requests are served at once.".into());
+            self.notes.push(
+                "Bursts at the upper end exceed the scale: waiting requests are served at once.".into(),
+            );
         }
     }
 

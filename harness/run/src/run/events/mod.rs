@@ -66,7 +66,8 @@ pub(super) fn run(
     _record: &mut Record,
 ) -> Result<(), RunError> {
     let mut failed = Vec::new();
-    result.exact = episodes.iter().any(|episode| episode.load.clock != Clock::Real).then(ExactResult::default);
+    result.exact =
+        episodes.iter().any(|episode| episode.load.clock != Clock::Real).then(ExactResult::default);
     for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
         let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
         let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerated);

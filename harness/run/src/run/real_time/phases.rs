@@ -118,7 +118,8 @@ impl Phases<'_> {
         // Who gives the turns also notices when one does not end.
         let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
         // Samples of the cores that a run takes would include the spinning.
-        let spins = self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(&self.job.work);
+        let spins =
+            self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(&self.job.work);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let driver = Driver {
             scenario: scenario.clone(),
@@ -250,8 +251,7 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
     let pacer = Pacer::start();
     // Before this thread keeps to its core: the other threads would inherit that.
     let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
-    let sampler =
-        driver.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
+    let sampler = driver.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
     // The control threads would take some percent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
     keep_to_cores_of(Side::Generator);

@@ -36,7 +36,8 @@ pub(crate) fn run(
     let pair = &job.pair;
     sweep.replicas.iter().try_for_each(|&replicas| check_size(&pair.protocol.descriptor(), replicas))?;
     // Over slow links or with a log, the round that warms a cluster up takes longer than the rounds that count.
-    let is_in_memory = pair.scenario.network.delay_ms == 0.0 && pair.scenario.storage == StorageConfig::Memory;
+    let is_in_memory =
+        pair.scenario.network.delay_ms == 0.0 && pair.scenario.storage == StorageConfig::Memory;
     let is_quick = is_in_memory && job.placement.place.is_none() && !is_server(&*pair.protocol);
     let passes = if is_quick { PASSES.min(sweep.rounds) } else { 1 };
     let (mut measured, mut shapes) = (Vec::new(), BTreeMap::new());
