@@ -9,7 +9,9 @@ use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{PhaseRecord, Recorder, SpanTotals};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_run::block::{BlockShape, OpenLoad, ROUND_LIMIT, check_book, measure_closed, require_safe};
+use consensus_bench_run::block::{
+    BlockShape, OpenLoad, ROUND_LIMIT, check_book, measure_closed, require_safe,
+};
 use consensus_bench_run::measure::{disturbances, phase_metrics};
 use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage};
 use consensus_bench_stats::bootstrap_interval;
@@ -199,7 +201,13 @@ fn open_loop<W: 'static, S: Send + 'static>(
     let counted = stage.observe()?.total();
     let load = stage.start_load(move |cluster| {
         let clients = open.start(cluster)?;
-        let phase = |kind, time: Duration| Phase { kind, duration_s: time.as_secs_f64(), requests: None, rate_per_s, ramp: None };
+        let phase = |kind, time: Duration| Phase {
+            kind,
+            duration_s: time.as_secs_f64(),
+            requests: None,
+            rate_per_s,
+            ramp: None,
+        };
         clients.run(0, &phase(PhaseKind::WarmUp, WARM_UP));
         let look = RuntimeLook::at(&runtime);
         let watcher = match start() {

@@ -338,7 +338,8 @@ mod tests {
         };
         let commits = ["A commit means", "  - raft-rs: at a majority", "  - openraft: at a quorum"];
         assert_eq!(said(["one order"; 2], ["at a majority", "at a quorum"]), commits);
-        let promises = ["These rows have different guarantees", "  - raft-rs: one order", "  - openraft: stale reads"];
+        let promises =
+            ["These rows have different guarantees", "  - raft-rs: one order", "  - openraft: stale reads"];
         assert_eq!(said(["one order", "stale reads"], ["at a majority"; 2]), promises);
         assert_eq!(said(["one order", ""], ["at a majority"; 2]), [""; 0], "older results have no promise");
     }

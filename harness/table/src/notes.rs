@@ -1,8 +1,8 @@
 //! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, guarantee_in_words,
-    quorums_in_words, verdict_of,
+    ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE,
+    guarantee_in_words, quorums_in_words, verdict_of,
 };
 
 use super::quantity::{self, NOTHING};

@@ -13,6 +13,9 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
     let (mut bounds, mut lines) = (Vec::new(), Vec::new());
     for number in numbers {
         bounds.extend(number.bounds_text().map(|_| match number.kind {
+            NumberKind::Range if number.metric.n <= 1 && number.metric.lower.is_some() => {
+                "(a to b): the value lies between these two"
+            }
             NumberKind::Range => "(a to b, n): the range of n repetitions",
             _ => "[a, b]: the 95 % interval",
         }));
@@ -60,7 +63,9 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         let slept = rows.iter().filter(|row| row.metric("spin_cpu_ns_per_request").is_none());
         let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
         if !slept.is_empty() {
-            notes.push(format!("Threads did not spin for {slept}, which adds tens of µs to the response times"));
+            notes.push(format!(
+                "Threads did not spin for {slept}, which adds tens of µs to the response times"
+            ));
         }
     }
     notes

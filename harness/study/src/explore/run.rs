@@ -8,8 +8,8 @@ use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, AppliedLog, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Observation,
-    Operation, Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, AppliedLog, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Observation, Operation,
+    Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use consensus_bench_data::advice::measured::enter_trial;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Cell, Change, Recommendation, ScenarioResult, Status};
-use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
@@ -104,8 +105,9 @@ pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limi
     let registration = suite.get(&result.protocol).ok()?;
     let settings = result.settings.clone();
     let mut pair = Pair { settings, ..registration.pair(&result.scenario, limits) };
-    if let (Measure::Exact(plan), Some(cell)) = (&mut pair.scenario.measure, cell) {
-        cut(plan, cell);
+    if let (Work::Exact(mut plan), Some(cell)) = (Work::from(&pair.scenario), cell) {
+        cut(&mut plan, cell);
+        Work::Exact(plan).write_into(&mut pair.scenario);
     }
     Some(pair)
 }
@@ -122,8 +124,8 @@ fn cut(plan: &mut ExactPlan, cell: &Cell) {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::CellLoad;
     use consensus_bench_data::advice::measured::{gain_and_price, is_measured};
+    use consensus_bench_data::results::CellLoad;
     use consensus_bench_data::results::{Confidence, Severity};
     use protocol_core::Order;
 

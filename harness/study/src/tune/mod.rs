@@ -299,7 +299,6 @@ fn missed_p99_ns(trial: &Trial, now: &Sample) -> Option<f64> {
     now.metric("response_ns_p99").filter(|_| missed)
 }
 
-
 fn clock_in_words(trial: &Trial, simulated: Option<&Trial>) -> String {
     match simulated.and_then(|twin| twin.costs.as_ref()) {
         Some(costs) if costs.is_calibrated() => "virtual time, with the costs of this machine".into(),

@@ -74,12 +74,18 @@ impl GeneratorPart {
         self.obey(&cluster, &workload, &orders())
     }
 
-    fn obey(self, cluster: &Arc<dyn Cluster>, workload: &Workload, orders: &Receiver<Order>) -> Result<(), String> {
+    fn obey(
+        self,
+        cluster: &Arc<dyn Cluster>,
+        workload: &Workload,
+        orders: &Receiver<Order>,
+    ) -> Result<(), String> {
         let GeneratorPart { scenario, share, .. } = self;
         let pacer = Pacer::start();
         let watch = StallWatch::start(&pacer, None);
         let in_flight = scenario.max_in_flight.div_ceil(share.of as usize);
-        let book = Book::new(pacer.epoch(), scenario.timeout(), in_flight).of_workload(workload).of_share(share);
+        let book =
+            Book::new(pacer.epoch(), scenario.timeout(), in_flight).of_workload(workload).of_share(share);
         let book = Arc::new(book.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
         let progress = Progress::default();
         while let Ok(order) = orders.recv() {

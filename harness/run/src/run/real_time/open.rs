@@ -103,7 +103,8 @@ impl OpenClients {
 
 /// Checks what replicas applied, and what clients read, against a book in which all requests have ended.
 pub fn check_book(stage: &Stage, book: &Book) -> Result<Safety, RunError> {
-    let mut safety = stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
+    let mut safety =
+        stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
     if let Some(registers) = book.take_registers() {
         registers.judge(&mut safety);
     }

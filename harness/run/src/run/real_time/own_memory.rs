@@ -33,7 +33,8 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
     load.arrivals = Arrivals::Constant;
     let load = stage.start_load(move |cluster| {
         let clients = load.start(cluster)?;
-        clients.run(0, &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None });
+        clients
+            .run(0, &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None });
         Ok(clients.finish())
     })?;
     let book = load.wait(pair.longest() * 2).map_err(|error| stage.cause_of(error))?;
