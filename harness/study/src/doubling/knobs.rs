@@ -14,7 +14,7 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
     match knob {
         Knob::FaultLength => double_faults(&mut other),
         Knob::Rate => double_rate(&mut other),
-        Knob::Timeout if job.pair.scenario.phases.is_empty() && job.episodes().is_empty() => {}
+        Knob::Timeout if !has_timeout(&job.work) => {}
         Knob::Timeout => other.pair.scenario.timeout_ms *= 2.0,
         Knob::Duration => double_duration(&mut other),
         Knob::Compaction => {
@@ -26,6 +26,21 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
     }
     let is_same = other.pair.scenario == job.pair.scenario && other.pair.settings == job.pair.settings;
     (!is_same || other.work != job.work).then_some(other)
+}
+
+/// Whether any of its clients gives up after the scenario's time-out.
+fn has_timeout(work: &Work) -> bool {
+    match work {
+        Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => true,
+        Work::Scalability(_) | Work::Events { .. } => true,
+        Work::Exact(plan) => !plan.rates_per_s.is_empty(),
+        Work::Groups { .. } => false,
+    }
+}
+
+/// The phases that the job runs.
+fn phases(job: &mut Job) -> &mut [Phase] {
+    if job.work.needs_phases() { &mut job.pair.scenario.phases } else { &mut [] }
 }
 
 fn double_faults(job: &mut Job) {
@@ -51,9 +66,10 @@ fn double_rate(job: &mut Job) {
     job.change_work(|work| match work {
         Work::Events { load, .. } => load.rate_per_s *= 2.0,
         Work::Throughput(search) => search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s),
-        _ => {}
+        Work::Exact(plan) => plan.rates_per_s.iter_mut().for_each(|rate_per_s| *rate_per_s *= 2.0),
+        Work::Load | Work::Latency | Work::Resources | Work::Scalability(_) | Work::Groups { .. } => {}
     });
-    for phase in &mut job.pair.scenario.phases {
+    for phase in phases(job) {
         phase.rate_per_s *= 2.0;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= 2.0);
         double_requests(phase);
@@ -69,8 +85,53 @@ fn double_duration(job: &mut Job) {
         Work::Exact(plan) => plan.commits *= 2,
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
     });
-    for phase in &mut job.pair.scenario.phases {
+    for phase in phases(job) {
         phase.duration_s *= 2.0;
         double_requests(phase);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::{Plan, disk_faults};
+    use consensus_bench_data::scenario::{self, ExactPlan, KneeSearch, Sweep};
+    use consensus_bench_run::job::job_of;
+    use consensus_bench_run::run::Limits;
+    use consensus_bench_run::suite::Suite;
+
+    use super::*;
+
+    fn plan(keys: &str) -> Plan {
+        scenario::parse("test", &format!("[[scenario]]\nname = 'one'\n{keys}")).unwrap().remove(0).into()
+    }
+
+    #[test]
+    fn every_kind_of_work_has_the_knobs_that_it_uses_and_no_others() {
+        use Knob::{Duration, FaultLength, Rate, Timeout};
+        let phases = plan("phase = [{ kind = 'steady', duration_s = 1, rate_per_s = 100 }]");
+        let crash =
+            plan("measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }");
+        let on_disks = Work::apart(crash.work.event_load().unwrap().clone(), disk_faults());
+        let cases: [(Work, &[Knob]); 10] = [
+            (Work::Load, &[Rate, Timeout, Duration]),
+            (Work::Latency, &[Rate, Timeout, Duration]),
+            (Work::Resources, &[Rate, Timeout, Duration]),
+            (Work::Throughput(KneeSearch::default()), &[Rate, Timeout, Duration]),
+            (Work::Scalability(Sweep::default()), &[Timeout, Duration]),
+            (Work::Exact(ExactPlan::default()), &[Duration]),
+            (
+                Work::Exact(ExactPlan { rates_per_s: vec![50.0], ..ExactPlan::default() }),
+                &[Rate, Timeout, Duration],
+            ),
+            (Work::Groups { counts: vec![2] }, &[]),
+            (crash.work, &[FaultLength, Rate, Timeout, Duration]),
+            (on_disks, &[FaultLength, Rate, Timeout, Duration]),
+        ];
+        for (work, expected) in cases {
+            let mut job = job_of(Suite::default().get("reference").unwrap(), &phases, Limits::default());
+            job.change_work(|own| *own = work);
+            let knobs = Knob::ALL.into_iter().filter(|&knob| doubled(&job, knob).is_some());
+            assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.work);
+        }
     }
 }

@@ -46,7 +46,8 @@ pub fn mark_followers(
         if let Some(refused) = Admission::of([(job.pair.id(), job.clone())], folder).refused.pop() {
             return Err(refused.reason);
         }
-        let other = job.run(own.path(), progress).result;
+        let mut other = job.run(own.path(), progress).result;
+        name_cells_as(result, &mut other);
         let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
         violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {
@@ -86,6 +87,21 @@ pub fn mark_followers(
         result.withhold();
     }
     found
+}
+
+/// Gives the cells of a run in virtual time the rates and names of those of the base, in their order. A metric's name has
+/// its cell's rate, so a doubled rate would otherwise be compared with another cell, or with none.
+fn name_cells_as(base: &ScenarioResult, other: &mut ScenarioResult) {
+    let (Some(of_base), Some(of_other)) = (&base.exact, &mut other.exact) else { return };
+    // Metrics are listed in the order of their cells.
+    let mut listed = other.metrics.iter_mut();
+    for (own, cell) in of_base.cells.iter().zip(&mut of_other.cells) {
+        let prefix = base.prefix_of(own);
+        cell.offered_per_s = own.offered_per_s;
+        for (metric, listed) in cell.metrics.iter().zip(&mut listed) {
+            listed.name = format!("{prefix}_{}", metric.name);
+        }
+    }
 }
 
 /// A number that differs with a knob doubled.
