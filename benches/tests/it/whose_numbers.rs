@@ -67,6 +67,38 @@ fn doubling_marks_what_follows_a_knob_and_nothing_else() {
 }
 
 #[test]
+fn a_library_does_not_spin_beside_a_row_that_cannot() {
+    let phase = "timeout_ms = 20000\nphase = [{ kind = 'steady', duration_s = 0.3, rate_per_s = 200 }]";
+    // Rows take turns in processes of their own, unless the scenario has hooks.
+    let scenarios = format!(
+        "[[scenario]]\nname = 'turns'\n{phase}\n[[scenario]]\nname = 'apart'\n{phase}\nhooks = {{ pre = ['true'] }}"
+    );
+    let place = Place::with("s.toml", scenarios);
+    let mut command =
+        place.command("run --file s.toml --protocol raft-rs,raft-rs@processes -q --format json");
+    let run: Value =
+        serde_json::from_slice(&command.env("CONSENSUS_BENCH_SPIN", "1").output().unwrap().stdout).unwrap();
+    let has = |name| {
+        Vec::from_iter(run["results"].as_array().unwrap().iter().map(|row| metric(row, name).is_some()))
+    };
+    assert_eq!((has("response_ns_p50"), has("spin_cpu_ns_per_request")), (vec![true; 4], vec![false; 4]));
+}
+
+#[test]
+fn each_offered_rate_in_virtual_time_is_compared_with_twice_that_rate() {
+    let scenario = "[[scenario]]\nname = 'rates'\narrivals = 'constant'\n\
+        measure = { kind = 'exact', replicas = [3], clients = [1], rates_per_s = [100, 200], commits = 200, recovery = false }";
+    let run = Place::with("s.toml", scenario)
+        .json("run --file s.toml --protocol raft-rs -q --format json --double rate");
+    let doubled = |load: &str| {
+        let name = format!("lan_replicas_3_{load}_throughput_per_s_with_double_rate");
+        metric(&run["results"][0], &name)
+            .map(|metric| (metric["value"].as_f64().unwrap() / 10.0).round() * 10.0)
+    };
+    assert_eq!(["rate_100", "rate_200", "clients_1"].map(doubled), [Some(200.0), Some(400.0), None]);
+}
+
+#[test]
 fn the_floor_is_a_row_that_sends_nothing_whether_threads_spin_or_sleep() {
     let scenario = "[[scenario]]\nname = 'low'\ntimeout_ms = 20000\nphase = [{ kind = 'steady', duration_s = 0.5, rate_per_s = 200 }]";
     let place = Place::with("s.toml", scenario);

@@ -162,7 +162,7 @@ impl Drop for Running {
 }
 
 impl Running {
-    fn start(Job { pair, placement, .. }: &Job, folder: &Path) -> Result<Running, String> {
+    fn start(Job { pair, placement, may_spin, .. }: &Job, folder: &Path) -> Result<Running, String> {
         let program = std::env::current_exe().map_err(|error| error.to_string())?;
         let part = Part::Turns(Box::new(InTurns {
             protocol: pair.name.clone(),
@@ -173,7 +173,7 @@ impl Running {
         let question = serde_json::to_string(&part).map_err(|error| error.to_string())?;
         let mut child = Command::new(program)
             .env(child::VARIABLE, "1")
-            .env(SPIN_VARIABLE, u8::from(spins()).to_string())
+            .env(SPIN_VARIABLE, u8::from(*may_spin && spins()).to_string())
             .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

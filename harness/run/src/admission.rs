@@ -1,5 +1,6 @@
 //! From plans to the jobs that run: every protocol of a suite under every plan, checked before anything starts.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use consensus_bench_data::plan::{Plan, Refused, Where, Work};
@@ -85,7 +86,18 @@ impl Admission {
                 }
             }
         }
+        admission.spin_alike();
         admission
+    }
+
+    /// Only threads of this process can spin before a request. That would favour libraries over the other rows of their
+    /// table, so they sleep too where there are any.
+    fn spin_alike(&mut self) {
+        let elsewhere = self.admitted.iter().filter(|(_, job)| !job.is_in_this_process());
+        let sleeping = BTreeSet::from_iter(elsewhere.map(|(_, job)| job.pair.scenario.name.clone()));
+        for (_, job) in &mut self.admitted {
+            job.may_spin &= !sleeping.contains(&job.pair.scenario.name);
+        }
     }
 
     /// What is refused and why: one line for all protocols of a scenario that have the same reason.

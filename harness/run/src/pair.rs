@@ -39,6 +39,8 @@ pub struct Job {
     pub work: Work,
     /// Where its replicas and generators run.
     pub placement: Where,
+    /// Whether generator and cluster may spin just before each request of a low, constant load, instead of sleeping.
+    pub may_spin: bool,
 }
 
 impl Job {

@@ -6,7 +6,7 @@ use crate::pair::{Job, Pair};
 
 impl From<Pair> for Job {
     fn from(pair: Pair) -> Job {
-        Job { work: Work::from(&pair.scenario), placement: placement_of(&pair.name), pair }
+        Job { work: Work::from(&pair.scenario), placement: placement_of(&pair.name), may_spin: true, pair }
     }
 }
 

@@ -435,7 +435,7 @@ pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
     }
     let limits = limits.for_start_of(one.protocol.slowest_start());
     let (name, protocol, settings) = (one.name.clone(), one.protocol.clone(), one.settings.clone());
-    Job { pair: Pair { name, protocol, scenario, settings, limits }, work, placement }
+    Job { pair: Pair { name, protocol, scenario, settings, limits }, work, placement, may_spin: true }
 }
 
 /// The same, unless the protocol can't have the plan's sizes, payloads or settings.

@@ -348,7 +348,7 @@ mod tests {
     fn spinning_of_some_rows_only_is_said() {
         let mut rows = sample();
         let said = |rows: &[ScenarioResult]| response_notes(&[&rows[0], &rows[1]]).join("\n");
-        let spun = consensus_bench_data::results::Metric::measured("spin_cpu_ns_per_request", 9e4, None, 1);
+        let spun = Metric::measured("spin_cpu_ns_per_request", 9e4, None, 1);
         rows[0].metrics.push(spun.clone());
         assert!(said(&rows).contains("Threads did not spin for openraft"), "{}", said(&rows));
         rows[1].metrics.push(spun);

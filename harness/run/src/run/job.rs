@@ -18,7 +18,7 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::{LaunchError, SimulationSpec, check_size};
 
 use super::cpu_share::cluster_cpu_share;
-use super::real_time::phases::{Phases, Waiting};
+use super::real_time::phases::Phases;
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
@@ -28,10 +28,6 @@ impl Job {
     /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
     /// and the cluster is stopped in every case.
     pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
-        self.run_waiting(Waiting::Spins, folder, progress)
-    }
-
-    pub(super) fn run_waiting(&self, waiting: Waiting, folder: &Path, progress: &Progress) -> Row {
         let pair = &self.pair;
         self.guarded(folder, |result, record| match &self.work {
             Work::Groups { counts } => groups::run(pair, counts, progress, result),
@@ -41,16 +37,20 @@ impl Job {
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
-                Phases { job: self, folder, progress, waiting }.run(None, result)
+                Phases { job: self, folder, progress }.run(None, result)
             }
         })
     }
 
     /// The same for phases of load that take turns with others.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
-        self.guarded(folder, |result, _| {
-            Phases { job: self, folder, progress, waiting: Waiting::Spins }.run(Some(turns), result)
-        })
+        self.guarded(folder, |result, _| Phases { job: self, folder, progress }.run(Some(turns), result))
+    }
+
+    /// Whether replicas and generator are threads of this process.
+    pub(crate) fn is_in_this_process(&self) -> bool {
+        let is_library = !is_server(&*self.pair.protocol) && !is_program(&*self.pair.protocol);
+        is_library && self.placement.place.is_none() && self.placement.generators.is_none()
     }
 
     /// Its episodes; none for work without events.

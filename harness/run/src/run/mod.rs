@@ -47,7 +47,6 @@ use crate::pair::Job;
 pub use crate::pair::{Limits, Pair};
 use crate::safety::Registers;
 pub use consensus_bench_data::scenario::MOST_GENERATORS;
-use real_time::phases::Waiting;
 
 /// Why a pair did not run to its end.
 #[derive(Debug, Error)]
@@ -116,7 +115,7 @@ impl Pair {
     /// included, is in the outcome, and the cluster is stopped in every case. Threads sleep between requests, as they did
     /// when costs and noise were calibrated.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
-        Job::from(self.clone()).run_waiting(Waiting::Sleeps, folder, progress).result
+        Job { may_spin: false, ..Job::from(self.clone()) }.run(folder, progress).result
     }
 
     /// The same for phases of load that take turns with others.

@@ -34,7 +34,7 @@ use crate::measure::{
     latency_metrics, metrics_outside_stalls, phase_metrics, reads_apart, without_floors,
 };
 use crate::pair::Job;
-use crate::place::{is_program, is_server, most_per_s};
+use crate::place::{is_program, most_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
 use crate::safety::Claims;
@@ -44,20 +44,11 @@ use consensus_bench_load::machine::stall_watch::StallWatch;
 /// How often what the run takes is sampled.
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
-/// How generator and cluster wait for the next request under a low, constant load.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Waiting {
-    Sleeps,
-    /// They spin just before it, where that takes nothing from the cluster.
-    Spins,
-}
-
 /// A job of phases, while it runs.
 pub(crate) struct Phases<'a> {
     pub(crate) job: &'a Job,
     pub(crate) folder: &'a Path,
     pub(crate) progress: &'a Progress,
-    pub(crate) waiting: Waiting,
 }
 
 impl Phases<'_> {
@@ -72,7 +63,7 @@ impl Phases<'_> {
         let Work::Throughput(mut search) = self.job.work else {
             report(pair, self.on_fresh_cluster(&scenario, turns, None, result)?, self.folder, result)?;
             let has_numbers = result.safety.violations.is_empty() && !interrupt::requested();
-            if has_numbers && self.job.work == Work::Resources && self.is_in_this_process() {
+            if has_numbers && self.job.work == Work::Resources && self.job.is_in_this_process() {
                 own_memory::measure(pair, self.folder, result)?;
             }
             return Ok(());
@@ -95,13 +86,6 @@ impl Phases<'_> {
         report(pair, load, self.folder, result)
     }
 
-    /// Whether replicas and generator are threads of this process.
-    fn is_in_this_process(&self) -> bool {
-        let Job { pair, placement, .. } = self.job;
-        let is_library = !is_server(&*pair.protocol) && !is_program(&*pair.protocol);
-        is_library && placement.place.is_none() && placement.generators.is_none()
-    }
-
     /// Launches a cluster, gives it the phases and then the probes, and adds its safety check to the result.
     fn on_fresh_cluster(
         &self,
@@ -117,8 +101,7 @@ impl Phases<'_> {
         // Who gives the turns also notices when one does not end.
         let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
         // Samples of the cores that a run takes would include the spinning.
-        let spins =
-            self.waiting == Waiting::Spins && self.is_in_this_process() && !is_sampled(&self.job.work);
+        let spins = self.job.may_spin && self.job.is_in_this_process() && !is_sampled(&self.job.work);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let mut open = OpenLoad::of(pair)?;
         open.progress = self.progress.clone();
