@@ -5,7 +5,6 @@ mod baseline;
 mod compared;
 mod doubled;
 mod ending;
-pub(crate) mod other_work;
 mod pace;
 mod profiles;
 mod trials;
@@ -14,15 +13,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use consensus_bench_data::analysis::compare_protocols;
+use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, say};
-use consensus_bench_data::plan::{Plan, PlannedRun, RunPlans};
-use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
+use consensus_bench_data::plan::{Plan, PlannedRun, RecordedRows, RunPlans};
+use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{
-    Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
+    RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
 use consensus_bench_data::topology;
 use consensus_bench_history::{History, Retention};
@@ -97,7 +96,7 @@ pub struct Session {
     history: Option<History>,
     label: String,
     options: SessionOptions,
-    baseline: Option<Recorded>,
+    baseline: Option<RecordedRows>,
     results: RunResults,
     plans: RunPlans,
     pace: Pace,
@@ -124,7 +123,7 @@ impl Session {
         if let Some(name) = &baselines.save {
             check_name(name).map_err(SessionError::Baseline)?;
         }
-        let baseline = match baselines.compare.as_deref().map(|name| store.load_baseline(name)) {
+        let baseline = match baselines.compare.as_deref().map(|name| store.baseline_rows(name)) {
             None => None,
             Some(Ok(recorded)) => Some(recorded),
             Some(Err(_)) if baselines.lenient => None,
@@ -205,7 +204,7 @@ impl Session {
 
     /// The job under a load that suits its protocol, or under that of the baseline.
     pub(crate) fn scaled(&self, job: Job, plan: &Plan) -> Job {
-        let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.results);
+        let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.rows);
         let mut earlier =
             rows.filter(|row| row.protocol == job.pair.name && row.scenario.name == plan.scenario.name);
         let earlier = earlier.next_back().map(|row| &row.scenario);
@@ -240,7 +239,7 @@ impl Session {
         let pair = &job.pair;
         self.double(id, job, folder, &mut row);
         self.plans.enter(&row);
-        let result = row.result;
+        let result = &row.result;
         match &result.outcome {
             Outcome::Unsafe => {
                 print_violations(id, &result.safety.violations);
@@ -258,8 +257,8 @@ impl Session {
         if self.pace.is_due() || !pair.scenario.hooks.post.is_empty() {
             self.write(id, folder);
         }
-        self.remember(id, &result);
-        if let Err(error) = hooks::after(pair, &folder.path, &folder.results_path(), &result) {
+        self.remember(id, &row);
+        if let Err(error) = hooks::after(pair, &folder.path, &folder.results_path(), result) {
             self.failed(id, &error.to_string());
         }
     }
@@ -278,7 +277,7 @@ impl Session {
 
     /// Adds a result to the history. A history that can't be written fails the run, but loses nothing
     /// else.
-    fn remember(&mut self, id: &str, result: &ScenarioResult) {
+    fn remember(&mut self, id: &str, row: &Row) {
         let Some(retention) = self.options.history.clone() else { return };
         if self.history.is_none() {
             match History::open(&self.store.history_path()) {
@@ -290,7 +289,8 @@ impl Session {
                 }
             }
         }
-        let recorded = self.history.as_mut().map(|history| history.record(&self.results, result, &retention));
+        let recorded =
+            self.history.as_mut().map(|history| history.record_row(&self.results, row, &retention));
         if let Some(Err(error)) = recorded {
             self.failed(id, &format!("history: {error}"));
         }
@@ -307,12 +307,17 @@ impl Session {
         &self.results
     }
 
+    /// The rows so far.
+    pub(crate) fn rows(&self) -> Vec<Row> {
+        self.plans.rows(&self.results)
+    }
+
     /// Ends the run: final results on disk, tables, baselines. Returns the exit code.
     pub fn finish(mut self) -> u8 {
         let mut reported = None;
         if let Some(folder) = self.folder.clone() {
             self.results.complete = !self.is_over();
-            self.results.analysis = Some(compare_protocols(&self.results.results));
+            self.results.analysis = Some(analysis_of(&self.rows()));
             self.write("results", &folder);
             self.show(&folder);
             self.use_baselines();

@@ -32,6 +32,7 @@ mod report;
 mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
+mod timeline_readers;
 mod trial;
 mod tune;
 mod tune_command;

@@ -1,16 +1,16 @@
 //! Exact metrics against the committed ones: what is counted in virtual time is the same on every machine,
 //! so whatever differs was changed by someone.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use consensus_bench_data::results::ScenarioResult;
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{ExactValues, reason_not_to_compare, row_of};
 use consensus_bench_stats as stats;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{RefusedRow, refusal};
+use super::RefusedRow;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::NOTHING;
 
@@ -85,20 +85,17 @@ pub fn compare_exact(old: &ExactValues, new: &ExactValues) -> ExactComparison {
     found
 }
 
-/// Compares a run with the committed values, which are those of the scenarios that `expected` gives for a row,
-/// with the protocols' default settings. Rows that ran otherwise are refused, and so are those without numbers; rows without exact
-/// metrics are left out.
-pub fn compare_run_exact<'a>(
+/// Compares rows with the committed values. Each row comes with how it ran otherwise than the committed one, if it did.
+/// Such rows are refused, and so are those without numbers; rows in real time are left out.
+pub fn compare_rows_exact<'a>(
     committed: &ExactValues,
-    run: impl IntoIterator<Item = &'a ScenarioResult>,
-    expected: impl Fn(&ScenarioResult) -> Option<Scenario>,
+    rows: impl IntoIterator<Item = (&'a Row, Option<String>)>,
 ) -> ExactComparison {
-    let virtual_rows = run.into_iter().filter(|result| result.scenario.measure.is_virtual());
     let (mut comparable, mut refused) = (Vec::new(), Vec::new());
-    for result in virtual_rows {
-        match reason_to_refuse(result, expected(result)) {
-            None => comparable.push(result),
-            Some(reason) => refused.push(RefusedRow { name: row_of(result), reason }),
+    for (row, other_work) in rows.into_iter().filter(|(row, _)| row.work.is_virtual()) {
+        match reason_not_to_compare(row).or(other_work) {
+            None => comparable.push(&row.result),
+            Some(reason) => refused.push(RefusedRow { name: row_of(row), reason }),
         }
     }
     let mut found = compare_exact(committed, &ExactValues::of(comparable));
@@ -108,14 +105,10 @@ pub fn compare_run_exact<'a>(
     found
 }
 
-fn reason_to_refuse(result: &ScenarioResult, committed: Option<Scenario>) -> Option<String> {
-    if let Some(reason) = reason_not_to_compare(result) {
-        return Some(reason);
-    }
-    if let Some((name, value)) = result.settings.iter().next() {
-        return Some(format!("it ran with {name} = {value}, the committed one with the defaults"));
-    }
-    refusal::same_scenario(&committed?, &result.scenario).err()
+/// Names a setting of a row that the committed one did not have; none where `committed` has all of them.
+pub fn other_settings(row: &Row, committed: &BTreeMap<String, f64>) -> Option<String> {
+    let (name, value) = row.settings.iter().find(|(name, value)| committed.get(*name) != Some(value))?;
+    Some(format!("it ran with {name} = {value}, the committed one with the defaults"))
 }
 
 impl fmt::Display for ExactComparison {
@@ -163,14 +156,14 @@ fn cells(change: &ExactChange) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::results::{Class, Outcome, RunResults};
+    use consensus_bench_data::results::{Class, Outcome, RunResults, ScenarioResult};
     use consensus_bench_data::scenario;
 
     use super::*;
+    use crate::compare_run_exact;
 
     fn values(rows: &[(&str, &[(&str, f64)])]) -> ExactValues {
         let row = |(name, metrics): &(&str, &[(&str, f64)])| {

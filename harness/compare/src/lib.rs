@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_data::results::{Better, Class, Metric, NumberKind, RunResults, ScenarioResult};
-use consensus_bench_data::store::Recorded;
+use consensus_bench_data::plan::{RecordedRows, RowOfRun};
+use consensus_bench_data::results::{Better, Class, Metric, NumberKind, ScenarioResult};
 use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,11 +17,12 @@ const ONLY_IN_A: &str = "only A has it";
 mod exact;
 mod judged;
 mod refusal;
+mod released;
 mod text;
 
-pub use exact::{ExactChange, ExactComparison, compare_exact, compare_run_exact};
+pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
 pub use judged::{JudgedComparison, RanMetric, RanRow};
-pub use refusal::same_scenario;
+pub use released::{Row, compare, compare_run_exact, paired_rows, same_scenario};
 
 pub use consensus_bench_data::store::{ExactValues, row_of};
 
@@ -137,24 +138,13 @@ pub enum Verdict {
     Unknown,
 }
 
-/// A result with the run it is from.
-#[derive(Clone, Copy)]
-pub struct Row<'a> {
-    /// The run.
-    pub run: &'a RunResults,
-    /// Its result.
-    pub result: &'a ScenarioResult,
-}
-
-impl Row<'_> {
-    /// What pairs rows: scenario, protocol, network and storage.
-    fn name(&self) -> String {
-        format!("{} {}", self.result.scenario.name, self.result.row_name())
-    }
+/// What pairs rows: scenario, protocol, network and storage.
+fn name_of(result: &ScenarioResult) -> String {
+    format!("{} {}", result.scenario.name, result.row_name())
 }
 
 /// Compares the rows that both sides have, in the order of the first side.
-pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
+pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
     let mut comparison = Comparison {
         a: a.name.clone(),
         b: b.name.clone(),
@@ -163,11 +153,11 @@ pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
         only_in_a: Vec::new(),
         only_in_b: Vec::new(),
     };
-    for (name, of_a, of_b) in rows_by_name(a, b) {
+    for (name, of_a, of_b) in by_name(a.rows(), b.rows(), |one| name_of(one.row)) {
         match (of_a.as_slice(), of_b.as_slice()) {
             (_, []) => comparison.only_in_a.push(name),
             ([], _) => comparison.only_in_b.push(name),
-            ([a], [b]) => match compare_rows(*a, *b) {
+            ([a], [b]) => match compare_row(*a, *b) {
                 Ok(row) => comparison.rows.push(row),
                 Err(reason) => comparison.refused.push(RefusedRow { name, reason }),
             },
@@ -182,34 +172,46 @@ pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
     comparison
 }
 
-/// The rows that both sides have once.
-pub fn paired_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> impl Iterator<Item = (String, Row<'a>, Row<'a>)> {
-    rows_by_name(a, b).into_iter().filter_map(|(name, of_a, of_b)| match (of_a.as_slice(), of_b.as_slice()) {
+/// The rows that both sides have once, by their names.
+pub fn rows_of_both<'a>(
+    a: &'a RecordedRows,
+    b: &'a RecordedRows,
+) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
+    once_in_both(by_name(a.rows(), b.rows(), |one| name_of(one.row)))
+}
+
+/// A name with what each side has under it.
+type Named<T> = (String, Vec<T>, Vec<T>);
+
+fn once_in_both<T: Copy>(all: Vec<Named<T>>) -> Vec<(String, T, T)> {
+    let once = |(name, of_a, of_b): Named<T>| match (&of_a[..], &of_b[..]) {
         ([a], [b]) => Some((name, *a, *b)),
         _ => None,
-    })
+    };
+    all.into_iter().filter_map(once).collect()
 }
 
 /// All rows by their names, in the order in which these first come, and those of the first side before others.
-fn rows_by_name<'a>(a: &'a Recorded, b: &'a Recorded) -> Vec<(String, Vec<Row<'a>>, Vec<Row<'a>>)> {
-    let mut named: Vec<(String, Vec<Row<'a>>, Vec<Row<'a>>)> = Vec::new();
+fn by_name<T>(
+    a: impl Iterator<Item = T>,
+    b: impl Iterator<Item = T>,
+    name_of: impl Fn(&T) -> String,
+) -> Vec<Named<T>> {
+    let mut named: Vec<Named<T>> = Vec::new();
     let mut known = BTreeMap::new();
-    for (side, is_second) in [(a, false), (b, true)] {
-        let rows = side.runs.iter().flat_map(|run| run.results.iter().map(move |result| Row { run, result }));
-        for row in rows {
-            let name = row.name();
-            let index = *known.entry(name.clone()).or_insert_with(|| {
-                named.push((name, Vec::new(), Vec::new()));
-                named.len() - 1
-            });
-            let (_, of_a, of_b) = &mut named[index];
-            if is_second { of_b.push(row) } else { of_a.push(row) }
-        }
+    for (row, is_second) in a.map(|row| (row, false)).chain(b.map(|row| (row, true))) {
+        let name = name_of(&row);
+        let index = *known.entry(name.clone()).or_insert_with(|| {
+            named.push((name, Vec::new(), Vec::new()));
+            named.len() - 1
+        });
+        let (_, of_a, of_b) = &mut named[index];
+        if is_second { of_b.push(row) } else { of_a.push(row) }
     }
     named
 }
 
-fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
+fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     refusal::check(a, b)?;
     let machines = [a, b].map(|row| row.run.manifest.machine.fingerprint.as_str());
     let same_machine = machines[0] == machines[1];
@@ -220,24 +222,21 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
         let [a, b] = machines;
         notes.push(format!("measured on different machines ({a}, {b}): only exact metrics are compared"));
     }
-    let served = Served::of(a.result, b.result);
+    let served = Served::of(a.row, b.row);
     match served {
         Served::Alike => {}
         Served::OnlyA => notes.push("B served nothing".into()),
         Served::OnlyB => notes.push("A served nothing".into()),
     }
     let mut metrics = Vec::new();
-    let of = |row: Row<'_>, name: &str| {
-        row.result
-            .sound_metrics()
-            .find(|metric| metric.name == name)
-            .map(|metric| row.result.number_of(metric))
+    let of = |side: RowOfRun<'_>, name: &str| {
+        side.row.sound_metrics().find(|metric| metric.name == name).map(|metric| side.row.number_of(metric))
     };
     let mut bounds = Vec::new();
-    for metric in a.result.sound_metrics().filter(comparable) {
+    for metric in a.row.sound_metrics().filter(comparable) {
         match of(b, &metric.name) {
             Some(other) if same_kind(metric, &other.metric) => {
-                let numbers = [a.result.number_of(metric), other];
+                let numbers = [a.row.number_of(metric), other];
                 if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
                     continue;
                 }
@@ -245,9 +244,9 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
                     bounds.push(metric.name.as_str());
                 }
                 // Counts are compared as they were counted, and a range is not a 95 % interval.
-                let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(row, number)| {
+                let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(side, number)| {
                     let (lower, upper) = number.interval().unzip();
-                    Metric { lower, upper, ..row.result.metric(&metric.name).unwrap_or(metric).clone() }
+                    Metric { lower, upper, ..side.row.metric(&metric.name).unwrap_or(metric).clone() }
                 });
                 metrics.push(compare_metrics(&ours, &theirs, served));
             }
@@ -255,7 +254,7 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
             None => notes.push(format!("{}: {ONLY_IN_A}", metric.name)),
         }
     }
-    for metric in b.result.sound_metrics().filter(comparable) {
+    for metric in b.row.sound_metrics().filter(comparable) {
         if of(a, &metric.name).is_none() {
             notes.push(format!("{}: only B has it", metric.name));
         }
@@ -267,29 +266,29 @@ fn compare_rows(a: Row, b: Row) -> Result<ComparedRow, String> {
         let [a, b] = machines;
         return Err(format!("measured on different machines ({a}, {b}), and the row has no exact metric"));
     }
-    let why = |side: &'static str, row: Row| -> Vec<String> {
-        row.result.disturbed.iter().map(|reason| format!("{side}: {reason}")).collect()
+    let why = |side: &'static str, one: RowOfRun| -> Vec<String> {
+        one.row.disturbed.iter().map(|reason| format!("{side}: {reason}")).collect()
     };
     Ok(ComparedRow {
-        name: a.name(),
+        name: name_of(a.row),
         disturbed: [why("A", a), why("B", b)].concat(),
-        settings: different_settings(a.result, b.result),
+        settings: different_settings(a.row, b.row),
         notes,
         metrics,
     })
 }
 
 /// Differences that do not prevent a comparison, because they may be its subject.
-fn differences_to_know(a: Row, b: Row) -> Vec<String> {
-    let commit = |row: Row| row.run.manifest.commit.clone().unwrap_or_else(|| "none".into());
+fn differences_to_know(a: RowOfRun, b: RowOfRun) -> Vec<String> {
+    let commit = |one: RowOfRun| one.run.manifest.commit.clone().unwrap_or_else(|| "none".into());
     let pairs = [
-        ("implementation", a.result.implementation.clone(), b.result.implementation.clone()),
+        ("implementation", a.row.implementation.clone(), b.row.implementation.clone()),
         ("consensus-bench", a.run.manifest.harness_version.clone(), b.run.manifest.harness_version.clone()),
         ("commit", commit(a), commit(b)),
     ];
     let differing = pairs.into_iter().filter(|(_, a, b)| a != b);
     let differing = differing.map(|(what, a, b)| format!("{what}: {a} → {b}"));
-    differing.chain(refusal::different_aims(&a.result.scenario, &b.result.scenario)).collect()
+    differing.chain(refusal::different_aims(&a.row.scenario, &b.row.scenario)).collect()
 }
 
 fn different_settings(a: &ScenarioResult, b: &ScenarioResult) -> Vec<SettingDifference> {

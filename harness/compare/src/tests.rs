@@ -1,8 +1,9 @@
 use std::path::Path;
 
 use consensus_bench_data::files;
-use consensus_bench_data::results::Outcome;
+use consensus_bench_data::results::{Outcome, RunResults};
 use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
+use consensus_bench_data::store::Recorded;
 use consensus_bench_data::topology;
 
 use super::*;

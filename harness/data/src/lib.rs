@@ -21,6 +21,7 @@ pub mod plan {
     pub use crate::scenario::file::Plans;
     pub use crate::scenario::plan::*;
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
+    pub use crate::store::rows::{RecordedRows, RowOfRun, RunRows};
 }
 pub mod receipt;
 mod released;
@@ -29,6 +30,7 @@ pub mod row;
 pub mod scenario;
 pub mod store;
 pub mod summary;
+pub mod task;
 pub mod text;
 pub mod threshold;
 pub mod topology;

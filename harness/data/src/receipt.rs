@@ -22,6 +22,7 @@ use crate::released::stored_work::StoredWork;
 use crate::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
 };
+use crate::row::Row;
 use crate::scenario::{Hooks, Scenario};
 
 /// Metrics whose ratio between protocols that ran in turns should hold elsewhere.
@@ -94,9 +95,15 @@ pub struct Bounded(pub f64, pub f64, pub f64);
 impl Receipt {
     /// What the results say; lock file, program and histograms are for those to add who know the run's folder.
     pub fn of(run: &RunResults) -> Receipt {
+        Receipt::of_rows(run, &Vec::from_iter(run.results.iter().cloned().map(Row::from)))
+    }
+
+    /// The same with the run's rows, whose events and sizes the receipt then holds.
+    #[doc(hidden)]
+    pub fn of_rows(run: &RunResults, rows: &[Row]) -> Receipt {
         let mut manifest = run.manifest.clone();
         manifest.command.truncate(1);
-        let rows = run.results.iter().map(|result| ReceiptRow::of(result, &run.results)).collect();
+        let rows = rows.iter().map(|row| ReceiptRow::of(row, rows)).collect();
         let mut receipt =
             Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
         receipt.drop_folders();
@@ -105,17 +112,20 @@ impl Receipt {
 }
 
 impl ReceiptRow {
-    fn of(result: &ScenarioResult, all: &[ScenarioResult]) -> ReceiptRow {
+    fn of(row: &Row, all: &[Row]) -> ReceiptRow {
+        let result = &row.result;
         let checked = result.sound_metrics().filter(|_| result.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
         let named = |metric: &&Metric| Some((metric.name.clone(), number(result, &metric.name)?));
         let qualified =
             |metric: &&Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
-        // Each ratio is to the first of those that promise the same.
-        let peers = all
+        // Each ratio is to the first of those that promise the same and did equal work.
+        let task = row.task();
+        let alike = all
             .iter()
-            .filter(|other| other.scenario.name == result.scenario.name && other.promise == result.promise);
+            .filter(|other| other.scenario.name == row.scenario.name && other.promise == row.promise);
+        let peers = alike.filter(|other| other.task() == task).map(|other| &other.result);
         let base = peers
             .take(1)
             .filter(|base| base.protocol != result.protocol && takes_turns(base) && takes_turns(result));
@@ -132,14 +142,14 @@ impl ReceiptRow {
             protocol: result.protocol.clone(),
             implementation: result.implementation.clone(),
             scenario: Scenario { hooks: Hooks::default(), ..result.scenario.clone() },
-            plan: None,
+            plan: StoredWork::beyond_scenario(row),
             settings: result.settings.clone(),
             outcome: result.outcome.clone(),
             disturbed: result.disturbed.clone(),
             safety: result.safety.clone(),
             equal: exact.iter().filter_map(named).map(|(name, count)| (name, count.0)).collect(),
             ratios: base.map(ratios_to).collect(),
-            verdicts: verdicts::of(result),
+            verdicts: verdicts::of(row),
             own: timed.iter().filter_map(named).collect(),
             numbers: timed.iter().chain(&exact).filter_map(qualified).collect(),
             histogram: None,

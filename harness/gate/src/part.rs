@@ -23,7 +23,7 @@ pub(crate) enum Part {
     Schedules(Schedules),
     /// The same of varied schedules, which earlier versions refuse.
     VariedSchedules(Schedules),
-    /// A whole run in blocks that wait for their turn, as a [`ScenarioResult`](consensus_bench_data::results::ScenarioResult).
+    /// A whole run in blocks that wait for their turn, as [`Ended`](crate::turns::Ended).
     Turns(Box<InTurns>),
     /// One replica, which is served until the parent is gone.
     Replica(Box<ReplicaPart>),

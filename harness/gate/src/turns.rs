@@ -16,6 +16,7 @@ use consensus_bench_data::child;
 use consensus_bench_data::output::say;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{Listed, Progress};
@@ -25,6 +26,7 @@ use consensus_bench_run::place::{HOSTS, is_server};
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_stats::order;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::part::{InTurns, Part};
@@ -49,17 +51,13 @@ pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
     pairs.len() > 1 && pairs.iter().all(|(_, job)| job.placement.generators.is_none() && may_pause(job))
 }
 
-/// Runs pairs of one scenario in turns, and gives each result with its pair's place. Whatever becomes of a child is in
+/// Runs pairs of one scenario in turns, and gives each row with its pair's place. Whatever becomes of a child is in
 /// its result.
-pub fn run_in_turns(
-    pairs: &[(String, Job)],
-    folder: &Path,
-    progress: &Progress,
-) -> Vec<(usize, ScenarioResult)> {
+pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let mut parties: Vec<Party<'_>> = pairs.iter().map(|(_, job)| Party::start(job, folder)).collect();
     progress.step("all clusters start");
     parties.iter_mut().for_each(Party::hear);
-    let seed = parties.first().map_or(0, |party| party.pair.scenario.seed);
+    let seed = parties.first().map_or(0, |party| party.job.pair.scenario.seed);
     for round in 0.. {
         if parties.iter().all(|party| party.result.is_some()) {
             break;
@@ -67,7 +65,7 @@ pub fn run_in_turns(
         for index in order(parties.len(), round, seed) {
             let party = &mut parties[index];
             if party.result.is_none() {
-                progress.step(&format!("{}, round {}", party.pair.name, round + 1));
+                progress.step(&format!("{}, round {}", party.job.pair.name, round + 1));
                 party.go();
                 // Its result, too, is worked out before the next one's turn.
                 party.hear();
@@ -79,11 +77,11 @@ pub fn run_in_turns(
 
 /// A child from the parent's side.
 struct Party<'a> {
-    pair: &'a Pair,
+    job: &'a Job,
     progress: Progress,
     _listed: Listed,
     running: Option<Running>,
-    result: Option<ScenarioResult>,
+    result: Option<Row>,
 }
 
 struct Running {
@@ -95,10 +93,9 @@ struct Running {
 
 impl<'a> Party<'a> {
     fn start(job: &'a Job, folder: &Path) -> Self {
-        let pair = &job.pair;
         let progress = Progress::default();
-        let _listed = progress.listed_as(&pair.id());
-        let mut party = Party { pair, progress, _listed, running: None, result: None };
+        let _listed = progress.listed_as(&job.pair.id());
+        let mut party = Party { job, progress, _listed, running: None, result: None };
         match Running::start(job, folder) {
             Ok(running) => party.running = Some(running),
             Err(reason) => party.fail(format!("its process: {reason}")),
@@ -107,7 +104,8 @@ impl<'a> Party<'a> {
     }
 
     fn fail(&mut self, reason: String) {
-        self.result = Some(ScenarioResult { outcome: Outcome::Failed { reason }, ..self.pair.blank() });
+        self.result =
+            Some(self.job.row(ScenarioResult { outcome: Outcome::Failed { reason }, ..self.job.blank() }));
     }
 
     fn go(&mut self) {
@@ -120,7 +118,7 @@ impl<'a> Party<'a> {
     fn hear(&mut self) {
         let Some(running) = &mut self.running else { return };
         // A child has limits of its own, and says what it waited for; this one is for a process that hangs.
-        let limit = 3 * self.pair.longest();
+        let limit = 3 * self.job.pair.longest();
         let mut deadline = Instant::now() + limit;
         loop {
             if interrupt::requested() && running.orders.take().is_some() {
@@ -132,8 +130,8 @@ impl<'a> Party<'a> {
                 Ok(line) => {
                     if let Ok(seen) = serde_json::from_str(&line) {
                         self.progress.take_over(seen);
-                    } else if let Ok(result) = serde_json::from_str(&line) {
-                        self.result = Some(result);
+                    } else if let Ok(Ended { result, served_nothing }) = serde_json::from_str(&line) {
+                        self.result = Some(Row { served_nothing, ..self.job.row(result) });
                         // It removes its logs, and ends.
                         running.child.wait().ok();
                         return self.running = None;
@@ -198,8 +196,15 @@ impl Running {
     }
 }
 
+/// What a child answers in the end: the parts of a row that its job does not say.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Ended {
+    result: ScenarioResult,
+    served_nothing: bool,
+}
+
 /// The child's side: runs the pair, waiting for its turn before each block.
-pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<ScenarioResult, SuiteError> {
+pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<Ended, SuiteError> {
     interrupt::listen_silently().ok();
     let InTurns { protocol, settings, scenario, folder } = asked;
     let known = suite.get(&protocol)?;
@@ -211,7 +216,8 @@ pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<ScenarioResult,
         limits: Limits::default().for_start_of(known.protocol.slowest_start()),
     };
     let progress = Progress::default();
-    Ok(pair.run_in_turns_with(&folder, Box::new(Told(progress.clone())), &progress))
+    let row = Job::from(pair).run_in_turns(&folder, Box::new(Told(progress.clone())), &progress);
+    Ok(Ended { result: row.result, served_nothing: row.served_nothing })
 }
 
 /// Turns that the parent gives. It also hears how this load goes.

@@ -65,7 +65,8 @@ impl History {
             ExportFormat::Json => {
                 let mut before = "[";
                 self.each_entry(filter, |entry| -> Result<(), E> {
-                    let text = serde_json::to_string_pretty(&entry).map_err(HistoryError::from)?;
+                    let text =
+                        serde_json::to_string_pretty(&self.planned(&entry)?).map_err(HistoryError::from)?;
                     // Texts within JSON contain no line breaks.
                     write(&format!("{before}\n  {}", text.replace('\n', "\n  ")))?;
                     before = ",";

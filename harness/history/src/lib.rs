@@ -12,6 +12,7 @@ use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_data::results::{Metric, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::check_name;
 use consensus_bench_data::text::parse_age;
 use rusqlite::{Connection, Transaction, TransactionBehavior, named_params, params};
@@ -22,6 +23,7 @@ use consensus_bench_table::shows_numbers;
 mod error;
 mod export;
 mod query;
+mod rows;
 mod schema;
 mod series;
 mod trend;
@@ -30,6 +32,7 @@ mod trials;
 pub use error::HistoryError;
 pub use export::{ExportFormat, timestamp};
 pub use query::{Entry, Filter, Point, Summary};
+pub use rows::PlannedEntry;
 pub use series::{AllSeries, Observation, Series, SeriesOptions};
 pub use trend::{Change, DEFAULT_SIGNIFICANCE, Direction, MOST_OBSERVATIONS, Trend, Trends};
 pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
@@ -51,6 +54,8 @@ pub const KEEP_FOR_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_FOR";
 pub struct History {
     path: PathBuf,
     connection: Connection,
+    /// False for an earlier version that may not be written, and so was not migrated.
+    has_plans: bool,
 }
 
 /// Names an entry; later entries have larger ones, and none is given twice.
@@ -125,7 +130,7 @@ impl History {
             std::fs::create_dir_all(folder)
                 .map_err(|source| HistoryError::Folder { path: folder.into(), source })?;
         }
-        Ok(History { path: path.into(), connection: schema::connect(path, true)? })
+        History::on(path, schema::connect(path, true)?)
     }
 
     /// Opens the history at `path`; none where there is none. One that can't be written is there to be read.
@@ -134,7 +139,12 @@ impl History {
         if !path.try_exists().unwrap_or(true) {
             return Ok(None);
         }
-        Ok(Some(History { path: path.into(), connection: schema::connect_existing(path)? }))
+        History::on(path, schema::connect_existing(path)?).map(Some)
+    }
+
+    fn on(path: &Path, connection: Connection) -> Result<History, HistoryError> {
+        let has_plans = schema::has_plans(&connection).map_err(|source| HistoryError::of(path, source))?;
+        Ok(History { path: path.into(), connection, has_plans })
     }
 
     /// Records a result of `run`, which names the run, the commit and the machine; its own list of
@@ -156,6 +166,28 @@ impl History {
         &mut self,
         run: &RunResults,
         result: &ScenarioResult,
+        retention: &Retention,
+        now_ms: i64,
+    ) -> Result<EntryId, HistoryError> {
+        self.insert(run, result, None, retention, now_ms)
+    }
+
+    /// As [`record`](History::record), with the row's plan.
+    #[doc(hidden)]
+    pub fn record_row(
+        &mut self,
+        run: &RunResults,
+        row: &Row,
+        retention: &Retention,
+    ) -> Result<EntryId, HistoryError> {
+        self.insert(run, row, Some(rows::plan_text(row)?), retention, now_unix_ms())
+    }
+
+    fn insert(
+        &mut self,
+        run: &RunResults,
+        result: &ScenarioResult,
+        plan: Option<String>,
         retention: &Retention,
         now_ms: i64,
     ) -> Result<EntryId, HistoryError> {
@@ -189,6 +221,9 @@ impl History {
             )?;
             let id = EntryId(transaction.last_insert_rowid());
             insert_metrics(transaction, id, &kept)?;
+            if let Some(plan) = plan {
+                transaction.execute("INSERT INTO plans (entry, plan) VALUES (?, ?)", params![id.0, plan])?;
+            }
             Ok(id)
         })
     }

@@ -9,7 +9,7 @@ use super::HistoryError;
 
 /// What brings the tables from each version to the next, oldest first. Databases are out there, so
 /// one that was released never changes: a change of the tables is one more.
-const MIGRATIONS: [&str; 2] = [VERSION_1, VERSION_2];
+const MIGRATIONS: [&str; 3] = [VERSION_1, VERSION_2, VERSION_3];
 
 /// The version of the tables that this program writes, which the database keeps as `user_version`.
 pub(super) const VERSION: i64 = MIGRATIONS.len() as i64;
@@ -82,6 +82,14 @@ const VERSION_2: &str = "
     CREATE INDEX trials_by_expiry ON trials (expires_unix_ms);
 ";
 
+/// The plans of entries, which say what their scenarios can't hold: timelines, sizes, and what happened.
+const VERSION_3: &str = "
+    CREATE TABLE plans (
+        entry INTEGER PRIMARY KEY REFERENCES entries (id) ON DELETE CASCADE,
+        plan TEXT NOT NULL
+    ) STRICT;
+";
+
 /// How entries of one scenario are found among many. It changes nothing that any version reads or writes, so it is not
 /// its own version.
 const BY_SCENARIO: &str =
@@ -112,6 +120,11 @@ pub(super) fn connect_existing(path: &Path) -> Result<Connection, HistoryError> 
         Err(HistoryError::Database { source, .. }) if is_refused(&source) => connect_read_only(path),
         opened => opened,
     }
+}
+
+/// Whether a database has the table of [`VERSION_3`].
+pub(super) fn has_plans(connection: &Connection) -> rusqlite::Result<bool> {
+    connection.query_row("PRAGMA user_version", [], |row| Ok(row.get::<_, i64>(0)? >= 3))
 }
 
 /// Whether the system does not let us write: the file itself, or the log that SQLite keeps beside it.
@@ -264,7 +277,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut connection = with_an_entry(&folder.path().join("h.sqlite"));
         for _ in 0..2 {
-            migrate(&mut connection, &[VERSION_1, VERSION_2, NEXT]).unwrap();
+            migrate(&mut connection, &[VERSION_1, VERSION_2, VERSION_3, NEXT]).unwrap();
             assert_eq!(identity(&mut connection).unwrap().1, VERSION + 1);
         }
         let entry = "SELECT key || note || (SELECT value FROM metrics WHERE entry = id) FROM entries";
@@ -276,7 +289,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut connection = with_an_entry(&folder.path().join("h.sqlite"));
         let half = format!("{NEXT}; INSERT INTO nowhere VALUES (1)");
-        assert!(migrate(&mut connection, &[VERSION_1, VERSION_2, &half]).is_err());
+        assert!(migrate(&mut connection, &[VERSION_1, VERSION_2, VERSION_3, &half]).is_err());
         assert_eq!(identity(&mut connection).unwrap().1, VERSION);
         assert!(text_of(&connection, "SELECT note FROM entries").is_err());
         assert_eq!(text_of(&connection, "SELECT key FROM entries").unwrap(), "k");

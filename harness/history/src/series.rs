@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{Better, Class, Metric};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::reason_not_to_compare;
-use rusqlite::Row;
 use serde::Serialize;
+use serde_json::json;
 
-use super::query::{Entry, Filter, SUMMARY, entry, filtered, stored};
+use super::query::{Filter, SUMMARY, Summary, entry, filtered, stored};
 use super::{EntryId, History, HistoryError, metrics_of};
 
 /// Which series are made, beside a [`Filter`] of entries.
@@ -23,7 +24,7 @@ pub struct SeriesOptions {
 
 /// A metric of one row over time.
 ///
-/// Its values were measured by the same scenario under the same settings, and on one machine, unless the metric
+/// Its values were measured by equal work under the same settings, and on one machine, unless the metric
 /// is exact and so the same on every machine.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Series {
@@ -77,8 +78,7 @@ pub struct AllSeries {
     pub disturbed: usize,
 }
 
-/// What values of one series have in common: namespace, key, metric, machine, and scenario and settings as
-/// JSON.
+/// What values of one series have in common: namespace, key, metric, machine, and [conditions](conditions_of).
 type Identity = (String, String, String, Option<String>, String);
 
 impl History {
@@ -96,17 +96,43 @@ impl History {
         options: &SeriesOptions,
         most: usize,
     ) -> Result<(AllSeries, Vec<usize>), HistoryError> {
-        let sql = format!("SELECT {SUMMARY}, result_schema, result FROM entries WHERE {}", filtered(filter));
-        let mut sorted = Sorted { options, most, all: AllSeries::default(), series: BTreeMap::new() };
-        // One entry at a time: together, results of thousands of runs are large.
-        let add = |row: &Row<'_>| Ok(entry(stored(row)?).and_then(|entry| sorted.add(&entry)));
-        self.select(&sql, filter, &[], add)?.into_iter().collect::<Result<(), _>>()?;
+        let mut sorted = Sorted::new(options, most);
+        self.each_row(filter, |summary, row| sorted.add(summary, row))?;
         if sorted.series.is_empty()
             && let Some(metric) = &options.metric
         {
             self.check_metric(metric)?;
         }
         Ok(sorted.finish())
+    }
+
+    /// The series that a row would continue on any machine and in any namespace. `limit` is how many of the newest
+    /// entries of its protocol and scenario are read.
+    #[doc(hidden)]
+    pub fn series_like(
+        &self,
+        like: &Row,
+        limit: Option<u32>,
+        options: &SeriesOptions,
+    ) -> Result<Vec<Series>, HistoryError> {
+        let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.scenario.name.clone()));
+        let (mut sorted, conditions) = (Sorted::new(options, usize::MAX), conditions_of(like, None));
+        self.each_row(&Filter { protocol, scenario, limit, ..Filter::default() }, |summary, row| {
+            if conditions_of(row, Some(summary.id)) == conditions {
+                sorted.add(summary, row);
+            }
+        })?;
+        Ok(sorted.finish().0.series)
+    }
+
+    /// Hands over rows, newest first and one at a time: together, results of thousands of runs are large.
+    fn each_row(&self, filter: &Filter, mut take: impl FnMut(&Summary, &Row)) -> Result<(), HistoryError> {
+        let sql = format!("SELECT {SUMMARY}, result_schema, result FROM entries WHERE {}", filtered(filter));
+        let read = |found: &rusqlite::Row<'_>| {
+            Ok(entry(stored(found)?)
+                .and_then(|entry| self.row_of(&entry).map(|row| take(&entry.summary, &row))))
+        };
+        self.select(&sql, filter, &[], read)?.into_iter().collect()
     }
 }
 
@@ -127,27 +153,30 @@ struct Growing {
     last: Option<EntryId>,
 }
 
-impl Sorted<'_> {
-    fn add(&mut self, entry: &Entry) -> Result<(), HistoryError> {
+impl<'a> Sorted<'a> {
+    fn new(options: &'a SeriesOptions, most: usize) -> Self {
+        Sorted { options, most, all: AllSeries::default(), series: BTreeMap::new() }
+    }
+
+    fn add(&mut self, summary: &Summary, row: &Row) {
         self.all.entries += 1;
-        if reason_not_to_compare(&entry.result).is_some() {
+        if reason_not_to_compare(row).is_some() {
             self.all.incomplete += 1;
-            return Ok(());
+            return;
         }
-        let is_left_out = entry.summary.disturbed && !self.options.with_disturbed;
+        let is_left_out = summary.disturbed && !self.options.with_disturbed;
         self.all.disturbed += usize::from(is_left_out);
-        let conditions = conditions_of(entry)?;
-        for metric in metrics_of(&entry.result) {
+        let conditions = conditions_of(row, Some(summary.id));
+        for metric in metrics_of(row) {
             let is_asked_for = self.options.metric.as_ref().is_none_or(|name| *name == metric.name);
             // What disturbs a run changes its times, not its counts.
             if is_asked_for && (metric.class == Class::Exact || !is_left_out) {
-                self.add_metric(entry, metric, &conditions);
+                self.add_metric(summary, row, metric, &conditions);
             }
         }
-        Ok(())
     }
 
-    fn add_metric(&mut self, Entry { summary, result }: &Entry, metric: &Metric, conditions: &str) {
+    fn add_metric(&mut self, summary: &Summary, row: &Row, metric: &Metric, conditions: &str) {
         let fingerprint = (metric.class != Class::Exact).then(|| summary.fingerprint.clone());
         let (namespace, key) = (summary.namespace.clone(), summary.key.clone());
         let identity = (namespace, key, metric.name.clone(), fingerprint.clone(), conditions.to_string());
@@ -159,8 +188,8 @@ impl Sorted<'_> {
             better: metric.better,
             class: metric.class,
             fingerprint,
-            scenario: result.scenario.clone(),
-            settings: result.settings.clone(),
+            scenario: row.scenario.clone(),
+            settings: row.settings.clone(),
             observations: Vec::new(),
         };
         let growing = || Growing { series: series(), older: 0, last: None };
@@ -192,9 +221,9 @@ impl Sorted<'_> {
     }
 }
 
-/// Scenario and settings as text. What a scenario says about itself changes nothing that is measured.
-fn conditions_of(Entry { summary, result }: &Entry) -> Result<String, HistoryError> {
-    let silent = Scenario { about: String::new(), ..result.scenario.clone() };
-    serde_json::to_string(&(silent, &result.settings))
-        .map_err(|error| HistoryError::BadResult { id: summary.id, reason: error.to_string() })
+/// The task of a row as text, with all else that may change its numbers. An entry whose timeline is lost shares it with none.
+fn conditions_of(row: &Row, entry: Option<EntryId>) -> String {
+    let Scenario { target, hooks, .. } = &row.scenario;
+    let alone = entry.filter(|_| row.has_lost_its_timeline());
+    json!([row.task(), row.work.topologies(), target, hooks, row.settings, alone]).to_string()
 }

@@ -6,6 +6,7 @@ use clap::Subcommand;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
+use consensus_bench_data::plan::PlannedRun;
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
@@ -85,8 +86,10 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
             }
         }
         BaselineCommand::Save { name, run } => {
+            let plans = store.plans(&run)?;
             for results in &store.load(&run)?.runs {
-                let saved = store.save_baseline(&name, results)?;
+                let saved =
+                    store.save_planned_baseline(&name, &PlannedRun { run: results, plans: &plans })?;
                 print_saved(&name, &saved);
                 let Some(first) = results.results.first() else { continue };
                 let kept = store

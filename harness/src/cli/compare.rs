@@ -4,23 +4,24 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::{Arg, Args};
-use consensus_bench_compare::{ExactChange, compare_run_exact, row_of};
+use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::output::say;
-use consensus_bench_data::results::{Better, ScenarioResult};
-use consensus_bench_data::scenario::{self, Scenario};
-use consensus_bench_data::store::{EXACT_BASELINE, Store, StoreError};
+use consensus_bench_data::plan::{Plans, RowOfRun};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::store::{EXACT_BASELINE, ExactValues, Store, StoreError};
 use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side};
+use consensus_bench_gate::pair::{Rematch, SideRows, USUAL_BUDGET, compare_rows_side_by_side};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::Limits;
-use consensus_bench_run::suite::Suite;
+use consensus_bench_run::suite::{Suite, job_of};
+use protocol_core::Operation;
 
 use super::failure::Failure;
 use super::gate::Judging;
 use super::{Format, budget, step_line, store};
-use crate::session::other_work::refuse_other_work;
 
 const FOR_RUNS: &str = "For runs and baselines";
 const FOR_OTHERS: &str = "For programs and protocols";
@@ -172,23 +173,21 @@ impl Compare {
             let other = &self.a;
             return Err(Failure::usage(format!("name the committed counts first: `compare exact {other}`")));
         }
-        let (a, b) = (store.load(&self.a)?, store.load(&self.b)?);
+        let (a, b) = (store.rows(&self.a)?.0, store.rows(&self.b)?.0);
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose what was measured: {error}");
         }
         let line = step_line();
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
         let how = Rematch { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
-        let plans = (store.plans(&self.a)?, store.plans(&self.b)?);
-        let mut judged = compare_side_by_side(
-            Side { recorded: &a, reference: Some(&self.a) },
-            Side { recorded: &b, reference: Some(&self.b) },
+        let judged = compare_rows_side_by_side(
+            SideRows { recorded: &a, reference: Some(&self.a) },
+            SideRows { recorded: &b, reference: Some(&self.b) },
             &how,
             |text| eprintln!("{text}"),
             |step| line.set_message(step.to_string()),
         )?;
         line.finish_and_clear();
-        refuse_other_work(&mut judged, (&a, &plans.0), (&b, &plans.1));
         match self.format() {
             Format::Text => say!("{}", judged.shown(self.all)),
             Format::Json => say!("{}", serde_json::to_string_pretty(&judged)?),
@@ -206,31 +205,19 @@ impl Compare {
         self.budget.as_ref().map_or(Ok(USUAL_BUDGET), |text| budget(text, Duration::ZERO))
     }
 
-    /// The committed counts are those of the quick preset.
     fn with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
-        let recorded = store.load(&self.b)?;
-        let results: Vec<&ScenarioResult> = recorded.runs.iter().flat_map(|run| &run.results).collect();
-        let (committed, scenarios) = (store.exact_baseline()?, scenario::profile("quick")?);
-        // A protocol that can't have the size of a scenario's cluster has another.
-        let expected = |result: &ScenarioResult| {
-            let scenario = scenario::find(&scenarios, &result.scenario.name).ok()?;
-            // Counts of other seeds are committed too, in rows of their own.
-            let scenario = &Scenario { seed: result.scenario.seed, ..scenario.clone() };
-            let registration = suite.get(&result.protocol).ok();
-            Some(
-                registration
-                    .map_or_else(|| scenario.clone(), |one| one.pair(scenario, Limits::default()).scenario),
-            )
-        };
-        let comparison = compare_run_exact(&committed, results.iter().copied(), expected);
+        let (recorded, _) = store.rows(&self.b)?;
+        let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
+        let rows =
+            recorded.rows().map(|one| (one.row, other_than_committed(one, &committed, &built_in, suite)));
+        let comparison = compare_rows_exact(&committed, rows);
         match self.format() {
             Format::Text => say!("{comparison}"),
             Format::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
         }
         let is_worse = |change: &ExactChange| {
-            let of_row = results.iter().filter(|result| row_of(result) == change.row);
-            let better =
-                of_row.filter_map(|result| result.metric(&change.metric)).map(|metric| metric.better);
+            let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
+            let better = of_row.filter_map(|one| one.row.metric(&change.metric)).map(|metric| metric.better);
             better.into_iter().any(|better| match better {
                 Better::Higher => change.new < change.old,
                 Better::Lower => change.new > change.old,
@@ -246,4 +233,36 @@ impl Compare {
             _ => EXIT_OK,
         })
     }
+}
+
+/// How a row ran otherwise than its committed counts. Those know their task, or else are of a built-in scenario.
+fn other_than_committed(
+    RowOfRun { run, row }: RowOfRun,
+    committed: &ExactValues,
+    built_in: &Plans,
+    suite: &Suite,
+) -> Option<String> {
+    let registration = suite.get(&row.protocol).ok();
+    let mut usual = registration.map(|one| one.settings.clone()).unwrap_or_default();
+    if let Some(task) = committed.task(&row_of(row)) {
+        if task != row.task_digest(|name| run.manifest.topologies.get(name).cloned()) {
+            return Some("its scenario is not the one that the committed counts are of".into());
+        }
+        // The share of reads is part of the task.
+        let reads = row.settings.get_key_value(Operation::READ_PERCENT.name);
+        usual.extend(reads.map(|(name, &percent)| (name.clone(), percent)));
+        return other_settings(row, &usual);
+    }
+    other_settings(row, &usual).or_else(|| {
+        let mut plan = built_in.all.iter().find(|plan| plan.scenario.name == row.scenario.name)?.clone();
+        // Counts of other seeds are committed too, in rows of their own.
+        plan.scenario.seed = row.scenario.seed;
+        // A protocol that can't have the size of a scenario's cluster has another.
+        if let Some(job) = registration.map(|one| job_of(one, &plan, Limits::default())) {
+            (plan.scenario, plan.work) = (job.pair.scenario, job.work);
+        }
+        let mut expected = Row { work: plan.work, ..row.clone() };
+        expected.scenario = plan.scenario;
+        Some(expected.task().difference(&row.task())?.to_string())
+    })
 }

@@ -7,6 +7,7 @@ use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_data::store::Store;
 use consensus_bench_gate::gate::output::{OutputFormat, render, render_details, write};
@@ -152,9 +153,9 @@ impl PairPrograms {
 
 /// The cluster that two protocols are compared on.
 pub(super) fn cluster() -> Result<Scenario, ScenarioError> {
-    let mut scenarios = scenario::profile(scenario::usual_profile())?;
-    let place = scenarios.iter().position(|one| one.name == CLUSTER).unwrap_or(0);
-    Ok(scenarios.swap_remove(place))
+    let mut plans = Plans::of_profile(scenario::usual_profile())?.all;
+    let place = plans.iter().position(|plan| plan.scenario.name == CLUSTER).unwrap_or(0);
+    Ok(plans.swap_remove(place).scenario)
 }
 
 impl Judging {

@@ -217,10 +217,11 @@ fn trials(filter: &Filter, format: Format) -> Result<(), Failure> {
 }
 
 fn show(id: EntryId, format: Format) -> Result<(), Failure> {
-    let entry = recorded()?.get(id)?;
+    let history = recorded()?;
+    let entry = history.get(id)?;
     match format {
         Format::Text => say!("{}", text::entry(&entry, now_unix_ms())),
-        Format::Json => say!("{}", serde_json::to_string_pretty(&entry)?),
+        Format::Json => say!("{}", serde_json::to_string_pretty(&history.planned(&entry)?)?),
     }
     Ok(())
 }

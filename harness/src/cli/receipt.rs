@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::plan::{StoredWork, Work};
+use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::receipt::{Receipt, digest};
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::store::lock_file_of;
@@ -27,8 +27,8 @@ pub(super) struct WriteReceipt {
 impl WriteReceipt {
     pub(super) fn run(&self) -> Result<u8, Failure> {
         let store = store();
-        let (recorded, folder) = store.locate(&self.run).map_err(Failure::no_run)?;
-        let [run] = &recorded.runs[..] else {
+        let (recorded, folder) = store.rows(&self.run).map_err(Failure::no_run)?;
+        let [RunRows { run, rows }] = &recorded.runs[..] else {
             return Err(Failure::usage(format!(
                 "`{}` is a baseline, and a receipt covers one run: name a run instead",
                 self.run
@@ -37,15 +37,12 @@ impl WriteReceipt {
         if !run.complete || run.results.is_empty() {
             return Err(Failure::usage(format!("`{}` did not finish: run it again", self.run)));
         }
-        let mut receipt = Receipt::of(run);
+        let mut receipt = Receipt::of_rows(run, rows);
         receipt.lock_file = run.manifest.commit.as_deref().and_then(lock_file_of);
         receipt.program =
             store.program_of_run(run).ok().and_then(|path| Some(digest(&std::fs::read(path).ok()?)));
         let folder = folder.or_else(|| store.folder_of(run));
-        let plans = store.plans(&self.run)?;
         for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
-            let work = plans.work(result);
-            row.plan = (work != Work::from(&result.scenario)).then(|| StoredWork::from(&work));
             row.histogram = histogram(result, folder.as_deref());
             if !result.scenario.hooks.is_empty() {
                 eprintln!("{}: its hooks are left out", row.id());

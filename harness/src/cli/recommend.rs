@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
+use consensus_bench_data::advice::advise_rows;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
+use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::{Advice, Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
@@ -20,8 +22,8 @@ use super::failure::Failure;
 use super::names::Trimmed;
 use super::{step_line, store};
 use crate::advice::{
-    Background, CODE_RULES, advise, background_of, carry_over, code_advice, markdown, on_code, pair_of, rank,
-    read, text, write,
+    Background, CODE_RULES, background_of, carry_over, code_advice, markdown, on_code, pair_of, rank, read,
+    text, write,
 };
 use crate::call::newest_runs;
 
@@ -94,7 +96,7 @@ impl Recommend {
         &self,
         suite: &Suite,
         store: &Store,
-        run: &RunResults,
+        RunRows { run, rows }: &RunRows,
         folder: Option<PathBuf>,
         tried: &mut Result<(), Failure>,
     ) -> Result<Advice, Failure> {
@@ -103,7 +105,7 @@ impl Recommend {
             Some(folder) => background_of(folder, run, store),
             None => Background::default(),
         };
-        let mut advice = advise(run, known, &background);
+        let mut advice = advise_rows(rows, known, &background);
         if let Some(folder) = &folder {
             advice.recommendations.extend(on_code(folder, run, store));
             rank(&mut advice.recommendations);
@@ -188,7 +190,7 @@ impl Recommend {
         &self,
         suite: &Suite,
         store: &Store,
-    ) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
+    ) -> Result<Vec<(RunRows, Option<PathBuf>)>, Failure> {
         if self.run.is_some() {
             return self.runs(suite, store, self.run.iter().cloned().collect());
         }
@@ -205,11 +207,11 @@ impl Recommend {
             runs => runs?,
         };
         // A later profile shows that the protocol runs again. Names of folders sort by time.
-        for (run, _) in &mut runs {
+        for (RunRows { run, rows }, _) in &mut runs {
             let works_since =
                 |name: &String| profiles.iter().any(|(id, protocol)| protocol == name && *id > run.run_id);
-            run.results
-                .retain(|one| !(matches!(one.outcome, Outcome::Failed { .. }) && works_since(&one.protocol)));
+            rows.retain(|one| !(matches!(one.outcome, Outcome::Failed { .. }) && works_since(&one.protocol)));
+            run.results = rows.iter().map(|row| row.result.clone()).collect();
         }
         Ok(runs)
     }
@@ -241,17 +243,17 @@ impl Recommend {
         suite: &Suite,
         store: &Store,
         named: Vec<String>,
-    ) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
+    ) -> Result<Vec<(RunRows, Option<PathBuf>)>, Failure> {
         let mut runs = Vec::new();
         for run in &named {
-            let (found, folder) = store.locate(run).map_err(Failure::no_run)?;
-            let with_folder = |run: RunResults| {
-                let folder = folder.clone().or_else(|| store.folder_of(&run));
-                (run, folder)
+            let (found, folder) = store.rows(run).map_err(Failure::no_run)?;
+            let with_folder = |one: RunRows| {
+                let folder = folder.clone().or_else(|| store.folder_of(&one.run));
+                (one, folder)
             };
             runs.extend(found.runs.into_iter().map(with_folder));
         }
-        let has = |run: &RunResults, name: &String| run.results.iter().any(|one| one.protocol == *name);
+        let has = |run: &RunRows, name: &String| run.rows.iter().any(|one| one.protocol == *name);
         if let Some(absent) = self.protocol.iter().find(|name| !runs.iter().any(|(run, _)| has(run, name))) {
             suite.get(absent)?;
             let runs = named.join(", ");

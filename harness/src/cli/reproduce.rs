@@ -61,7 +61,7 @@ impl Reproduce {
         }
         let mut session = Session::start("reproduce", SessionOptions::default())?;
         session.run_compared(&admission);
-        let mut found = Receipt::of(session.results());
+        let mut found = Receipt::of_rows(session.results(), &session.rows());
         let ended = session.finish();
         if interrupt::requested() {
             return Ok(ended);
@@ -130,13 +130,14 @@ impl Reproduce {
 
     /// What a row ran. A receipt is a stranger's file: it runs no command and names no file of this machine.
     fn job(&self, receipt: &Receipt, row: &ReceiptRow, suite: &Suite, folder: &Path) -> Result<Job, Failure> {
-        let mut scenario = row.scenario.clone();
-        if !scenario.hooks.is_empty() {
+        if !row.scenario.hooks.is_empty() {
             return Err(self.refused("it has hooks, which `receipt` never writes; ask for the original"));
         }
-        for name in
-            scenario.measure.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err())
-        {
+        let plan = Plan::from(row.scenario.clone());
+        let work = row.plan.as_ref().map_or(Some(plan.work.clone()), |stored| stored.under(&plan.scenario));
+        let mut work =
+            work.ok_or_else(|| self.refused("a row's plan contradicts its scenario; ask for the original"))?;
+        for name in work.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err()) {
             let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
             let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
             let (index, text) = kept.ok_or_else(|| {
@@ -146,13 +147,7 @@ impl Reproduce {
             write_atomically(&path, text.as_bytes())?;
             *name = path.display().to_string();
         }
-        let mut plan = Plan::from(scenario);
-        if let Some(stored) = &row.plan {
-            let contradiction =
-                || self.refused("a row's plan contradicts its scenario; ask for the original");
-            let work = stored.under(&plan.scenario).ok_or_else(contradiction)?;
-            plan = plan.with_work(work);
-        }
+        let plan = plan.with_work(work);
         plan.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
             let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());

@@ -1,17 +1,17 @@
 //! What a run does with baselines: it saves its numbers with its program, and lets an earlier program run beside this
 //! one. The targets of one `cargo bench` are judged together, at the end of the last.
 
-use consensus_bench_compare::compare;
+use consensus_bench_compare::compare_rows;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE};
-use consensus_bench_data::files::read_results;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::RunPlans;
-use consensus_bench_data::store::{RESULTS_FILE, Recorded};
-use consensus_bench_gate::pair::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
+use consensus_bench_data::plan::{RecordedRows, RunRows};
+use consensus_bench_data::store::RESULTS_FILE;
+use consensus_bench_gate::pair::{
+    Rematch, SideRows, USUAL_BUDGET, compare_rows_side_by_side, why_work_is_not_judged,
+};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
 
-use super::other_work::refuse_other_work;
 use super::{Report, Session, print_saved};
 
 /// Where there are no flags of ours: `cargo bench` has Criterion's.
@@ -38,9 +38,9 @@ impl Session {
         if self.baseline.is_none() {
             return true;
         }
-        let scenarios = jobs.iter().map(|(_, job)| &job.pair.scenario);
+        let all = jobs.iter().map(|(_, job)| (&job.pair.scenario, &job.work));
         let mut unjudged: Vec<_> =
-            scenarios.filter_map(|one| Some((&one.name, why_not_judged(one)?))).collect();
+            all.filter_map(|(one, work)| Some((&one.name, why_work_is_not_judged(one, work)?))).collect();
         unjudged.dedup();
         for (name, why) in unjudged {
             if self.fails_on_regression && self.options.call.is_none() {
@@ -62,10 +62,12 @@ impl Session {
         }
     }
 
-    fn compare_with(&mut self, baseline: &Recorded) {
-        let mut now = Recorded { name: "this run".into(), runs: vec![self.results.clone()] };
-        let mut plans = self.plans.clone();
-        if compare(baseline, &now).rows.is_empty() && !self.options.baselines.lenient {
+    fn compare_with(&mut self, baseline: &RecordedRows) {
+        let mut now = RecordedRows {
+            name: "this run".into(),
+            runs: vec![RunRows::new(self.results.clone(), &self.plans)],
+        };
+        if compare_rows(baseline, &now).rows.is_empty() && !self.options.baselines.lenient {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
             // What failed says more: it may be why.
             self.worst = if self.worst == EXIT_OK { EXIT_BASELINE } else { self.worst };
@@ -74,28 +76,21 @@ impl Session {
             if call.ends_here(self.worst != EXIT_OK || self.is_over()) == Some(false) {
                 return say!("baseline `{}`: compared at the end of the last target", baseline.name);
             }
-            let others = call.runs(&self.store);
-            let paths: Vec<_> =
-                others.iter().map(|run| self.store.home.join(run).join(RESULTS_FILE)).collect();
-            now.runs.splice(0..0, paths.iter().flat_map(|path| read_results(path)));
-            paths.iter().flat_map(|path| RunPlans::read(path)).for_each(|other| plans.extend(other));
+            let results_of = |run: &String| self.store.home.join(run).join(RESULTS_FILE);
+            now.runs
+                .splice(0..0, call.runs(&self.store).iter().flat_map(|run| RunRows::read(&results_of(run))));
         }
         if self.is_over() {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
-        let planned_before = match self.store.plans_of_baseline(&baseline.name) {
-            Ok(plans) => plans,
-            Err(error) => return self.failed("baseline", &error.to_string()),
-        };
         let known = |name: &str| self.descriptors.get(name).cloned();
         let how = Rematch { store: &self.store, known: &known, budget: USUAL_BUDGET, planted: None };
         let sides = [
-            Side { recorded: baseline, reference: Some(&baseline.name) },
-            Side { recorded: &now, reference: None },
+            SideRows { recorded: baseline, reference: Some(&baseline.name) },
+            SideRows { recorded: &now, reference: None },
         ];
-        match compare_side_by_side(sides[0], sides[1], &how, |text| eprintln!("{text}"), |_| ()) {
-            Ok(mut judged) => {
-                refuse_other_work(&mut judged, (baseline, &planned_before), (&now, &plans));
+        match compare_rows_side_by_side(sides[0], sides[1], &how, |text| eprintln!("{text}"), |_| ()) {
+            Ok(judged) => {
                 match self.options.report {
                     Report::Tables => say!("\n{}", judged.shown(self.details)),
                     Report::Json => eprintln!("{}", judged.shown(self.details)),

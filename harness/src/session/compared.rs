@@ -27,10 +27,7 @@ impl Session {
                 break;
             }
             if can_take_turns(of_scenario) {
-                self.run_together(of_scenario, "interleaved", |jobs, folder, progress| {
-                    let results = run_in_turns(jobs, folder, progress).into_iter();
-                    results.map(|(place, result)| (place, jobs[place].1.row(result))).collect()
-                });
+                self.run_together(of_scenario, "interleaved", run_in_turns);
             } else if can_run_at_once(of_scenario) {
                 self.run_together(of_scenario, "at once", run_at_once);
             } else {

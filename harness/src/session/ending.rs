@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::advice::advise_rows;
 use consensus_bench_data::advice::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
@@ -20,7 +21,7 @@ use consensus_bench_study::subject::beyond_one_load;
 use consensus_bench_table::{ranking_table, scenario_table};
 
 use super::{Report, Session};
-use crate::advice::{self, Background, advise, code_advice};
+use crate::advice::{self, Background, code_advice};
 use crate::place::are_servers;
 
 /// Profiles and trials together take at most 20 s: after this time no round of a trial starts.
@@ -54,7 +55,7 @@ impl Session {
     /// Writes what to change beside the results, where the page finds it. A profile of the run comes later, if at all.
     pub(super) fn advise(&mut self, folder: &RunFolder) {
         let known = |name: &str| self.descriptors.get(name).cloned();
-        let advice = advise(&self.results, known, &Background::default());
+        let advice = advise_rows(&self.rows(), known, &Background::default());
         if let Err(error) = advice::write(&folder.path, &advice) {
             self.failed("advice", &error.to_string());
         }

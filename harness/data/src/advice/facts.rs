@@ -5,17 +5,15 @@ use std::collections::BTreeMap;
 
 use protocol_core::{Descriptor, Order, Role};
 
+use super::faults::outage_after_crash;
 use super::tunables::{Knob, knobs};
 use crate::results::{
     Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ScenarioResult, ThroughputSummary,
     TimingUsed,
 };
-use crate::scenario::{Measure, Scenario, StorageConfig};
-
-/// How the reasons of runs begin that failed because nothing was committed.
-pub const NOT_SERVED: [&str; 2] = ["no command was acknowledged within", "nothing was committed within"];
-/// What those of servers say that never got that far, behind the server's name.
-const NOT_READY: &str = " was not ready within ";
+use crate::row::Row;
+use crate::scenario::StorageConfig;
+use crate::scenario::plan::{Clock, EventLoad, Work};
 
 /// What the rules look at. A rule whose numbers are not known finds nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -139,37 +137,34 @@ impl Facts {
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        let key = (result.protocol.clone(), result.scenario.name.clone());
+        Facts::of_row(&result.clone().into(), descriptor, background)
+    }
+
+    pub(super) fn of_row(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Facts> {
+        let key = (row.protocol.clone(), row.scenario.name.clone());
         let known = Facts {
             work_shares: background.work_shares.get(&key).cloned().unwrap_or_default(),
             places: background.places.get(&key).cloned().unwrap_or_default(),
-            ..Facts::of_scenario(result, descriptor)
+            ..Facts::of_scenario(row, descriptor)
         };
         let usual = background.usual.get(&key);
-        if let Outcome::Failed { reason } = &result.outcome {
-            let not_served = Some(reason).filter(|reason| {
-                NOT_SERVED.iter().any(|how| reason.starts_with(how)) || reason.contains(NOT_READY)
-            });
-            let cell = slowest_cell(&result.scenario);
-            return vec![Facts {
-                not_served: not_served.cloned(),
-                cell,
-                ..known.with_links_of(&result.scenario)
-            }];
+        if let Outcome::Failed { reason } = &row.outcome {
+            let not_served = row.served_nothing.then(|| reason.clone());
+            return vec![Facts { not_served, cell: slowest_cell(&row.work), ..known.with_links_of(row) }];
         }
-        match &result.exact {
+        match row.exact.as_ref().filter(|_| row.work.event_load().is_none()) {
             Some(exact) => exact
                 .cells
                 .iter()
-                .map(|cell| known.clone().with_cell(cell, &result.prefix_of(cell), usual))
+                .map(|cell| known.clone().with_cell(cell, &row.prefix_of(cell), usual))
                 .collect(),
-            None => vec![known.with_phase(result, usual)],
+            None => vec![known.with_phase(row, usual)],
         }
     }
 
     /// What is the same for all combinations.
-    fn of_scenario(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Facts {
-        let scenario = &result.scenario;
+    fn of_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
+        let (result, scenario) = (&row.result, &row.scenario);
         Facts {
             source: "the run".into(),
             implementation: result.implementation.clone(),
@@ -179,21 +174,23 @@ impl Facts {
             order: descriptor.map(|descriptor| descriptor.order),
             knobs: descriptor.map(|descriptor| knobs(descriptor, &result.settings)).unwrap_or_default(),
             timing: Some(result.timing),
-            keeps_own_timing: !scenario.measure.is_virtual()
-                && result.timing != TimingUsed::of(scenario.timing()),
+            keeps_own_timing: !row.work.is_virtual() && result.timing != TimingUsed::of(scenario.timing()),
             bandwidth_bytes_per_s: scenario.network.bandwidth_bytes_per_s,
-            recovery_ns: recovery_of_faults(result),
+            recovery_ns: outage_after_crash(row),
             ..Facts::default()
         }
     }
 
     /// Links as the scenario sets them, for a run that does not report how its cluster behaved.
-    fn with_links_of(self, scenario: &Scenario) -> Facts {
-        let round_trip_ns_max = match &scenario.measure {
-            Measure::Exact(_) => {
-                slowest_cell(scenario).and_then(|cell| slowest_round_trip_ns(&cell.topology, cell.replicas))
+    fn with_links_of(self, row: &Row) -> Facts {
+        let scenario = &row.scenario;
+        let round_trip_ns_max = match &row.work {
+            Work::Exact(_) => {
+                slowest_cell(&row.work).and_then(|cell| slowest_round_trip_ns(&cell.topology, cell.replicas))
             }
-            Measure::VirtualFaultTolerance(plan) => slowest_round_trip_ns(&plan.topology, scenario.replicas),
+            Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => {
+                slowest_round_trip_ns(topology, scenario.replicas)
+            }
             _ => Some(2.0 * (scenario.network.delay_ms + scenario.network.jitter_ms) * 1e6),
         };
         Facts { round_trip_ns_max, ..self }
@@ -241,7 +238,8 @@ impl Facts {
         }
     }
 
-    fn with_phase(self, result: &ScenarioResult, usual: Option<&BTreeMap<String, f64>>) -> Facts {
+    fn with_phase(self, row: &Row, usual: Option<&BTreeMap<String, f64>>) -> Facts {
+        let result = &row.result;
         let value = value_in(&result.metrics);
         let measured = result.scenario.measured_phase().and_then(|index| result.phases.get(index));
         let latency = |name: &str| result.headline(name).map(|metric| metric.value);
@@ -249,7 +247,7 @@ impl Facts {
         let throughput = result.throughput.as_ref();
         let known = match &result.conduct {
             Some(conduct) => self.with_conduct(conduct),
-            None => self.with_links_of(&result.scenario),
+            None => self.with_links_of(row),
         };
         Facts {
             source: measured.map_or("the run".into(), |phase| format!("{} phase", phase.phase.name())),
@@ -337,16 +335,10 @@ fn best_that_held(summary: &ThroughputSummary) -> Option<f64> {
     rates.max_by(f64::total_cmp)
 }
 
-/// How long no request was served after the leader's crash, as a median over its cycles.
-fn recovery_of_faults(result: &ScenarioResult) -> Option<f64> {
-    let fault = result.faults.iter().find(|fault| fault.fault.starts_with("crash_leader"))?;
-    value_in(&fault.metrics)("unavailability_ns")
-}
-
 /// The combination of a plan whose time-outs are the first that can be too short: the place with the slowest links,
-/// the largest cluster and the most clients. None of a scenario without a plan.
-fn slowest_cell(scenario: &Scenario) -> Option<Cell> {
-    let Measure::Exact(plan) = &scenario.measure else { return None };
+/// the largest cluster and the most clients. None of other work.
+fn slowest_cell(work: &Work) -> Option<Cell> {
+    let Work::Exact(plan) = work else { return None };
     let replicas = *plan.replicas.iter().max()?;
     let round_trip = |name: &String| slowest_round_trip_ns(name, replicas).unwrap_or(0.0);
     let topology = plan.topologies.iter().max_by(|a, b| round_trip(a).total_cmp(&round_trip(b)))?;

@@ -3,6 +3,7 @@
 
 mod explain;
 mod facts;
+mod faults;
 mod finding;
 #[doc(hidden)]
 pub mod measured;
@@ -13,8 +14,9 @@ use std::cmp::Reverse;
 
 use protocol_core::Descriptor;
 
+pub use crate::released::failure::NOT_SERVED;
 pub use explain::{page, pages};
-pub use facts::{Background, Facts, NOT_SERVED, Places};
+pub use facts::{Background, Facts, Places};
 pub use finding::Finding;
 pub use rules::{
     CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, UNBATCHED, find,
@@ -29,6 +31,7 @@ use crate::results::{
     Advice, Bottleneck, Change, Confidence, Outcome, Recommendation, RunResults, ScenarioResult, Severity,
     Status, Symptom, Withheld,
 };
+use crate::row::Row;
 
 /// What could bring less than this is not worth a change.
 const WORTH_IT: f64 = 0.05;
@@ -42,10 +45,20 @@ pub fn advise(
     descriptor: impl Fn(&str) -> Option<Descriptor>,
     background: &Background,
 ) -> Advice {
+    advise_rows(&Vec::from_iter(results.results.iter().cloned().map(Row::from)), descriptor, background)
+}
+
+/// As [`advise`], on rows.
+pub fn advise_rows(
+    rows: &[Row],
+    descriptor: impl Fn(&str) -> Option<Descriptor>,
+    background: &Background,
+) -> Advice {
     let mut advice = Advice::default();
-    for result in &results.results {
+    for row in rows {
+        let result = &row.result;
         let descriptor = descriptor(&result.protocol);
-        let found = findings(result, descriptor.as_ref(), background);
+        let found = findings(row, descriptor.as_ref(), background);
         let reason = reason_to_withhold(result);
         let heard = match (&reason, &result.outcome) {
             (None, _) => found,
@@ -69,25 +82,23 @@ pub fn advise(
 
 /// What held a result back, the gravest first; nothing of one whose generator did not keep up, but that.
 pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
-    let mut found: Vec<Bottleneck> =
-        findings(result, descriptor, &Background::default()).iter().map(Finding::bottleneck).collect();
+    let mut found: Vec<Bottleneck> = findings(&result.clone().into(), descriptor, &Background::default())
+        .iter()
+        .map(Finding::bottleneck)
+        .collect();
     // Stable: within a severity, in the order of the rules.
     found.sort_by_key(|found| Reverse(found.severity));
     found
 }
 
-/// What the rules find in a result: of each rule and change once, where it matters most.
-fn findings(
-    result: &ScenarioResult,
-    descriptor: Option<&Descriptor>,
-    background: &Background,
-) -> Vec<Finding> {
+/// What the rules find in a row: of each rule and change once, where it matters most.
+fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::new();
-    let facts = Facts::of_result(result, descriptor, background);
-    let of_result = [quota, stalled_leader, idle_after_failure].into_iter().filter_map(|rule| rule(result));
-    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, &result.scenario));
-    let all = facts.iter().flat_map(find).chain(of_result).chain(of_cost);
-    for found in all.filter(|found| !is_affordable_linger(found, &result.scenario)) {
+    let facts = Facts::of_row(row, descriptor, background);
+    let of_row = [quota(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();
+    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, row));
+    let all = facts.iter().flat_map(find).chain(of_row).chain(of_cost);
+    for found in all.filter(|found| !is_affordable_linger(found, row)) {
         match kept.iter_mut().find(|other| is_same(other, &found)) {
             Some(other) if other.impact < found.impact => *other = found,
             Some(_) => {}

@@ -134,6 +134,20 @@ fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
     assert_eq!(failed("a replica stopped"), []);
 }
 
+#[test]
+fn a_row_says_that_nothing_was_served_in_whatever_words_it_failed() {
+    let mut row = Row::from(sample().results.remove(0));
+    row.outcome = Outcome::Failed { reason: "in other words".into() };
+    set_timing(&mut row, [20.0, 60.0, 120.0]);
+    row.scenario.network.delay_ms = 100.0;
+    for served_nothing in [false, true] {
+        let mut plans = crate::plan::RunPlans::default();
+        plans.enter(&Row { served_nothing, ..row.clone() });
+        let advice = advise_rows(&[plans.row(&row)], |_| None, &Background::default());
+        assert_eq!(advice.recommendations.len(), usize::from(served_nothing));
+    }
+}
+
 /// Failure detection as the scenario has it.
 fn set_timing(result: &mut ScenarioResult, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
     result.scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
@@ -148,6 +162,7 @@ fn leader_missed(one_way_ms: f64) -> RunResults {
     let result = &mut results.results[0];
     set_timing(result, [50.0, 4_000.0, 8_000.0]);
     result.scenario.network.delay_ms = one_way_ms;
+    crate::task::tests::crash_of_leader().write_into(&mut result.scenario);
     let mut fault = FaultResult::empty("crash_leader".into(), true);
     fault.metrics.push(metric("unavailability_ns", 5e9));
     result.faults.push(fault);

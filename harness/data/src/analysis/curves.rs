@@ -19,7 +19,7 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
     let rows: Vec<(&ScenarioResult, &[CurvePoint])> = group
         .rows
         .iter()
-        .filter_map(|row| Some((*row, row.throughput.as_ref()?.curve.as_slice())))
+        .filter_map(|row| Some((&row.result, row.throughput.as_ref()?.curve.as_slice())))
         .filter(|(_, curve)| !curve.is_empty())
         .collect();
     let mut comparisons = Vec::new();

@@ -2,17 +2,21 @@
 //! each other.
 
 use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, ScenarioResult};
+use crate::row::Row;
 use crate::scenario::Scenario;
 use crate::store::reason_not_to_compare;
+use crate::task::Difference;
 
 mod blocks;
 mod curves;
 mod effort;
 mod ranking;
+mod released;
 mod scalability;
 
 use effort::Effort;
 
+pub use released::{are_peers, compare_protocols, is_same_scenario, rankings};
 pub use scalability::{Rounds, scalability};
 
 /// What a commit costs, as metrics name it.
@@ -26,9 +30,9 @@ const COSTS: [&str; 5] = [
 
 /// Sets the protocols of a run against each other, scenario by scenario. A scenario with one row has
 /// nothing to compare.
-pub fn compare_protocols(results: &[ScenarioResult]) -> Analysis {
+pub fn analysis_of(rows: &[Row]) -> Analysis {
     let mut analysis = Analysis::default();
-    for group in groups(results) {
+    for group in groups(rows) {
         analysis.rankings.extend(ranking::rankings(&group));
         analysis.costs.extend(costs(&group));
         analysis.crossings.extend(curves::comparisons(&group));
@@ -36,33 +40,28 @@ pub fn compare_protocols(results: &[ScenarioResult]) -> Analysis {
     analysis
 }
 
-/// The rankings alone, of results that one or several runs made.
-pub fn rankings<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Ranking> {
-    groups(results).iter().flat_map(ranking::rankings).collect()
+/// The rankings alone, of rows that one or several runs made.
+pub fn rankings_of<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ranking> {
+    groups(rows).iter().flat_map(ranking::rankings).collect()
 }
 
-/// Whether two rows may be set against each other: the same scenario, as it ran, the same promise, the same
-/// authentication of clients, and the same compaction of logs.
-pub fn are_peers(a: &ScenarioResult, b: &ScenarioResult) -> bool {
-    have_one_task(a, b) && Effort::of(a) == Effort::of(b)
+/// Whether two rows may be set against each other: they did equal work under the same target, and have the same promise,
+/// the same authentication of clients, and the same compaction of logs.
+pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
+    have_one_aim(a, b) && Effort::of(a) == Effort::of(b) && a.task() == b.task()
 }
 
-fn have_one_task(a: &ScenarioResult, b: &ScenarioResult) -> bool {
-    a.promise == b.promise && is_same_scenario(&a.scenario, &b.scenario)
-}
-
-/// Whether two scenarios are one, whatever they say about themselves.
-pub fn is_same_scenario(a: &Scenario, b: &Scenario) -> bool {
-    a.name == b.name && a.as_measured() == b.as_measured()
+fn have_one_aim(a: &Row, b: &Row) -> bool {
+    a.scenario.name == b.scenario.name && a.promise == b.promise && a.scenario.target == b.scenario.target
 }
 
 /// The rows of one scenario, as it ran, that promise the same: same load, same cluster, same network,
 /// same storage.
 struct Group<'a> {
     /// The row that came first; all others are its peers.
-    first: &'a ScenarioResult,
+    first: &'a Row,
     /// Rows with numbers that may be compared.
-    rows: Vec<&'a ScenarioResult>,
+    rows: Vec<&'a Row>,
     /// The others.
     not_ranked: Vec<NotRanked>,
 }
@@ -86,16 +85,16 @@ impl Group<'_> {
 }
 
 /// Groups of at least two rows, in the order in which their scenarios first appear.
-fn groups<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Group<'a>> {
+fn groups<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
     let mut groups: Vec<Group> = Vec::new();
-    for result in results {
-        let index = groups.iter().position(|group| are_peers(group.first, result)).unwrap_or_else(|| {
-            groups.push(Group { first: result, rows: Vec::new(), not_ranked: Vec::new() });
+    for row in rows {
+        let index = groups.iter().position(|group| are_peer_rows(group.first, row)).unwrap_or_else(|| {
+            groups.push(Group { first: row, rows: Vec::new(), not_ranked: Vec::new() });
             groups.len() - 1
         });
-        match reason_not_to_compare(result) {
-            Some(reason) => groups[index].not_ranked.push(NotRanked { protocol: result.row_name(), reason }),
-            None => groups[index].rows.push(result),
+        match reason_not_to_compare(row) {
+            Some(reason) => groups[index].not_ranked.push(NotRanked { protocol: row.row_name(), reason }),
+            None => groups[index].rows.push(row),
         }
     }
     name_unequal_work(&mut groups);
@@ -104,15 +103,22 @@ fn groups<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Grou
 }
 
 /// A row that has no peers only because it does other work is named, with the reason, in the first of the largest groups of
-/// its task.
+/// its cluster and load.
 fn name_unequal_work(groups: &mut [Group]) {
     let rows: Vec<usize> = groups.iter().map(|group| group.rows.len()).collect();
     let alone: Vec<usize> = (0..groups.len()).filter(|&index| groups[index].size() == 1).collect();
     for index in alone {
         let row = groups[index].first;
-        let of_task = (0..groups.len()).filter(|&other| have_one_task(groups[other].first, row));
-        let Some(largest) = of_task.rev().max_by_key(|&other| rows[other]) else { continue };
-        if let Some(unequal) = Effort::of(row).beside(Effort::of(groups[largest].first)) {
+        let task = row.task();
+        let is_alike = |other: &Row| {
+            have_one_aim(other, row)
+                && !matches!(task.difference(&other.task()), Some(Difference::Scenario(_)))
+        };
+        let alike = (0..groups.len()).filter(|&other| is_alike(groups[other].first));
+        let Some(largest) = alike.rev().max_by_key(|&other| rows[other]) else { continue };
+        let ranked = groups[largest].first;
+        let other_task = task.difference(&ranked.task()).map(|difference| difference.to_string());
+        if let Some(unequal) = other_task.or_else(|| Effort::of(row).beside(Effort::of(ranked))) {
             let reason = reason_not_to_compare(row).unwrap_or(unequal);
             groups[largest].not_ranked.push(NotRanked { protocol: row.row_name(), reason });
         }
@@ -136,7 +142,7 @@ fn costs(group: &Group) -> Vec<Costs> {
                 .and_then(|least| consensus_bench_stats::ratio(least, metric.value)),
         })
     };
-    let of_row = |row: &&ScenarioResult| Costs {
+    let of_row = |row: &&Row| Costs {
         scenario: group.scenario().name.clone(),
         network: group.network(),
         storage: group.storage(),

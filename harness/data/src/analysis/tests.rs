@@ -472,3 +472,19 @@ fn curves_are_compared_pair_by_pair_and_all_can_be_written_and_read_again() {
     let read: Analysis = serde_json::from_str(&serde_json::to_string(&analysis).unwrap()).unwrap();
     assert_eq!(read, analysis);
 }
+
+#[test]
+fn other_timelines_are_named_and_not_ranked() {
+    use crate::task::tests::{CRASH, row as planned};
+    let under = |protocol: &str, at_s: &str| {
+        let mut row = planned(&format!("event = [{}]", CRASH.replace("0.5", at_s)));
+        let result = latency(protocol, 100.0, (90.0, 110.0));
+        row.result = ScenarioResult { scenario: row.scenario.clone(), ..result };
+        row
+    };
+    let found = rankings_of(&[under("a", "0.5"), under("later", "0.6"), under("b", "0.5")]);
+    assert_eq!((found.len(), found[0].places.len()), (1, 2));
+    let [left_out] = &found[0].not_ranked[..] else { panic!("{found:?}") };
+    assert!(left_out.protocol.starts_with("later"));
+    assert_eq!(left_out.reason, "its events or sizes differ: event[0].at_s 0.6 ≠ 0.5");
+}

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::Receipt;
 use crate::results::Outcome;
+use crate::scenario::plan::Work;
 
 impl Receipt {
     /// Leaves the last part of each.
@@ -22,7 +23,9 @@ impl Receipt {
         let topologies = std::mem::take(&mut self.manifest.topologies);
         self.manifest.topologies = topologies.into_iter().map(|(name, one)| (renamed(&name), one)).collect();
         for row in &mut self.rows {
-            row.scenario.measure.topologies_mut().into_iter().for_each(|name| *name = renamed(name));
+            let mut work = Work::from(&row.scenario);
+            work.topologies_mut().into_iter().for_each(|name| *name = renamed(name));
+            work.write_into(&mut row.scenario);
             let reason = match &mut row.outcome {
                 Outcome::Failed { reason } => Some(reason),
                 _ => None,

@@ -162,6 +162,7 @@ fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
     let result = &mut run.results[0];
     (result.timing.election_min_ms, result.timing.election_max_ms) = (300.0, 600.0);
     result.metrics.clear();
+    crate::task::tests::crash_of_leader().write_into(&mut result.scenario);
     result.faults = vec![crate::results::FaultResult::empty("crash_leader".into(), true)];
     result.faults[0].cycles = outages_ms.iter().map(cycle).collect();
     Receipt::of(&run)

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::number;
-use crate::results::{ELECTION_WINDOW, FaultCycle, ScenarioResult};
+use crate::results::{ELECTION_WINDOW, FaultCycle};
+use crate::row::Row;
+use crate::scenario::plan::{Episode, EventKind};
+use crate::scenario::{FaultKind, FaultTarget};
 
-/// Faults after which time-outs decide the outage, and not the speed of the machine.
-const LOST_LEADER: [&str; 3] = ["crash_leader", "pause_leader", "cut_leader"];
 /// Leaves room for two elections that fail.
 const TIMEOUTS: f64 = 3.0;
 
@@ -22,16 +23,16 @@ pub struct Tally {
 }
 
 /// By fault and question. Virtual time has none: its counts say more.
-pub(super) fn of(result: &ScenarioResult) -> BTreeMap<String, Tally> {
+pub(super) fn of(row: &Row) -> BTreeMap<String, Tally> {
     let mut verdicts = BTreeMap::new();
-    if result.scenario.measure.is_virtual() || !result.safety.checked {
+    if row.work.is_virtual() || !row.safety.checked {
         return verdicts;
     }
-    let window = |name, ms: f64| number(result, name).map_or(ms * 1e6, |ns| ns.0);
-    let shortest_ns = window(ELECTION_WINDOW[0], result.timing.election_min_ms);
-    let limit_ns = TIMEOUTS * window(ELECTION_WINDOW[1], result.timing.election_max_ms);
-    for fault in result.faults.iter().filter(|fault| fault.not_measured.is_none() && !fault.cycles.is_empty())
-    {
+    let window = |name, ms: f64| number(row, name).map_or(ms * 1e6, |ns| ns.0);
+    let shortest_ns = window(ELECTION_WINDOW[0], row.timing.election_min_ms);
+    let limit_ns = TIMEOUTS * window(ELECTION_WINDOW[1], row.timing.election_max_ms);
+    let episodes = row.episodes();
+    for fault in row.faults.iter().filter(|fault| fault.not_measured.is_none() && !fault.cycles.is_empty()) {
         let mut ask = |question: &str, is_yes: &dyn Fn(&FaultCycle) -> bool| {
             let yes = fault.cycles.iter().filter(|cycle| is_yes(cycle)).count() as u32;
             let tally = Tally { yes, cycles: fault.cycles.len() as u32 };
@@ -40,10 +41,20 @@ pub(super) fn of(result: &ScenarioResult) -> BTreeMap<String, Tally> {
         ask("commits_again", &|cycle| cycle.first_commit_ns.is_some());
         // The end of a shorter fault would end the outage too.
         let is_long = fault.cycles.iter().all(|cycle| cycle.fault_ns as f64 > limit_ns);
-        if fault.tolerated && is_long && LOST_LEADER.contains(&fault.fault.as_str()) {
+        if fault.tolerated
+            && is_long
+            && episodes.iter().any(|one| one.name == fault.fault && only_loses_leader(one))
+        {
             ask("outage_over_half_a_timeout", &|cycle| cycle.unavailability_ns as f64 > shortest_ns / 2.0);
             ask("outage_under_3_timeouts", &|cycle| (cycle.unavailability_ns as f64) < limit_ns);
         }
     }
     verdicts
+}
+
+/// Whether time-outs decide the outage of an episode, and not the speed of the machine.
+fn only_loses_leader(episode: &Episode) -> bool {
+    let [event] = episode.events[..] else { return false };
+    matches!(event.kind, EventKind::Fault(FaultKind::Crash | FaultKind::Pause | FaultKind::Cut))
+        && event.target == Some(FaultTarget::Leader)
 }

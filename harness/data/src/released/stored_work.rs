@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::row::Row;
 use crate::scenario::Scenario;
 use crate::scenario::plan::{Event, Work};
 
@@ -38,6 +39,11 @@ impl From<&Work> for StoredWork {
 }
 
 impl StoredWork {
+    /// The work of a row, if its scenario alone does not say it.
+    pub fn beyond_scenario(row: &Row) -> Option<StoredWork> {
+        (row.work != Work::from(&row.scenario)).then(|| StoredWork::from(&row.work))
+    }
+
     /// The whole work, with what the scenario beside it says; none if the two contradict each other.
     pub fn under(&self, scenario: &Scenario) -> Option<Work> {
         match (self.clone(), Work::from(scenario)) {

@@ -1,6 +1,7 @@
 //! Conversions between a released scenario and the work of a plan. The scenario of a plan always says as much of the plan's
 //! work as it can hold, because results store it and released functions read it.
 
+use super::failure::served_nothing;
 use super::measure::Measure;
 use super::placement::placement_of;
 use super::series::Series;
@@ -22,7 +23,14 @@ impl From<Scenario> for Plan {
 impl From<ScenarioResult> for Row {
     fn from(result: ScenarioResult) -> Row {
         let placement = Where { place: placement_of(&result.protocol).place, ..Where::default() };
-        Row { work: Work::from(&result.scenario), placement, record: Record::default(), result }
+        let served_nothing = served_nothing(&result.outcome);
+        Row {
+            work: Work::from(&result.scenario),
+            placement,
+            record: Record::default(),
+            served_nothing,
+            result,
+        }
     }
 }
 

@@ -21,6 +21,8 @@ pub struct Row {
     pub placement: Where,
     /// What happened to its clusters; empty for work without events, and in older files.
     pub record: Record,
+    /// Whether it failed because its cluster committed nothing, or a server never became ready.
+    pub served_nothing: bool,
 }
 
 impl Row {

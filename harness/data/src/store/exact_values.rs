@@ -9,8 +9,9 @@ use crate::files::{self, Document, FileError};
 use crate::results::{Class, ScenarioResult};
 use crate::scenario::USUAL_SEED;
 
-/// Version of the schema of [`ExactValues`].
-const EXACT_SCHEMA_VERSION: u32 = 1;
+/// Version of the schema of [`ExactValues`]. A file without `tasks` keeps the first version, which older programs read.
+const EXACT_SCHEMA_VERSION: u32 = 2;
+const WITHOUT_TASKS: u32 = 1;
 const EXACT: Document = Document { what: "exact counts", version: EXACT_SCHEMA_VERSION };
 
 /// Values of exact metrics by row and name. A row is `scenario/protocol`, with `/seed=N` where the seed is not
@@ -20,6 +21,9 @@ const EXACT: Document = Document { what: "exact counts", version: EXACT_SCHEMA_V
 pub struct ExactValues {
     schema_version: u32,
     rows: BTreeMap<String, BTreeMap<String, f64>>,
+    /// What the rows of one's own scenarios were asked to do, as digests.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tasks: BTreeMap<String, String>,
 }
 
 impl Default for ExactValues {
@@ -30,7 +34,7 @@ impl Default for ExactValues {
 
 impl From<BTreeMap<String, BTreeMap<String, f64>>> for ExactValues {
     fn from(rows: BTreeMap<String, BTreeMap<String, f64>>) -> Self {
-        ExactValues { schema_version: EXACT_SCHEMA_VERSION, rows }
+        ExactValues { schema_version: WITHOUT_TASKS, rows, tasks: BTreeMap::new() }
     }
 }
 
@@ -61,7 +65,7 @@ impl ExactValues {
     pub fn without_zeros(mut self) -> Self {
         self.rows.values_mut().for_each(|row| row.retain(|_, value| *value != 0.0));
         self.rows.retain(|_, row| !row.is_empty());
-        self
+        self.with_tasks([])
     }
 
     /// Reads a file of them.
@@ -89,14 +93,30 @@ impl ExactValues {
 
     /// These, with the rows of others instead of their own.
     pub fn with(mut self, others: ExactValues) -> Self {
+        self.tasks.retain(|row, _| !others.rows.contains_key(row));
         self.rows.extend(others.rows);
-        self
+        self.with_tasks(others.tasks)
     }
 
     /// These, without rows that are not wanted.
     pub fn only(mut self, wanted: impl Fn(&str) -> bool) -> Self {
         self.rows.retain(|row, _| wanted(row));
+        self.with_tasks([])
+    }
+
+    /// These, with the digests of the tasks of rows. Only rows that have values keep one.
+    #[doc(hidden)]
+    pub fn with_tasks(mut self, tasks: impl IntoIterator<Item = (String, String)>) -> Self {
+        self.tasks.extend(tasks);
+        self.tasks.retain(|row, _| self.rows.contains_key(row));
+        self.schema_version = if self.tasks.is_empty() { WITHOUT_TASKS } else { EXACT_SCHEMA_VERSION };
         self
+    }
+
+    /// The digest of a row's task; none for built-in scenarios and in older files.
+    #[doc(hidden)]
+    pub fn task(&self, row: &str) -> Option<&str> {
+        self.tasks.get(row).map(String::as_str)
     }
 
     /// A value, if there is one.
@@ -138,5 +158,27 @@ pub fn row_of(result: &ScenarioResult) -> String {
     match scenario.seed {
         USUAL_SEED => format!("{}/{protocol}", scenario.name),
         seed => format!("{}/{protocol}/seed={seed}", scenario.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of_row(row: &str) -> ExactValues {
+        ExactValues::from_iter([(row.to_string(), "messages".to_string(), 8.0)])
+    }
+
+    #[test]
+    fn a_file_has_the_second_version_only_while_it_has_tasks() {
+        let first = br#"{ "schema_version": 1, "rows": { "own/a": { "messages": 8.0 } } }"#;
+        let read = |text: &[u8]| ExactValues::parse(Path::new("exact.json"), text).unwrap();
+        assert_eq!(read(first), of_row("own/a"));
+        let both = read(first).with(of_row("own/b").with_tasks([("own/b".into(), "1f".into())]));
+        let text = both.to_text().unwrap();
+        assert!(text.contains("\"schema_version\": 2"), "{text}");
+        assert_eq!((read(text.as_bytes()).task("own/b"), both.task("own/a")), (Some("1f"), None));
+        assert_eq!(both.clone().with(of_row("own/b")).task("own/b"), None);
+        assert_eq!(both.only(|row| row == "own/a"), read(first));
     }
 }

@@ -15,6 +15,7 @@ mod exact_values;
 mod made_by;
 pub(crate) mod plans;
 mod programs;
+pub(crate) mod rows;
 mod run_folder;
 mod strip;
 
@@ -276,17 +277,6 @@ impl Store {
             in_folder(&in_home)
         } else {
             Err(self.unknown(reference))
-        }
-    }
-
-    /// The plans of what [`Store::load`] finds by this reference.
-    #[doc(hidden)]
-    pub fn plans(&self, reference: &str) -> Result<plans::RunPlans, StoreError> {
-        let (_, folder) = self.locate(reference)?;
-        match folder {
-            Some(folder) => Ok(plans::RunPlans::read(&folder.join(RESULTS_FILE))?),
-            None if Path::new(reference).is_file() => Ok(plans::RunPlans::read(Path::new(reference))?),
-            None => self.plans_of_baseline(reference),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The plans that a results file holds beside its results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use schemars::JsonSchema;
@@ -21,6 +21,9 @@ pub struct RunPlans {
     /// What happened in each row that has events.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub records: BTreeMap<String, Record>,
+    /// The rows that failed because nothing was served.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub served_nothing: BTreeSet<String>,
     /// What was asked for and did not run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<Refused>,
@@ -75,6 +78,7 @@ impl RunPlans {
         if !row.record.is_empty() {
             self.records.insert(row_of(result), row.record.clone());
         }
+        self.served_nothing.extend(row.served_nothing.then(|| row_of(result)));
         let qualified =
             |metric: &Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
         let numbers: BTreeMap<_, _> = result.metrics.iter().filter_map(qualified).collect();
@@ -102,7 +106,9 @@ impl RunPlans {
     /// A result of the same file as a row.
     pub fn row(&self, result: &ScenarioResult) -> Row {
         let record = self.records.get(&row_of(result)).cloned().unwrap_or_default();
-        Row { work: self.work(result), record, ..Row::from(result.clone()) }
+        let mut row = Row { work: self.work(result), record, ..Row::from(result.clone()) };
+        row.served_nothing |= self.served_nothing.contains(&row_of(result));
+        row
     }
 
     /// All results of the same file as rows.
@@ -114,6 +120,7 @@ impl RunPlans {
     pub fn extend(&mut self, other: RunPlans) {
         self.plans.extend(other.plans);
         self.records.extend(other.records);
+        self.served_nothing.extend(other.served_nothing);
     }
 
     /// The plan of one row alone.

@@ -20,6 +20,7 @@ use super::{BaselineEntry, Place, SaveReport, Store, names_in};
 use crate::child::{PartError, protocols_of};
 use crate::files::{Document, FileError, hold, remove_leftovers, write_atomically};
 use crate::results::{RunResults, ScenarioResult};
+use crate::scenario::plan::Work;
 use crate::text::parse_age;
 
 /// How long a program is kept after its last use, when it is not 90 days: `30d`.
@@ -133,7 +134,8 @@ impl Store {
         program: &Path,
     ) -> Result<(), ProgramError> {
         // Counts of virtual time are compared for equality, and need no program.
-        if saved.saved.is_empty() || run.results.iter().all(|result| result.scenario.measure.is_virtual()) {
+        let is_virtual = |result: &ScenarioResult| Work::from(&result.scenario).is_virtual();
+        if saved.saved.is_empty() || run.results.iter().all(is_virtual) {
             return Ok(());
         }
         let age = age_limit(std::env::var(KEEP_PROGRAMS_VARIABLE).ok())?;

@@ -12,6 +12,7 @@
 //!
 //! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
 
+mod counting;
 mod error;
 mod exact;
 pub mod instructions;
@@ -21,6 +22,7 @@ mod named;
 mod options;
 pub mod output;
 mod paired;
+mod program_counts;
 mod prove;
 mod run;
 mod safety;
@@ -35,8 +37,9 @@ mod values;
 
 pub use crate::pair::PAIRED_METRICS;
 pub use crate::{policy, report};
+pub use counting::{Counted, Counts, count, counted_plans, scenarios_of};
 pub use error::GateError;
-pub use exact::{Counted, count, judge_counts, scenarios_of};
+pub use exact::judge_counts;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
 pub use paired::{CLIENTS, Contest, blocked_unmeasured, judge_contest, row};

@@ -5,14 +5,15 @@ use std::time::Instant;
 
 use consensus_bench_data::exit::EXIT_BASELINE;
 use consensus_bench_data::machine;
-use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
+use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
+use super::counting::counted_plans;
 use super::error::GateError;
-use super::exact::counted_scenarios;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::row;
 use super::sides::{Built, io};
@@ -32,6 +33,7 @@ pub fn run_gate(
     check_policy(suite, store, options)?;
     let suite = &suite.select(&options.protocols)?;
     let mut gate = Gate::new(suite, store, options)?;
+    gate.sides.notes.extend(options.policy.placements_left_out());
     let mut tiers = Vec::new();
     let is_same_code = !options.tiers_named && gate.sides.differ_in_comments_alone();
     for &tier in &options.tiers {
@@ -144,18 +146,18 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     policy.check_protocols(path, &names)?;
     let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);
     if runs(Tier::Targets) {
-        let scenarios = policy.scenarios_called(&policy.targets.scenarios)?;
+        let plans = policy.plans_called(&policy.targets.scenarios)?;
         let suite = suite
             .select(&policy.targets.protocols)
             .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
         // The tier reports what can't run.
-        if let Ok(pairs) = suite.pairs(&scenarios, Limits::default()) {
-            policy.check_targets(path, &pairs)?;
+        if let Ok(jobs) = jobs_of(&suite, &plans, Limits::default()) {
+            policy.check_targets_of(path, &jobs)?;
         }
     }
     if runs(Tier::Exact) {
-        let scenarios = counted_scenarios(policy)?;
-        if let Some(scenario) = scenarios.iter().find(|scenario| !is_counted(scenario)) {
+        let plans = counted_plans(policy)?;
+        if let Some(Plan { scenario, .. }) = plans.iter().find(|plan| !is_counted(&plan.work)) {
             let reason = format!(
                 "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: name it \
                  in [targets]",
@@ -165,11 +167,11 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         }
         // The tier reports one that can't be read, and rules for an own scenario that is not committed yet.
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
-            let is_new = |scenario: &Scenario| {
+            let is_new = |Plan { scenario, .. }: &Plan| {
                 !committed.rows().any(|row| row.split('/').next() == Some(&scenario.name))
                     && policy.file_of(&scenario.name).is_ok_and(|file| file.is_some())
             };
-            if !scenarios.iter().any(is_new) {
+            if !plans.iter().any(is_new) {
                 policy.check_names(path, Tier::Exact, committed.metrics())?;
             }
         }
@@ -182,11 +184,11 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     Ok(())
 }
 
-/// Whether a scenario counts the same in every run.
-fn is_counted(scenario: &Scenario) -> bool {
-    match &scenario.measure {
-        Measure::Exact(plan) => !plan.costs.is_calibrated(),
-        measure => measure.is_virtual(),
+/// Whether work counts the same in every run.
+fn is_counted(work: &Work) -> bool {
+    match work {
+        Work::Exact(plan) => !plan.costs.is_calibrated(),
+        work => work.is_virtual(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Pair;
 
 use crate::policy::{Policy, PolicyError};
@@ -15,30 +15,33 @@ impl Policy {
     /// everything where a pair runs in virtual time, whose metrics go by its topologies: [`Policy::check_names`]
     /// knows all once there are results.
     pub fn check_targets(&self, path: &Path, pairs: &[Pair]) -> Result<(), PolicyError> {
-        if pairs.iter().any(|pair| pair.scenario.measure.is_virtual()) {
+        self.check_targets_of(path, &Vec::from_iter(pairs.iter().cloned().map(Job::from)))
+    }
+
+    pub(super) fn check_targets_of(&self, path: &Path, jobs: &[Job]) -> Result<(), PolicyError> {
+        if jobs.iter().any(|job| job.work.is_virtual()) {
             return Ok(());
         }
-        let of_pair = |pair: &Pair| {
-            let row = format!("{}/{}", pair.scenario.name, pair.name);
-            names_of(&pair.scenario).into_iter().map(move |name| (row.clone(), name))
+        let of_job = |job: &Job| {
+            let row = job.pair.id();
+            names_of(job).into_iter().map(move |name| (row.clone(), name))
         };
-        let known: Vec<(String, String)> = pairs.iter().flat_map(of_pair).collect();
+        let known: Vec<(String, String)> = jobs.iter().flat_map(of_job).collect();
         self.check_names(path, Tier::Targets, known.iter().map(|(row, name)| (row.as_str(), name.as_str())))
     }
 }
 
 /// The metrics that a real run may have.
-fn names_of(scenario: &Scenario) -> Vec<String> {
+fn names_of(job: &Job) -> Vec<String> {
     let after = |prefix: String, metrics: &[KnownMetric]| {
         metrics.iter().map(|metric| format!("{prefix}_{}", metric.name)).collect::<Vec<_>>()
     };
-    let work = Work::from(scenario);
-    let own: Vec<String> = match &work {
+    let own: Vec<String> = match &job.work {
         Work::Groups { counts } => {
             counts.iter().flat_map(|count| after(format!("groups_{count}"), OF_GROUPS)).collect()
         }
         Work::Events { .. } => {
-            work.episodes(scenario).into_iter().flat_map(|episode| after(episode.name, OF_FAULTS)).collect()
+            job.episodes().into_iter().flat_map(|episode| after(episode.name, OF_FAULTS)).collect()
         }
         Work::Scalability(sweep) => {
             let of_size = |&size: &usize| {

@@ -8,9 +8,11 @@ use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_table::quantity::of_metric;
 
+use super::counting::that_can_run;
 use super::error::GateError;
 use super::sides::io;
 use super::tiers::{Gate, not_run, ran};
@@ -21,8 +23,8 @@ impl Gate<'_> {
     pub(super) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         let nothing = |reason: String| Ok(not_run(Tier::Targets, reason, false));
-        let scenarios = policy.scenarios_called(&policy.targets.scenarios)?;
-        if scenarios.is_empty() {
+        let plans = policy.plans_called(&policy.targets.scenarios)?;
+        if plans.is_empty() {
             return nothing("the policy names no scenario: `[targets]` has an empty `scenarios`".into());
         }
         let named = &policy.targets.protocols;
@@ -30,23 +32,25 @@ impl Gate<'_> {
         if protocols.is_empty() && !named.is_empty() {
             return nothing(format!("none of {} was selected", named.join(", ")));
         }
-        let pairs = self.suite.select(&protocols)?.pairs(&scenarios, Limits::default())?;
-        if !pairs.iter().any(|pair| policy.has_target(&format!("{}/{}", pair.scenario.name, pair.name))) {
+        let suite = self.suite.select(&protocols)?;
+        let (plans, mut notes) = that_can_run(&suite, plans);
+        let jobs = jobs_of(&suite, &plans, Limits::default())?;
+        if !jobs.iter().any(|job| policy.has_target(&job.pair.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = tempfile::tempdir().map_err(|source| io("folder for logs", source))?;
         let mut results = Vec::new();
-        let (limit, mut notes) = (self.time.end_of(Tier::Targets), Vec::new());
-        for pair in pairs {
+        let limit = self.time.end_of(Tier::Targets);
+        for job in jobs {
             if Instant::now() > limit {
                 notes.push(format!(
                     "{}: the time budget ran out before it started (`minutes` in [budget] of the policy)",
-                    pair.id()
+                    job.pair.id()
                 ));
                 continue;
             }
-            progress(&format!("targets/{}", pair.id()));
-            results.push(pair.run(folder.path(), &Progress::default()));
+            progress(&format!("targets/{}", job.pair.id()));
+            results.push(job.run_sleeping(folder.path(), &Progress::default()).result);
         }
         let whole = notes.is_empty() && results.iter().all(|result| reason_not_to_compare(result).is_none());
         if whole && self.options.protocols.is_empty() {

@@ -62,6 +62,10 @@ pub fn judge_values(
             findings.push(unknown(blank(row, ""), "this row", reference));
             continue;
         };
+        if has_other_task(old, new, row) {
+            findings.push(of_other_task(blank(row, ""), reference));
+            continue;
+        }
         for finding in values.keys().map(|metric| blank(row, metric)) {
             judged += usize::from(finding.effect != Effect::Ignore);
             findings.extend(judge_value(finding, reference));
@@ -71,6 +75,24 @@ pub fn judge_values(
     }
     findings.retain(|finding| finding.effect != Effect::Ignore);
     (judged, findings)
+}
+
+/// Whether both sides know what a row was asked to do, and that differs.
+pub(super) fn has_other_task(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
+    old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)
+}
+
+/// Counts of other work say nothing about the protocol, so none of them is judged.
+fn of_other_task(finding: Finding, reference: Reference<'_>) -> Finding {
+    match reference {
+        Reference::Committed(command) => {
+            let reason = format!(
+                "its scenario has changed, so its counts are not compared; `{command}` commits the new ones"
+            );
+            Finding { verdict: FindingVerdict::Changed, reason: Some(reason), ..finding }
+        }
+        Reference::Base => Finding { verdict: FindingVerdict::New, ..finding },
+    }
 }
 
 /// Something that only the new side has.

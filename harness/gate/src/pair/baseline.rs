@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use consensus_bench_compare::{
-    Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
+    Change, JudgedComparison, RanMetric, RanRow, Verdict, compare_rows, rows_of_both,
 };
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{RecordedRows, RowOfRun, Work};
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
@@ -39,6 +39,15 @@ pub struct Side<'a> {
     pub reference: Option<&'a str>,
 }
 
+/// As [`Side`], with rows.
+#[derive(Clone, Copy)]
+pub struct SideRows<'a> {
+    /// What it measured.
+    pub recorded: &'a RecordedRows,
+    /// The reference by which the store found it; none for rows of this very process.
+    pub reference: Option<&'a str>,
+}
+
 /// How two sides are run again.
 pub struct Rematch<'a> {
     /// Where programs are.
@@ -62,7 +71,21 @@ pub fn compare_side_by_side(
     say: impl Fn(&str),
     progress: impl Fn(&str),
 ) -> Result<JudgedComparison, PolicyError> {
-    let comparison = compare(a.recorded, b.recorded);
+    let (of_a, of_b) = (a.recorded.into(), b.recorded.into());
+    let [a, b] =
+        [(&of_a, a), (&of_b, b)].map(|(recorded, side)| SideRows { recorded, reference: side.reference });
+    compare_rows_side_by_side(a, b, how, say, progress)
+}
+
+/// As [`compare_side_by_side`], of rows.
+pub fn compare_rows_side_by_side(
+    a: SideRows<'_>,
+    b: SideRows<'_>,
+    how: &Rematch<'_>,
+    say: impl Fn(&str),
+    progress: impl Fn(&str),
+) -> Result<JudgedComparison, PolicyError> {
+    let comparison = compare_rows(a.recorded, b.recorded);
     let mut judged = JudgedComparison { comparison, side_by_side: Vec::new() };
     if how.budget.is_zero() {
         return Ok(judged);
@@ -71,13 +94,13 @@ pub fn compare_side_by_side(
     // Rows that differ only in what a block leaves out share one match.
     let (mut matches, mut of_rows) = (Vec::new(), Vec::new());
     let mut known: BTreeMap<String, usize> = BTreeMap::new();
-    for (name, old, new) in paired_rows(a.recorded, b.recorded) {
+    for (name, old, new) in rows_of_both(a.recorded, b.recorded) {
         let is_compared = judged.comparison.rows.iter().any(|row| row.name == name);
-        if !is_compared || old.result.scenario.measure.is_virtual() {
+        if !is_compared || old.row.work.is_virtual() {
             continue;
         }
-        let of_program = old.result.metric(THROUGH_PIPE).map(|_| NOT_KEPT);
-        if let Some(why) = of_program.or_else(|| why_not_judged(&old.result.scenario)) {
+        let of_program = old.row.metric(THROUGH_PIPE).map(|_| NOT_KEPT);
+        if let Some(why) = of_program.or_else(|| why_work_is_not_judged(&old.row.scenario, &old.row.work)) {
             judged.enter(RanRow {
                 name,
                 metrics: Vec::new(),
@@ -135,16 +158,18 @@ const NOT_KEPT: &str =
 /// Why a comparison can give no verdict on a scenario's own numbers, with the remedy; none if it can. Virtual time is compared
 /// exactly. In real time both programs run again, in short blocks of a load on one cluster, and those show nothing else.
 pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
-    if scenario.measure.is_virtual() {
-        return None;
-    }
-    Some(match Work::from(scenario) {
-        Work::Load | Work::Latency | Work::Resources
-            if constant_rate(scenario).is_some_and(|rate| rate < LOWEST_OWN_PER_S) =>
-        {
+    why_work_is_not_judged(scenario, &scenario.into())
+}
+
+/// As [`why_not_judged`], with the scenario's work.
+pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
+    Some(match work {
+        Work::Load | Work::Latency | Work::Resources => {
+            constant_rate(scenario).filter(|&rate| rate < LOWEST_OWN_PER_S)?;
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
-        Work::Load | Work::Latency | Work::Resources | Work::Exact(_) => return None,
+        Work::Exact(_) => return None,
+        Work::Events { .. } if work.is_virtual() => return None,
         Work::Throughput(_) => {
             "the search for the highest rate is too long for short blocks; compare `high_load`"
         }
@@ -164,34 +189,34 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
 
 /// What both sides of a row are run on again; an error names the side whose program is missing.
 fn match_of(
-    (a, old): (Side<'_>, Row<'_>),
-    (b, new): (Side<'_>, Row<'_>),
+    (a, old): (SideRows<'_>, RowOfRun<'_>),
+    (b, new): (SideRows<'_>, RowOfRun<'_>),
     how: &Rematch<'_>,
     programs: &mut Result<Programs, ProgramError>,
 ) -> Result<Match, (&'static str, ProgramError)> {
     let programs =
         programs.as_mut().map_err(|error| ("both", ProgramError::NoStage { reason: error.to_string() }))?;
-    let mut ready = |side: Side<'_>, row: Row<'_>| {
+    let mut ready = |side: SideRows<'_>, RowOfRun { run, row }: RowOfRun<'_>| {
         let program = match side.reference {
-            Some(reference) => how.store.program_of(reference, row.run, row.result)?,
+            Some(reference) => how.store.program_of(reference, run, row)?,
             // Other targets of this `cargo bench` are programs of their own.
-            None => how.store.program_of_run(row.run).or_else(|_| own_program())?,
+            None => how.store.program_of_run(run).or_else(|_| own_program())?,
         };
         programs.prepare(&program)
     };
     let sides = [ready(a, old).map_err(|error| ("A", error))?, ready(b, new).map_err(|error| ("B", error))?];
     let copy = programs.control(&sides[0], &sides[1], how.planted.is_some()).map_err(|error| ("A", error))?;
     let [of_old, of_new] = sides.map(|ready| ready.path);
-    let scenario = &old.result.scenario;
-    let kept_up = old.result.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
-    let load = load_of(scenario, (how.known)(&old.result.protocol).map(|known| known.order), kept_up);
+    let scenario = &old.row.scenario;
+    let kept_up = old.row.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
+    let load = load_of(scenario, (how.known)(&old.row.protocol).map(|known| known.order), kept_up);
     let mut cluster = scenario.cluster("side-by-side");
     if matches!(load, LoadKind::Open { .. }) {
         let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = scenario;
         cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..cluster };
     }
     Ok(Match {
-        name: old.result.protocol.clone(),
+        name: old.row.protocol.clone(),
         cluster,
         load,
         old: player(of_old, old),
@@ -231,8 +256,8 @@ fn in_words(load: LoadKind) -> String {
     }
 }
 
-fn player(program: PathBuf, row: Row<'_>) -> Player {
-    Player { program, protocol: row.result.protocol.clone(), settings: row.result.settings.clone() }
+fn player(program: PathBuf, RowOfRun { row, .. }: RowOfRun<'_>) -> Player {
+    Player { program, protocol: row.protocol.clone(), settings: row.settings.clone() }
 }
 
 fn own_program() -> Result<PathBuf, ProgramError> {

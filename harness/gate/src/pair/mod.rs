@@ -18,6 +18,7 @@ mod verdicts;
 
 pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cpu_per_commit_ns, run_round};
 pub use baseline::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
+pub use baseline::{SideRows, compare_rows_side_by_side, why_work_is_not_judged};
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;

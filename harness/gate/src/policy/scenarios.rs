@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::plan::{Plan, Plans, Where};
+use consensus_bench_data::scenario::ScenarioError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,34 +33,45 @@ impl ScenariosPolicy {
 }
 
 impl Policy {
-    /// Scenarios by name. One of the policy's own takes the place of a built-in one, so that it stays what it is when a
-    /// later version ships another one of its name.
-    pub(crate) fn scenarios_called(&self, names: &[String]) -> Result<Vec<Scenario>, ScenarioError> {
-        let mut all: Vec<Scenario> = self.own_scenarios()?.into_iter().map(|(_, own)| own).collect();
-        let others = scenario::profile("quick")?;
-        let is_new = |scenario: &Scenario| all.iter().all(|own| own.name != scenario.name);
-        let others: Vec<Scenario> = others.into_iter().filter(is_new).collect();
-        all.extend(others);
-        names.iter().map(|name| scenario::find(&all, name).cloned()).collect()
+    /// Plans by the names of their scenarios. One of the policy's own takes the place of a built-in one, so that it stays
+    /// what it is when a later version ships another one of its name.
+    pub(crate) fn plans_called(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
+        let mut known = Plans::of_profile("quick")?;
+        let own: Vec<Plan> = self.own_plans()?.into_iter().map(|(_, own)| own).collect();
+        known.all.retain(|plan| own.iter().all(|own| own.scenario.name != plan.scenario.name));
+        known.all.splice(0..0, own);
+        known.hints.clear();
+        names.iter().map(|name| known.take(name)).collect()
     }
 
     /// The file of a scenario; none of a built-in one.
     pub(crate) fn file_of(&self, name: &str) -> Result<Option<PathBuf>, ScenarioError> {
-        Ok(self.own_scenarios()?.into_iter().find(|(_, own)| own.name == name).map(|(file, _)| file))
+        Ok(self.own_plans()?.into_iter().find(|(_, own)| own.scenario.name == name).map(|(file, _)| file))
     }
 
-    fn own_scenarios(&self) -> Result<Vec<(PathBuf, Scenario)>, ScenarioError> {
-        let mut all: Vec<(PathBuf, Scenario)> = Vec::new();
+    /// A note for each file that says where its scenarios run, which the gate does not follow.
+    pub(crate) fn placements_left_out(&self) -> Vec<String> {
+        let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Where::default());
+        let placed = self.scenarios.paths().filter(|path| Plans::read(path).is_ok_and(is_placed));
+        placed
+            .map(|path| {
+                format!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display())
+            })
+            .collect()
+    }
+
+    fn own_plans(&self) -> Result<Vec<(PathBuf, Plan)>, ScenarioError> {
+        let mut all: Vec<(PathBuf, Plan)> = Vec::new();
         for path in self.scenarios.paths() {
-            for scenario in scenario::read(&path)? {
+            for plan in Plans::read(&path)?.all {
                 // Rows go by the name, so that of two with one name only one would be judged.
-                if let Some((other, _)) = all.iter().find(|(_, other)| other.name == scenario.name) {
-                    let (file, name) = (path.display().to_string(), &scenario.name);
+                let name = &plan.scenario.name;
+                if let Some((other, _)) = all.iter().find(|(_, other)| other.scenario.name == *name) {
                     let reason =
                         format!("{} has a scenario `{name}` too: rename one of them", other.display());
-                    return Err(ScenarioError::Syntax { file, reason });
+                    return Err(ScenarioError::Syntax { file: path.display().to_string(), reason });
                 }
-                all.push((path.clone(), scenario));
+                all.push((path.clone(), Plan { placement: Where::default(), ..plan }));
             }
         }
         Ok(all)
@@ -83,17 +95,16 @@ mod tests {
         write("own.toml", &(scenario("mine") + &scenario("wan")));
         write("policy.toml", "[scenarios]\nfiles = [\"own.toml\"]\n");
         let policy = Policy::read(&folder.path().join("policy.toml")).unwrap();
-        let found = policy.scenarios_called(&["mine", "wan", "cost"].map(String::from)).unwrap();
-        let built_in =
-            Policy::shipped().unwrap().scenarios_called(&["wan", "cost"].map(String::from)).unwrap();
-        assert_eq!((found[0].name.as_str(), &found[2]), ("mine", &built_in[1]));
+        let found = policy.plans_called(&["mine", "wan", "cost"].map(String::from)).unwrap();
+        let built_in = Policy::shipped().unwrap().plans_called(&["wan", "cost"].map(String::from)).unwrap();
+        assert_eq!((found[0].scenario.name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
         let own = Some(folder.path().join("own.toml"));
         assert_eq!((policy.file_of("wan").unwrap(), policy.file_of("cost").unwrap()), (own, None));
 
         let error = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-            policy.scenarios_called(&names).unwrap_err().to_string()
+            policy.plans_called(&names).unwrap_err().to_string()
         };
         assert!(error(&["mein"]).starts_with("no scenario `mein`; available: mine, wan, low_load"));
         write("own.toml", &scenario("mine").replace("lan", "nowhere"));
@@ -108,7 +119,7 @@ mod tests {
         }
         let text = "[scenarios]\nfiles = [\"a.toml\", \"b.toml\"]\n";
         let policy = Policy::parse(&folder.path().join("policy.toml"), text).unwrap();
-        let error = policy.scenarios_called(&[]).unwrap_err().to_string();
+        let error = policy.plans_called(&[]).unwrap_err().to_string();
         assert!(
             error.contains("b.toml: ") && error.ends_with("has a scenario `mine` too: rename one of them")
         );

@@ -20,6 +20,7 @@ use protocol_core::{LaunchError, SimulationSpec, check_size};
 use super::cpu_share::cluster_cpu_share;
 use super::real_time::phases::{Phases, Waiting};
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
+use crate::host::HostError;
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
 use crate::place::{is_program, is_server, runs_already};
@@ -31,7 +32,12 @@ impl Job {
         self.run_waiting(Waiting::Spins, folder, progress)
     }
 
-    pub(super) fn run_waiting(&self, waiting: Waiting, folder: &Path, progress: &Progress) -> Row {
+    /// The same with threads that sleep between requests, as in [`Pair::run`].
+    pub fn run_sleeping(&self, folder: &Path, progress: &Progress) -> Row {
+        self.run_waiting(Waiting::Sleeps, folder, progress)
+    }
+
+    fn run_waiting(&self, waiting: Waiting, folder: &Path, progress: &Progress) -> Row {
         let pair = &self.pair;
         self.guarded(folder, |result, record| match &self.work {
             Work::Groups { counts } => groups::run(pair, counts, progress, result),
@@ -144,7 +150,13 @@ impl Job {
 
     /// A result of this job as a row, without a record of events.
     pub fn row(&self, result: ScenarioResult) -> Row {
-        Row { result, work: self.work.clone(), placement: self.placement.clone(), record: Record::default() }
+        Row {
+            result,
+            work: self.work.clone(),
+            placement: self.placement.clone(),
+            record: Record::default(),
+            served_nothing: false,
+        }
     }
 
     /// The result for a program that asks for the run although it is refused.
@@ -171,6 +183,7 @@ impl Job {
             return self.row(self.refused(why));
         }
         let (mut result, mut record) = (self.blank(), Record::default());
+        let mut served_nothing = false;
         match catch_unwind(AssertUnwindSafe(|| measure(&mut result, &mut record))) {
             Ok(Ok(())) => {}
             // What was cut off has not failed.
@@ -178,7 +191,10 @@ impl Job {
             Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => {
                 return self.row(self.refused(error.to_string()));
             }
-            Ok(Err(error)) => result.outcome = Outcome::Failed { reason: error.to_string() },
+            Ok(Err(error)) => {
+                served_nothing = self.served_nothing(&error);
+                result.outcome = Outcome::Failed { reason: error.to_string() };
+            }
             Err(panic) => match Stopped::of(&*panic) {
                 Some(Stopped::Interrupted) => result.outcome = Outcome::Interrupted,
                 // Its meaning is known where the limit was set.
@@ -205,7 +221,16 @@ impl Job {
             let is_piped = is_program(&*self.pair.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }
-        Row { record, ..self.row(result) }
+        Row { record, served_nothing, ..self.row(result) }
+    }
+
+    /// A server's launch includes its first election, so one that fails there has served nothing either.
+    fn served_nothing(&self, error: &RunError) -> bool {
+        match error {
+            RunError::NoFirstCommit(_) | RunError::NotServed(_) | RunError::Stalled(_) => true,
+            RunError::Host(HostError::Launch(LaunchError::Library(_))) => is_server(&*self.pair.protocol),
+            _ => false,
+        }
     }
 
     /// What is wrong with the costs of logs that no disk keeps.

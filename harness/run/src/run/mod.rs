@@ -45,7 +45,6 @@ use crate::pair::Job;
 pub use crate::pair::{Limits, Pair};
 use crate::safety::Registers;
 pub use consensus_bench_data::scenario::MOST_GENERATORS;
-use real_time::phases::Waiting;
 
 /// Why a pair did not run to its end.
 #[derive(Debug, Error)]
@@ -114,7 +113,7 @@ impl Pair {
     /// included, is in the outcome, and the cluster is stopped in every case. Threads sleep between requests, as they did
     /// when costs and noise were calibrated.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
-        Job::from(self.clone()).run_waiting(Waiting::Sleeps, folder, progress).result
+        Job::from(self.clone()).run_sleeping(folder, progress).result
     }
 
     /// The same for phases of load that take turns with others.
@@ -275,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advice_knows_failures_in_which_nothing_was_served() {
+    fn released_functions_know_failures_in_which_nothing_was_served() {
         for error in [RunError::Stalled(600), RunError::NoFirstCommit(Duration::from_secs(10))] {
             let text = error.to_string();
             assert!(NOT_SERVED.iter().any(|begin| text.starts_with(begin)), "{text}");

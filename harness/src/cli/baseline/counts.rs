@@ -10,7 +10,7 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
-use consensus_bench_gate::gate::{Counted, scenarios_of};
+use consensus_bench_gate::gate::{Counted, Counts, counted_plans};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
@@ -35,24 +35,25 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
     // Read first: errors are reported before anything is counted.
     let before = committed(store, protocols.is_empty())?;
     let (policy, _) = workspace_policy(store, None)?;
-    let scenarios = scenarios_of(&policy.exact).unwrap_or_default();
-    suite.sizes_left_out(&scenarios).iter().for_each(|which| eprintln!("{which}"));
+    let plans = counted_plans(&policy)?;
+    plans.iter().flat_map(|plan| suite.sizes_left_out_of(plan)).for_each(|which| eprintln!("{which}"));
     let line = step_line();
     let (steady, refused) = repeatable(&suite.select(protocols)?);
-    let counted = match steady.is_empty() {
+    let counts = match steady.is_empty() {
         // No names would select all of them.
-        true => Counted::default(),
-        false => Counted::all(&suite.select(&steady)?, &policy, |what| line.set_message(what.to_string()))?,
+        true => Counts::default(),
+        false => Counts::all(&suite.select(&steady)?, &policy, |what| line.set_message(what.to_string()))?,
     };
     line.finish_and_clear();
     if interrupt::requested() {
         eprintln!("interrupted: the committed counts are unchanged");
         return Ok(interrupt::EXIT_INTERRUPTED);
     }
-    let code = report(&counted, &refused);
+    let counted = &counts.counted;
+    let code = report(counted, &refused);
     // Counts of all protocols leave out removed ones. What failed is still there, and keeps its row.
-    let keeps = |row: &str| !protocols.is_empty() || has_failed(row, &counted, &refused);
-    let values = before.only(keeps).with(counted.values().without_zeros());
+    let keeps = |row: &str| !protocols.is_empty() || has_failed(row, counted, &refused);
+    let values = before.only(keeps).with(counts.values().without_zeros());
     if values.rows().next().is_some() {
         say!("{}", store.write_exact_baseline(&values)?.display());
     }
@@ -145,8 +146,8 @@ mod tests {
     use std::fs;
     use std::sync::Arc;
 
-    use consensus_bench_gate::gate::count;
     use consensus_bench_gate::gate::policy::Policy;
+    use consensus_bench_gate::gate::{count, scenarios_of};
 
     use super::toy::{Slip, WithSlip};
     use super::*;

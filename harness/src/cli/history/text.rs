@@ -1,6 +1,9 @@
 //! The history as terminal tables.
 
+use std::collections::BTreeMap;
+
 use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_data::task::Task;
 use consensus_bench_history::{Entry, History, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, legend, scenario_table};
@@ -79,20 +82,35 @@ pub(super) fn points(history: &History, points: &[Point]) -> String {
     let mut table =
         Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
     let mut numbers = Vec::new();
+    let mut tasks: BTreeMap<&str, Vec<Task>> = BTreeMap::new();
     for entry in points.iter().map(|point| &point.summary) {
-        let number =
-            result_of(history, entry).and_then(|result| Some(result.number_of(result.metric(name)?)));
+        let row = history.row(entry.id).ok();
+        let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(name)?)));
+        let work = row.map(|row| number_among(tasks.entry(&entry.key).or_default(), row.task()));
         table.add_row([
             entry.id.to_string(),
             when(entry),
-            marked_key(entry),
+            marked_key(entry)
+                + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
             number.as_ref().map_or(NOTHING.into(), Number::value_text),
             number.as_ref().and_then(Number::bounds_text).unwrap_or(NOTHING.into()),
             entry.run_id.clone(),
         ]);
         numbers.extend(number);
     }
-    table.terminal() + &notes(points.iter().map(|point| &point.summary), &numbers)
+    let other_work = match tasks.values().any(|of_key| of_key.len() > 1) {
+        true => "\n(2), (3), …: other work under the same name; compare only entries with the same mark",
+        false => "",
+    };
+    table.terminal() + &notes(points.iter().map(|point| &point.summary), &numbers) + other_work
+}
+
+/// Which of the known tasks this is, from 1. A new one becomes known.
+fn number_among(known: &mut Vec<Task>, task: Task) -> usize {
+    1 + known.iter().position(|other| *other == task).unwrap_or_else(|| {
+        known.push(task);
+        known.len() - 1
+    })
 }
 
 /// An entry: where it is from, its table, and all its metrics.

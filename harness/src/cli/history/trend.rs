@@ -3,8 +3,8 @@
 use consensus_bench_compare::same_scenario;
 use consensus_bench_data::output::say;
 use consensus_bench_history::{
-    Change, DEFAULT_SIGNIFICANCE, Direction, MOST_OBSERVATIONS, Observation, Series, SeriesOptions, Trend,
-    Trends,
+    Change, DEFAULT_SIGNIFICANCE, Direction, History, MOST_OBSERVATIONS, Observation, Series, SeriesOptions,
+    Trend, Trends,
 };
 use consensus_bench_stats::median;
 use consensus_bench_table::Table;
@@ -55,7 +55,7 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
     let mut trends = Trends::of_newest(newest, arguments.significance);
     let is_shown = |trend: &Trend| arguments.metric.is_some() || !trend.changes.is_empty();
     match arguments.format {
-        Format::Text => say!("{}", all_of(&trends, is_shown)),
+        Format::Text => say!("{}", all_of(&history, &trends, is_shown)),
         Format::Json => {
             trends.trends.retain(is_shown);
             say!("{}", serde_json::to_string_pretty(&trends)?);
@@ -65,20 +65,20 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
 }
 
 /// Every trend that is shown, and what was looked at.
-fn all_of(trends: &Trends, is_shown: impl Fn(&Trend) -> bool) -> String {
+fn all_of(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -> bool) -> String {
     let shown = trends.trends.iter().filter(|trend| is_shown(trend));
     let mut paragraphs: Vec<String> =
-        shown.map(|trend| one(trend, &trends.trends, trends.fewest_observations)).collect();
+        shown.map(|trend| one(history, trend, &trends.trends, trends.fewest_observations)).collect();
     paragraphs.push(looked_at(trends));
     paragraphs.join("\n\n")
 }
 
 /// A trend: its name, its drawing and its changes.
-fn one(trend: &Trend, all: &[Trend], fewest: usize) -> String {
+fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String {
     let (series, count) = (&trend.series, trend.series.observations.len());
     let place = series.fingerprint.as_ref().map_or("any machine".into(), |print| format!("machine {print}"));
     let mut lines = format!("{} of {}, namespace {}, {place}\n", series.metric, series.key, series.namespace);
-    if let Some(conditions) = conditions(series, all) {
+    if let Some(conditions) = conditions(history, series, all) {
         lines += &format!("{conditions}\n");
     }
     if count < fewest {
@@ -121,9 +121,9 @@ fn row(series: &Series, change: &Change) -> [String; 9] {
     ]
 }
 
-/// What distinguishes a series from others of its name: its settings, and where its scenario is not that of
+/// What distinguishes a series from others of its name: its settings, and where its work is not that of
 /// the newest.
-fn conditions(series: &Series, all: &[Trend]) -> Option<String> {
+fn conditions(history: &History, series: &Series, all: &[Trend]) -> Option<String> {
     let newest = |series: &Series| series.observations.last().map(|last| (last.recorded_unix_ms, last.entry));
     let reference = all
         .iter()
@@ -132,8 +132,15 @@ fn conditions(series: &Series, all: &[Trend]) -> Option<String> {
         .max_by_key(|other| newest(other))?;
     let settings = series.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     let mut reported: Vec<String> = settings.collect();
-    let difference = same_scenario(&reference.scenario, &series.scenario).err();
-    reported.extend(difference.map(|difference| format!("unlike newer runs: {difference}")));
+    let row_of = |series: &Series| history.row(series.observations.last()?.entry).ok();
+    let (row, newer) = (row_of(series)?, row_of(reference)?);
+    if row.has_lost_its_timeline() {
+        reported.push("recorded without the events of its timeline".into());
+    } else if !newer.has_lost_its_timeline() {
+        let other_work = newer.task().difference(&row.task()).map(|difference| difference.to_string());
+        let difference = other_work.or_else(|| same_scenario(&reference.scenario, &series.scenario).err());
+        reported.extend(difference.map(|difference| format!("unlike newer runs: {difference}")));
+    }
     (!reported.is_empty()).then(|| reported.join(", "))
 }
 

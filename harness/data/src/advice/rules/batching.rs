@@ -8,7 +8,8 @@ use crate::advice::facts::Facts;
 use crate::advice::finding::{Finding, at_best, time};
 use crate::advice::tunables::Knob;
 use crate::results::{Confidence, Resource, Severity};
-use crate::scenario::{Measure, Scenario};
+use crate::row::Row;
+use crate::scenario::plan::Work;
 
 /// The name of the rule that recommends a linger.
 pub const UNBATCHED: &str = "unbatched-commands";
@@ -87,18 +88,18 @@ fn enough(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
 }
 
 /// The wait that a scenario about cost can afford; none for other scenarios.
-fn affordable_ns(scenario: &Scenario) -> Option<f64> {
-    (scenario.measure == Measure::Resources).then_some(AFFORDABLE * scenario.target.response_p99_ms * 1e6)
+fn affordable_ns(row: &Row) -> Option<f64> {
+    (row.work == Work::Resources).then_some(AFFORDABLE * row.scenario.target.response_p99_ms * 1e6)
 }
 
-pub(in crate::advice) fn unbatched(facts: &Facts, scenario: &Scenario) -> Option<Finding> {
+pub(in crate::advice) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding> {
     let (rate, batch) = (facts.commits_per_s?, facts.commands_per_proposal.filter(|&batch| batch > 0.0)?);
     let knob = facts.knobs_of(Role::Linger).find(|knob| knob.nanoseconds() == Some(0.0))?;
     // Operations on registers share no round of messages, however long they wait.
     facts.order.filter(|order| *order == Order::Total)?;
     let arriving = rate * LINGER_NS / 1e9;
     let has_room = facts.knobs_of(Role::BatchSize).all(|knob| knob.commands(facts.payload_bytes) >= arriving);
-    if batch >= FEW || arriving < ARRIVING || !has_room || LINGER_NS > affordable_ns(scenario)? {
+    if batch >= FEW || arriving < ARRIVING || !has_room || LINGER_NS > affordable_ns(row)? {
         return None;
     }
     let reason = format!(
@@ -115,9 +116,9 @@ pub(in crate::advice) fn unbatched(facts: &Facts, scenario: &Scenario) -> Option
 }
 
 /// Whether a finding objects to a linger that [`unbatched`] would recommend.
-pub(in crate::advice) fn is_affordable_linger(found: &Finding, scenario: &Scenario) -> bool {
+pub(in crate::advice) fn is_affordable_linger(found: &Finding, row: &Row) -> bool {
     let response = found.evidence.first().filter(|_| found.rule == "linger-too-long");
-    response.zip(affordable_ns(scenario)).is_some_and(|(response, most)| response.value <= most)
+    response.zip(affordable_ns(row)).is_some_and(|(response, most)| response.value <= most)
 }
 
 pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {

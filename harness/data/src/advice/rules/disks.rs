@@ -1,18 +1,24 @@
 //! What faults of disks showed, which is in the result and not in the facts of a load.
 
 use crate::advice::facts::Facts;
+use crate::advice::faults::{LeaderFault, at_leader, measured, metric};
 use crate::advice::finding::{Finding, time};
-use crate::results::{Confidence, FaultResult, Resource, ScenarioResult, Severity};
+use crate::results::{Confidence, FaultResult, Resource, Severity};
+use crate::row::Row;
+use crate::scenario::DiskTrouble;
+use crate::scenario::plan::{Event, EventKind};
 
 /// An outage that lasts for this share of the fault lasts as long as it.
 const ALL_THE_TIME: f64 = 0.9;
 
 /// A leader whose disk stands still keeps its place, which is an outage.
-pub(in crate::advice) fn stalled_leader(result: &ScenarioResult) -> Option<Finding> {
-    let fault = result.faults.iter().find(|fault| fault.fault == "disk_stall_leader")?;
-    let (outage, replaced) = (metric(fault, "unavailability_ns")?, metric(fault, "replaced_share")?);
-    let lasted = fault.cycles.iter().map(|cycle| cycle.fault_ns).min()? as f64;
-    if replaced > 0.0 || outage < ALL_THE_TIME * lasted {
+pub(in crate::advice) fn stalled_leader(row: &Row) -> Option<Finding> {
+    at_leader(row, EventKind::Disk(DiskTrouble::Stall)).iter().find_map(kept_its_place)
+}
+
+fn kept_its_place(stall: &LeaderFault) -> Option<Finding> {
+    let (fault, outage, lasted) = (stall.episode, stall.outage_ns, stall.lasted_ns?);
+    if stall.is_replaced? || outage < ALL_THE_TIME * lasted {
         return None;
     }
     let reason = format!(
@@ -24,10 +30,13 @@ pub(in crate::advice) fn stalled_leader(result: &ScenarioResult) -> Option<Findi
 }
 
 /// A replica whose flush failed runs on, and takes no part.
-pub(in crate::advice) fn idle_after_failure(result: &ScenarioResult) -> Option<Finding> {
-    let idle = |fault: &&FaultResult| metric(fault, "restart_needed_share").is_some_and(|share| share > 0.0);
-    let fault = result.faults.iter().filter(|fault| fault.fault.starts_with("flush_error")).find(idle)?;
-    let share = metric(fault, "restart_needed_share")?;
+pub(in crate::advice) fn idle_after_failure(row: &Row) -> Option<Finding> {
+    let fails =
+        |event: &Event| matches!(event.disk_trouble(), Some(DiskTrouble::FailOnce | DiskTrouble::Fail));
+    let mut failing = measured(row).filter(|(episode, _)| episode.events.iter().any(fails));
+    let (fault, share) = failing.find_map(|(_, fault)| {
+        Some((fault, metric(fault, "restart_needed_share").filter(|&share| share > 0.0)?))
+    })?;
     let reason = format!(
         "after an fsync error the replica kept running but stopped participating, in {:.0} % of the cycles: until it \
          was restarted, the cluster silently tolerated one failure less",
@@ -40,25 +49,19 @@ fn of_disks(rule: &'static str, reason: String) -> Finding {
     Finding::new(rule, Resource::Fsync, Severity::High, reason).impact(1.0).confidence(Confidence::High)
 }
 
-fn metric(fault: &FaultResult, name: &str) -> Option<f64> {
-    fault.metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value)
-}
-
 fn facts(fault: &FaultResult) -> Facts {
     Facts { source: fault.fault.clone(), ..Facts::default() }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
-    use crate::files;
     use crate::results::{FaultCycle, Metric};
 
-    fn with(fault: &str, metrics: &[(&str, f64)]) -> ScenarioResult {
-        let mut result =
-            files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.swap_remove(0);
+    /// A row with one fault, in the list of this name.
+    fn with(list: &str, kind: &str, target: &str, metrics: &[(&str, f64)]) -> Row {
+        let mut row =
+            crate::task::tests::row(&format!("{list} = [{{ kind = '{kind}', target = '{target}' }}]"));
         let cycle = FaultCycle {
             replicas: vec![0],
             fault_ns: 2_000_000_000,
@@ -77,28 +80,32 @@ mod tests {
             timeline: None,
         };
         let metrics = metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 1)).collect();
-        result.faults =
-            vec![FaultResult { metrics, cycles: vec![cycle], ..FaultResult::empty(fault.into(), true) }];
-        result
+        let empty = FaultResult::empty(row.episodes().remove(0).name, true);
+        row.faults = vec![FaultResult { metrics, cycles: vec![cycle], ..empty }];
+        row
     }
 
     #[test]
     fn an_outage_as_long_as_the_stall_is_found_unless_another_leads() {
-        let of = |outage: f64, replaced: f64| {
-            stalled_leader(&with(
-                "disk_stall_leader",
-                &[("unavailability_ns", outage), ("replaced_share", replaced)],
-            ))
-        };
-        assert!(of(2e9, 0.0).unwrap().reason.contains("stalled for 2.00 s"));
-        assert!(of(1.5e9, 1.0).is_none() && of(5e6, 0.0).is_none());
+        for list in ["fault", "event"] {
+            let of = |target: &str, outage: f64, replaced: f64| {
+                let metrics = [("unavailability_ns", outage), ("replaced_share", replaced)];
+                stalled_leader(&with(list, "disk_stall", target, &metrics))
+            };
+            assert!(of("leader", 2e9, 0.0).unwrap().reason.contains("stalled for 2.00 s"));
+            assert!(of("leader", 1.9e9, 1.0).is_none() && of("leader", 5e6, 0.0).is_none());
+            assert!(of("majority", 2e9, 0.0).is_none());
+        }
     }
 
     #[test]
     fn a_replica_that_needs_a_restart_is_found() {
-        let of = |share| {
-            idle_after_failure(&with("flush_error_once_follower", &[("restart_needed_share", share)]))
-        };
-        assert!(of(0.5).unwrap().reason.contains("50 %") && of(0.0).is_none());
+        for list in ["fault", "event"] {
+            let of = |kind, share| {
+                idle_after_failure(&with(list, kind, "follower", &[("restart_needed_share", share)]))
+            };
+            assert!(of("flush_error_once", 0.5).unwrap().reason.contains("50 %"));
+            assert!(of("flush_error_once", 0.0).is_none() && of("disk_stall", 0.5).is_none());
+        }
     }
 }

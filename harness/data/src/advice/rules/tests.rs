@@ -465,9 +465,9 @@ fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
 
 #[test]
 fn a_linger_is_recommended_only_where_cost_is_measured_and_is_not_taken_back_there() {
-    use crate::scenario::{Measure, Scenario};
-    let (of_cost, of_latency) =
-        (Scenario { measure: Measure::Resources, ..Scenario::named("a") }, Scenario::named("b"));
+    use crate::{plan::Work, row::Row, task::tests};
+    let doing = |work| Row { work, ..tests::row(&format!("event = [{}]", tests::CRASH)) };
+    let (of_cost, of_latency) = (doing(Work::Resources), doing(Work::Latency));
     let at = |rate: f64, batch: f64| {
         with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))
     };

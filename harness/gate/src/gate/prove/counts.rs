@@ -4,8 +4,9 @@ use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 
 use super::{ProveError, unsafe_base};
+use crate::gate::counting::{Counted, counted_plans, that_can_run};
 use crate::gate::error::GateError;
-use crate::gate::exact::{Counted, counted_scenarios, judge_counts};
+use crate::gate::exact::judge_counts;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, ran};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
@@ -129,13 +130,14 @@ impl Gate<'_> {
     /// What both programs count, the head's against the base's. A count below what any protocol of its kind needs is a
     /// broken promise, whatever else it is.
     pub(super) fn counts_of_both(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
-        let scenarios = counted_scenarios(&self.options.policy).map_err(GateError::from)?;
+        let plans = counted_plans(&self.options.policy).map_err(GateError::from)?;
+        let (plans, _) = that_can_run(self.suite, plans);
         let Some(built) = self.built(progress)? else { return Ok(ran(Tier::Exact)) };
-        let base = self.results_of(&built.base, BASE, &scenarios, progress)?;
+        let base = self.results_of(&built.base, BASE, &plans, progress)?;
         if let Some(broken) = base.iter().find(|result| result.outcome == Outcome::Unsafe) {
             return Err(unsafe_base(&format!("{}: {}", row_of(broken), broken.safety.violations.join("; "))));
         }
-        let head = self.results_of(&built.head, HEAD, &scenarios, progress)?;
+        let head = self.results_of(&built.head, HEAD, &plans, progress)?;
         let metrics_of_base = |row: &str| {
             let result = base.iter().find(|result| row_of(result) == row);
             result.map(|result| result.metrics.as_slice()).unwrap_or_default()

@@ -49,7 +49,8 @@ fn trends(history: &History, metric: Option<&str>) -> Trends {
 #[test]
 fn a_trend_is_drawn_with_its_changes() {
     let folder = tempfile::tempdir().unwrap();
-    let shown = all_of(&trends(&history(&folder), None), |_| true);
+    let history = history(&folder);
+    let shown = all_of(&history, &trends(&history, None), |_| true);
     assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
     insta::assert_snapshot!(shown);
 }
@@ -57,9 +58,10 @@ fn a_trend_is_drawn_with_its_changes() {
 #[test]
 fn too_few_runs_are_told_with_how_many_are_needed() {
     let folder = tempfile::tempdir().unwrap();
-    let mut all = history(&folder).series(&Filter::default(), &SeriesOptions::default()).unwrap();
+    let history = history(&folder);
+    let mut all = history.series(&Filter::default(), &SeriesOptions::default()).unwrap();
     all.series.retain(|series| series.observations.len() == 5);
-    let shown = all_of(&Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
+    let shown = all_of(&history, &Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
     assert!(shown.contains("\n5 runs; 12 are needed to find a change\n"), "{shown}");
     let last = "2 series with fewer than the 12 runs that are needed; the longest has 5";
     assert!(shown.contains(last), "{shown}");

@@ -1,0 +1,55 @@
+//! The released functions, which get results without their plans.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::row;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::store::{ExactValues, Recorded};
+
+use super::refusal::same;
+use super::{Comparison, ExactComparison, by_name, compare_rows, compare_rows_exact};
+use super::{name_of, once_in_both, other_settings};
+
+/// A result with the run it is from.
+#[derive(Clone, Copy)]
+pub struct Row<'a> {
+    /// The run.
+    pub run: &'a RunResults,
+    /// Its result.
+    pub result: &'a ScenarioResult,
+}
+
+/// Compares the rows that both sides have, in the order of the first side. Timelines are refused, because results alone do
+/// not hold their events.
+pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
+    compare_rows(&a.into(), &b.into())
+}
+
+/// The rows that both sides have once.
+pub fn paired_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> impl Iterator<Item = (String, Row<'a>, Row<'a>)> {
+    let rows = |side: &'a Recorded| {
+        side.runs.iter().flat_map(|run| run.results.iter().map(move |result| Row { run, result }))
+    };
+    once_in_both(by_name(rows(a), rows(b), |row| name_of(row.result))).into_iter()
+}
+
+/// An error says what differs.
+pub fn same_scenario(a: &Scenario, b: &Scenario) -> Result<(), String> {
+    same("scenario", &a.as_measured(), &b.as_measured())
+}
+
+/// Compares a run with the committed values, which are those of the scenarios that `expected` gives for a row,
+/// with the protocols' default settings. Rows that ran otherwise are refused, and so are those without numbers; rows
+/// without exact metrics are left out.
+pub fn compare_run_exact<'a>(
+    committed: &ExactValues,
+    run: impl IntoIterator<Item = &'a ScenarioResult>,
+    expected: impl Fn(&ScenarioResult) -> Option<Scenario>,
+) -> ExactComparison {
+    let rows: Vec<row::Row> = run.into_iter().cloned().map(Into::into).collect();
+    let other_work = |row: &row::Row| {
+        other_settings(row, &BTreeMap::new()).or_else(|| same_scenario(&expected(row)?, &row.scenario).err())
+    };
+    compare_rows_exact(committed, rows.iter().map(|row| (row, other_work(row))))
+}

@@ -1,0 +1,54 @@
+//! What single faults did to a cluster, whether each had its own cluster or they shared a timeline.
+
+use crate::results::FaultResult;
+use crate::row::Row;
+use crate::scenario::plan::{Episode, EventKind};
+use crate::scenario::{FaultKind, FaultTarget};
+
+/// A fault that hit the leader, with the outage that it alone caused.
+pub(super) struct LeaderFault<'a> {
+    /// The results of its episode.
+    pub(super) episode: &'a FaultResult,
+    pub(super) lasted_ns: Option<f64>,
+    pub(super) outage_ns: f64,
+    /// Of a fault of the disk, whether another replica led before it ended.
+    pub(super) is_replaced: Option<bool>,
+}
+
+/// The episodes of a row, each with its results.
+pub(super) fn measured(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult)> {
+    let with_results = |episode: Episode| {
+        let found = row.faults.iter().find(|fault| fault.fault == episode.name)?;
+        Some((episode, found))
+    };
+    row.episodes().into_iter().filter_map(with_results)
+}
+
+/// A metric of an episode; NaN counts as absent.
+pub(super) fn metric(fault: &FaultResult, name: &str) -> Option<f64> {
+    let found = fault.metrics.iter().find(|metric| metric.name == name)?;
+    Some(found.value).filter(|value| value.is_finite())
+}
+
+/// How long no request was served after the leader's first crash, in the median cycle.
+pub(super) fn outage_after_crash(row: &Row) -> Option<f64> {
+    Some(at_leader(row, EventKind::Fault(FaultKind::Crash)).first()?.outage_ns)
+}
+
+/// The faults of one kind that hit a leader.
+pub(super) fn at_leader(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> {
+    let mut all = Vec::new();
+    for (episode, found) in measured(row) {
+        let Some(outage_ns) = metric(found, "unavailability_ns") else { continue };
+        if matches!(episode.events[..], [one] if one.kind == kind && one.target == Some(FaultTarget::Leader))
+        {
+            all.push(LeaderFault {
+                episode: found,
+                lasted_ns: found.cycles.iter().map(|cycle| cycle.fault_ns as f64).reduce(f64::min),
+                outage_ns,
+                is_replaced: metric(found, "replaced_share").map(|share| share > 0.0),
+            });
+        }
+    }
+    all
+}

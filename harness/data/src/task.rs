@@ -1,0 +1,254 @@
+//! The one test of whether two rows did equal work. Comparisons, rankings, the history and the gate all ask here. This
+//! module is for the crates of the harness, and not exported to programs.
+
+use std::collections::BTreeMap;
+
+use protocol_core::{Family, Operation};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use thiserror::Error;
+
+use crate::receipt::digest;
+use crate::row::Row;
+use crate::scenario::plan::{Event, TIMELINE, Work};
+use crate::scenario::{Hooks, Procedure, Scenario, Target};
+use crate::topology::{self, Topology};
+
+/// What a protocol was asked to do, in a form that is equal exactly when the work is.
+///
+/// It leaves out what changes no load: a scenario's description, target and hooks, the folders of topology files, the
+/// order in which faults and simultaneous events are listed, and whether a time or a size is the default or written out.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Task {
+    /// The cluster, its links and its load, under the keys of scenario files.
+    scenario: Value,
+    /// The faults, the timeline and the numbers of groups.
+    events: Value,
+    read_percent: f64,
+}
+
+/// The first thing in which two tasks differ.
+#[derive(Clone, Debug, PartialEq, Error)]
+pub enum Difference {
+    /// A key of the cluster, its links or its load, with both values.
+    #[error("scenario differs: {0}")]
+    Scenario(String),
+    /// A key of an event or the numbers of groups, with both values.
+    #[error("its events or sizes differ: {0}")]
+    Events(String),
+    /// The percentages of reads.
+    #[error("its share of reads differs: read_percent {0} ≠ {1}")]
+    Reads(f64, f64),
+}
+
+impl Row {
+    /// What its protocol was asked to do.
+    pub fn task(&self) -> Task {
+        let has_registers = self.family == Family::Quorum.name();
+        let reads = if has_registers { Operation::READ_PERCENT } else { Operation::READ_PERCENT_OF_LOG };
+        let read_percent = self.settings.get(reads.name).copied().unwrap_or(reads.default);
+        Task { scenario: load_of(&self.scenario, &self.work), events: events_of(&self.work), read_percent }
+    }
+
+    /// Whether a timeline ran that the row's work lacks, because the result was stored without its plan. Such a row is
+    /// not known to have done the same work as any row of another run.
+    pub fn has_lost_its_timeline(&self) -> bool {
+        self.faults.iter().any(|fault| fault.fault == TIMELINE)
+            && self.episodes().iter().all(|episode| episode.name != TIMELINE)
+    }
+
+    /// A short name for its task, for files that hold no plans. It covers the links of topology files, which `of_file` reads.
+    pub fn task_digest(&self, of_file: impl Fn(&str) -> Option<Topology>) -> String {
+        let files = self.work.topologies().into_iter().filter(|name| topology::built_in(name).is_err());
+        let links: Vec<Topology> = files.filter_map(of_file).map(|one| links_of(&one)).collect();
+        let mut all = json!({ "task": self.task(), "links": links });
+        all.sort_all_objects();
+        digest(all.to_string().as_bytes())
+    }
+}
+
+impl Task {
+    /// None where both are equal work.
+    pub fn difference(&self, other: &Task) -> Option<Difference> {
+        let (ours, theirs) = (self.read_percent, other.read_percent);
+        difference(&self.scenario, &other.scenario)
+            .map(Difference::Scenario)
+            .or_else(|| difference(&self.events, &other.events).map(Difference::Events))
+            .or_else(|| (ours != theirs).then_some(Difference::Reads(ours, theirs)))
+    }
+}
+
+/// A topology without what it says about itself.
+pub fn links_of(topology: &Topology) -> Topology {
+    Topology { name: String::new(), about: String::new(), source: String::new(), ..topology.clone() }
+}
+
+fn load_of(scenario: &Scenario, work: &Work) -> Value {
+    let mut scenario = Scenario { target: Target::default(), hooks: Hooks::default(), ..scenario.clone() };
+    match work {
+        Work::Events { load, .. } => Work::apart(load.clone(), []).write_into(&mut scenario),
+        _ => work.write_into(&mut scenario),
+    }
+    json!(scenario.as_measured())
+}
+
+fn events_of(work: &Work) -> Value {
+    match work {
+        Work::Groups { counts } => json!({ "groups": counts }),
+        Work::Events { load, faults, timeline } => {
+            let written_out = |event: &Event| Event {
+                at_s: event.at_s.filter(|&at_s| at_s != 0.0).or(Some(0.0)),
+                for_s: event.for_s.or(event.procedure().is_none().then_some(load.for_s)),
+                state_mb: match event.procedure() {
+                    Some(Procedure::Join(size) | Procedure::Return(size)) => Some(size),
+                    _ => None,
+                },
+                ..*event
+            };
+            let faults: BTreeMap<String, Event> =
+                faults.iter().map(|event| (event.name(), written_out(event))).collect();
+            let mut timeline: Vec<Event> = timeline.iter().map(written_out).collect();
+            timeline.sort_by_cached_key(|event| json!(event).to_string());
+            timeline.sort_by(|a, b| a.at_s.unwrap_or(0.0).total_cmp(&b.at_s.unwrap_or(0.0)));
+            json!({ "fault": faults, "event": timeline })
+        }
+        _ => json!({}),
+    }
+}
+
+/// The first key whose values differ, with both values, as in `phase[1].rate_per_s 10 ≠ 20`; none where all are equal.
+pub fn difference<T: Serialize>(a: &T, b: &T) -> Option<String> {
+    difference_below("", &json!(a), &json!(b))
+}
+
+fn difference_below(key: &str, a: &Value, b: &Value) -> Option<String> {
+    match (a, b) {
+        (Value::Object(a), Value::Object(b)) => a.keys().chain(b.keys()).find_map(|name| {
+            let below = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
+            let [a, b] = [a, b].map(|side: &Map<String, Value>| side.get(name).unwrap_or(&Value::Null));
+            difference_below(&below, a, b)
+        }),
+        (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
+            let mut entries = a.iter().zip(b).enumerate();
+            entries.find_map(|(index, (a, b))| difference_below(&format!("{key}[{index}]"), a, b))
+        }
+        (a, b) if a == b => None,
+        (a, b) if key.is_empty() => Some(format!("{} ≠ {}", shown(a), shown(b))),
+        (a, b) => Some(format!("{key} {} ≠ {}", shown(a), shown(b))),
+    }
+}
+
+fn shown(value: &Value) -> String {
+    match value {
+        Value::Null => "none".into(),
+        Value::String(text) => text.clone(),
+        Value::Array(entries) => format!("{} entries", entries.len()),
+        other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::files;
+    use crate::plan::{Clock, EventLoad, Plans};
+    use crate::results::FaultResult;
+
+    pub(crate) const CRASH: &str = "{ kind = 'crash', target = 'leader', at_s = 0.5 }";
+    const PAUSE: &str = "{ kind = 'pause', target = 'follower', at_s = 0.5 }";
+
+    /// The sample's first row under a scenario in virtual time with these keys in its `measure`.
+    pub(crate) fn row(keys: &str) -> Row {
+        let text = format!(
+            "[[scenario]]\nname = 's'\nstorage = 'wal'\n[scenario.measure]\nkind = 'virtual_fault_tolerance'\n{keys}"
+        );
+        let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+        result.scenario = plan.scenario;
+        Row { work: plan.work, ..Row::from(result) }
+    }
+
+    /// A crash of the leader in real time.
+    pub(crate) fn crash_of_leader() -> Work {
+        let planned = row("fault = [{ kind = 'crash', target = 'leader' }]").work;
+        let load = EventLoad { clock: Clock::Real, ..planned.event_load().unwrap().clone() };
+        Work::apart(load, planned.events().copied())
+    }
+
+    fn between(a: &Row, b: &Row) -> Option<String> {
+        let found = a.task().difference(&b.task());
+        assert_eq!(found.is_none(), a.task() == b.task());
+        assert_eq!(found.is_none(), a.task_digest(|_| None) == b.task_digest(|_| None));
+        found.map(|found| found.to_string())
+    }
+
+    #[test]
+    fn how_events_are_listed_is_no_difference() {
+        let fault = |kind: &str| format!("{{ kind = '{kind}', target = 'leader' }}");
+        let (cut, pause) = (fault("cut"), fault("pause"));
+        for (a, b) in [
+            (format!("event = [{CRASH}, {PAUSE}]"), format!("event = [{PAUSE}, {CRASH}]")),
+            (format!("event = [{CRASH}, {cut}]"), format!("event = [{cut}, {CRASH}]")),
+            (format!("fault = [{cut}, {pause}]"), format!("fault = [{pause}, {cut}]")),
+            (
+                format!("event = [{cut}, {{ kind = 'join' }}]"),
+                "event = [{ kind = 'cut', target = 'leader', at_s = 0, for_s = 1.2 }, { kind = 'join', state_mb = 10 }]"
+                    .into(),
+            ),
+        ] {
+            assert_eq!(between(&row(&a), &row(&b)), None, "{a}");
+        }
+    }
+
+    #[test]
+    fn the_first_difference_is_named() {
+        let usual = row(&format!("event = [{CRASH}]"));
+        for (keys, expected) in [
+            (
+                format!("event = [{}]", CRASH.replace("0.5", "0.6")),
+                "events or sizes differ: event[0].at_s 0.5 ≠ 0.6",
+            ),
+            (format!("event = [{PAUSE}]"), "events or sizes differ: event[0].kind crash ≠ pause"),
+            (format!("event = [{CRASH}, {PAUSE}]"), "events or sizes differ: event 1 entries ≠ 2 entries"),
+            (format!("seeds = 2\nevent = [{CRASH}]"), "scenario differs: measure.seeds 5 ≠ 2"),
+        ] {
+            let found = between(&usual, &row(&keys)).unwrap();
+            assert!(found.ends_with(expected), "{found}");
+        }
+        let groups = |count| Row { work: Work::Groups { counts: vec![count] }, ..usual.clone() };
+        assert_eq!(between(&groups(1), &groups(2)).unwrap(), "its events or sizes differ: groups[0] 1 ≠ 2");
+    }
+
+    #[test]
+    fn reads_are_work_whether_they_are_set_or_the_default() {
+        let reading = |family: Family, percent: Option<f64>| {
+            let mut row = row(&format!("event = [{CRASH}]"));
+            row.family = family.name().into();
+            row.settings.extend(percent.map(|percent| ("read_percent".to_string(), percent)));
+            row
+        };
+        assert_eq!(between(&reading(Family::Raft, None), &reading(Family::Raft, Some(0.0))), None);
+        assert_eq!(between(&reading(Family::Quorum, None), &reading(Family::Quorum, Some(50.0))), None);
+        let found = between(&reading(Family::Raft, None), &reading(Family::Raft, Some(50.0)));
+        assert_eq!(found.unwrap(), "its share of reads differs: read_percent 0 ≠ 50");
+    }
+
+    #[test]
+    fn a_result_alone_has_lost_its_timeline() {
+        let mut planned = row(&format!("event = [{CRASH}]"));
+        planned.faults = vec![FaultResult::empty(TIMELINE.into(), true)];
+        assert!(!planned.has_lost_its_timeline() && Row::from(planned.result).has_lost_its_timeline());
+    }
+
+    /// Users commit digests: another one for the same task makes their gates ask for new counts.
+    #[test]
+    fn the_digest_stays_what_it_is_and_covers_the_links_of_files() {
+        let mut row = row(&format!("event = [{CRASH}]"));
+        assert_eq!(row.task_digest(|_| None), "DIGEST");
+        *row.work.topologies_mut()[0] = "maps/ours.toml".into();
+        let over = |name: &'static str| row.task_digest(|_| topology::built_in(name).ok());
+        assert_ne!(over("lan"), over("wan3"));
+    }
+}

@@ -1,0 +1,205 @@
+//! Runs the plans that a policy names for the exact tier, in this process.
+
+use std::num::NonZero;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_data::plan::{Plan, Plans};
+use consensus_bench_data::results::{ExactResult, ScenarioResult};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{Scenario, ScenarioError};
+use consensus_bench_data::store::reason_not_to_compare;
+use consensus_bench_data::topology;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::job::{Job, jobs_of};
+use consensus_bench_run::reading::ways_of_reading;
+use consensus_bench_run::run::{Limits, stoppable, time_limit};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
+use protocol_core::{LaunchError, locked};
+
+use super::error::GateError;
+use super::time::TimeBudget;
+use crate::policy::{ExactPolicy, Policy};
+use crate::report::Tier;
+
+/// Why a row has no counts where the time of the gate was over before.
+pub(super) const NO_TIME: &str =
+    "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
+
+/// What was counted.
+#[derive(Clone, Debug, Default)]
+pub struct Counted {
+    /// The results, in the order of scenarios and protocols.
+    pub results: Vec<ScenarioResult>,
+}
+
+/// What was counted, and what it was asked to do.
+#[derive(Clone, Debug, Default)]
+pub struct Counts {
+    /// The results.
+    pub counted: Counted,
+    /// The digests of the tasks, by row. Built-in scenarios have none, because they change only with the harness.
+    tasks: Vec<(String, String)>,
+}
+
+impl Counts {
+    /// What is counted under a policy, with every row of the suite: what `baselines/exact.json` is made of. It takes no
+    /// longer than a gate will, which has to count it again.
+    pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
+        let (plans, _) = that_can_run(suite, counted_plans(policy)?);
+        let limit = TimeBudget::of(policy.budget.minutes, &Tier::ALL).end_of(Tier::Exact);
+        Counts::until(limit, suite, &plans, policy, progress)
+    }
+
+    pub(super) fn until(
+        limit: Instant,
+        suite: &Suite,
+        plans: &[Plan],
+        policy: &Policy,
+        progress: impl Fn(&str) + Sync,
+    ) -> Result<Counts, GateError> {
+        // Each row is cut off by itself, so nothing is left to be stopped here.
+        let rows = stoppable(Some(limit), || count_rows(suite, plans, progress))
+            .unwrap_or_else(|_| Ok(Vec::new()))?;
+        let mut tasks = Vec::new();
+        for of_scenario in rows.chunk_by(|a, b| a.scenario.name == b.scenario.name) {
+            if policy.file_of(&of_scenario[0].scenario.name)?.is_some() {
+                let task = |row: &Row| (row_of(row), row.task_digest(|name| topology::resolve(name).ok()));
+                tasks.extend(of_scenario.iter().map(task));
+            }
+        }
+        Ok(Counts { counted: Counted::of(rows), tasks })
+    }
+
+    /// As [`Counted::values`], with their tasks.
+    pub fn values(&self) -> ExactValues {
+        self.counted.values().with_tasks(self.tasks.clone())
+    }
+}
+
+impl Counted {
+    /// What is counted under a policy, with every row of the suite. It takes no longer than a gate will, which has to
+    /// count it again.
+    pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counted, GateError> {
+        Ok(Counts::all(suite, policy, progress)?.counted)
+    }
+
+    fn of(rows: Vec<Row>) -> Counted {
+        Counted { results: rows.into_iter().map(|row| row.result).collect() }
+    }
+
+    /// The values of all rows that are complete and safe, zeros among them.
+    pub fn values(&self) -> ExactValues {
+        ExactValues::with_zeros(self.results.iter().filter(|result| reason_not_to_compare(result).is_none()))
+    }
+
+    /// Why some rows have no counts, a line each.
+    pub fn not_simulated(&self) -> Vec<String> {
+        let why = |result: &ScenarioResult| {
+            let why = result.exact.as_ref()?.not_simulated.clone()?;
+            Some(format!("{}: {why}", row_of(result)))
+        };
+        self.results.iter().filter_map(why).collect()
+    }
+
+    /// Whether a row would have counts, had there been time for it.
+    pub fn had_no_time_for(&self, row: &str) -> bool {
+        let why = |result: &ScenarioResult| result.exact.as_ref()?.not_simulated.clone();
+        self.results.iter().any(|result| row_of(result) == row && why(result).as_deref() == Some(NO_TIME))
+    }
+}
+
+/// What the policy asks to be counted of the built-in scenarios, some of them again under other seeds.
+pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
+    let all = Plans::of_profile("quick")?;
+    let plans = with_seeds(policy, |names| names.iter().map(|name| all.take(name)).collect())?;
+    Ok(plans.into_iter().map(|plan| plan.scenario).collect())
+}
+
+/// What the policy asks to be counted, of its own files and of the built-in scenarios.
+pub fn counted_plans(policy: &Policy) -> Result<Vec<Plan>, ScenarioError> {
+    with_seeds(&policy.exact, |names| policy.plans_called(names))
+}
+
+fn with_seeds(
+    policy: &ExactPolicy,
+    called: impl Fn(&[String]) -> Result<Vec<Plan>, ScenarioError>,
+) -> Result<Vec<Plan>, ScenarioError> {
+    let mut found = called(&policy.scenarios)?;
+    for plan in called(&policy.seeded_scenarios)? {
+        let with_seed = |&seed| Plan { scenario: Scenario { seed, ..plan.scenario.clone() }, ..plan.clone() };
+        found.extend(policy.seeds.iter().map(with_seed));
+    }
+    Ok(found)
+}
+
+/// The plans that a suite can run, and a note for each other one. A gate may be asked about a single protocol without
+/// reads, under a policy that has reads for others.
+pub(super) fn that_can_run(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<String>) {
+    let has_reads = suite.all().iter().any(|one| !ways_of_reading(&one.protocol.descriptor()).is_empty());
+    let (run, left_out): (Vec<Plan>, Vec<Plan>) =
+        plans.into_iter().partition(|plan| has_reads || plan.read_percent.is_none());
+    let note =
+        |plan: &Plan| format!("{}: not run, because none of these protocols has reads", plan.scenario.name);
+    let mut notes: Vec<String> = left_out.iter().map(note).collect();
+    notes.dedup();
+    (run, notes)
+}
+
+/// Counts everything that a policy asks for, on all cores: no clock is in it, so they can't disturb each other.
+/// `progress` is called with each finished row.
+pub fn count(
+    suite: &Suite,
+    scenarios: &[Scenario],
+    progress: impl Fn(&str) + Sync,
+) -> Result<Counted, SuiteError> {
+    let plans: Vec<Plan> = scenarios.iter().cloned().map(Plan::from).collect();
+    Ok(Counted::of(count_rows(suite, &plans, progress)?))
+}
+
+fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> Result<Vec<Row>, SuiteError> {
+    let mut jobs = jobs_of(suite, plans, Limits::default())?;
+    // What a protocol can't be asked has no counts. One that can't be simulated at all stays, so that the report says so.
+    let simulates = |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| why_not_simulated(one).is_none());
+    jobs.retain(|job| !simulates(job) || job.refusal().is_none());
+    let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(jobs.len())));
+    let limit = time_limit();
+    let take = || {
+        let index = next.fetch_add(1, Relaxed);
+        Some((index, jobs.get(index).filter(|_| !interrupt::requested())?))
+    };
+    let work = || {
+        while let Some((index, job)) = take() {
+            let run = || job.run(Path::new("."), &Progress::default());
+            let row = stoppable(limit, run).unwrap_or_else(|_| without_time(job));
+            progress(&job.pair.id());
+            locked(&done).push((index, row));
+        }
+    };
+    let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
+    std::thread::scope(|scope| {
+        (1..threads).for_each(|_| drop(scope.spawn(work)));
+        work();
+    });
+    let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
+    done.sort_by_key(|(index, _)| *index);
+    Ok(done.into_iter().map(|(_, row)| row).collect())
+}
+
+/// Has no counts, and says why.
+fn without_time(job: &Job) -> Row {
+    let mut row = job.row(job.blank());
+    row.exact = Some(ExactResult { not_simulated: Some(NO_TIME.into()), ..ExactResult::default() });
+    row
+}
+
+pub(super) fn why_not_simulated(registration: &Registration) -> Option<String> {
+    match registration.simulates() {
+        Err(error @ LaunchError::NotSimulated { .. }) => Some(format!("{}: {error}", registration.name)),
+        _ => None,
+    }
+}

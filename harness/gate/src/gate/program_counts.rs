@@ -1,0 +1,149 @@
+//! The counts of another commit's program, which runs the same scenarios through its command line.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_data::files;
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+
+use super::error::GateError;
+use super::options::BASE;
+use super::sides::io;
+use super::tiers::Gate;
+
+impl Gate<'_> {
+    /// What the base's own program counts.
+    pub(super) fn counts_of_base(
+        &mut self,
+        plans: &[Plan],
+        progress: &impl Fn(&str),
+    ) -> Result<ExactValues, GateError> {
+        let Some(built) = self.built(progress)? else {
+            return Err(GateError::BaseCounts("there is no base: give one with `--base`".into()));
+        };
+        let results = self.results_of(&built.base, BASE, plans, progress)?;
+        if let Some(broken) = results.iter().find(|result| result.outcome == Outcome::Unsafe) {
+            return Err(GateError::BaseCounts(format!("it violated safety in {}", row_of(broken))));
+        }
+        Ok(ExactValues::with_zeros(&results))
+    }
+
+    /// What the program of a side counts. A scenario that it lacks, as one that the change adds, is left out.
+    pub(super) fn results_of(
+        &mut self,
+        program: &Path,
+        side: &str,
+        plans: &[Plan],
+        progress: &impl Fn(&str),
+    ) -> Result<Vec<ScenarioResult>, GateError> {
+        let mut runs: BTreeMap<(Option<PathBuf>, u64), Vec<&str>> = BTreeMap::new();
+        for Plan { scenario, .. } in plans {
+            let file = self.options.policy.file_of(&scenario.name)?;
+            runs.entry((file, scenario.seed)).or_default().push(&scenario.name);
+        }
+        let mut results: Vec<ScenarioResult> = Vec::new();
+        // A program may lack a protocol, and then would run nothing.
+        let only = match program_knows(program, &self.options.protocols)? {
+            true => self.options.protocols.as_slice(),
+            false => &[],
+        };
+        for ((file, seed), mut names) in runs {
+            let known = scenarios_known_to(program, file.as_deref())?;
+            names.retain(|name| {
+                let is_known = known.iter().any(|known| known == name);
+                let note = format!(
+                    "the {side}'s program can't run the scenario `{name}`: its counts are not compared"
+                );
+                if !is_known && !self.sides.notes.contains(&note) {
+                    self.sides.notes.push(note);
+                }
+                is_known
+            });
+            if !names.is_empty() {
+                progress(&format!("counts of the {side}, seed {seed}"));
+                results.extend(run_of(program, file.as_deref(), &names, seed, only)?);
+            }
+        }
+        Ok(results)
+    }
+}
+
+/// Whether a program has all of these protocols.
+fn program_knows(program: &Path, protocols: &[String]) -> Result<bool, GateError> {
+    let known = listed_by(program, None, "protocols")?;
+    Ok(protocols.iter().all(|protocol| known.contains(protocol)))
+}
+
+/// Names of the scenarios that a program of another commit can run, of a file or built in. It knows none of a file that
+/// it can't read, as one with keys that came later.
+fn scenarios_known_to(program: &Path, file: Option<&Path>) -> Result<Vec<String>, GateError> {
+    listed_by(program, file, "scenarios")
+}
+
+/// Names of what a program lists.
+fn listed_by(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<String>, GateError> {
+    let mut command = Command::new(program);
+    command.args(["list", "--format", "json"]);
+    if let Some(file) = file {
+        command.arg("--file").arg(file);
+    }
+    let output = command.output().map_err(|source| io(program, source))?;
+    let listed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let all = listed[what].as_array().into_iter().flatten();
+    Ok(all.filter_map(|one| Some(one["name"].as_str()?.to_string())).collect())
+}
+
+/// Virtual scenarios, by the program of another commit.
+fn run_of(
+    program: &Path,
+    file: Option<&Path>,
+    names: &[&str],
+    seed: u64,
+    protocols: &[String],
+) -> Result<Vec<ScenarioResult>, GateError> {
+    let home = tempfile::tempdir().map_err(|source| io("folder for runs", source))?;
+    let mut command = Command::new(program);
+    command
+        .args(["run", "--quiet", "--no-history", "--format", "json"])
+        .args(["--scenario", &names.join(","), "--seed", &seed.to_string()])
+        .env("CONSENSUS_BENCH_HOME", home.path());
+    if let Some(file) = file {
+        command.arg("--file").arg(file);
+    }
+    if !protocols.is_empty() {
+        command.args(["--protocol", &protocols.join(",")]);
+    }
+    let output = command.output().map_err(|source| io(program, source))?;
+    // The results record which rows failed or were unsafe, so the exit code matters only if there are none.
+    match files::parse_results(Path::new("the base's counts"), &output.stdout) {
+        Ok(run) => Ok(run.results),
+        Err(error) if output.status.success() => Err(error.into()),
+        Err(_) => {
+            let printed = String::from_utf8_lossy(&output.stderr);
+            Err(GateError::BaseCounts(printed.lines().last().unwrap_or("it printed nothing").into()))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::files::SAMPLE;
+
+    use super::*;
+
+    #[test]
+    fn the_counts_of_a_program_are_kept_when_one_of_its_scenarios_fails() {
+        let folder = tempfile::tempdir().unwrap();
+        let (program, results) = (folder.path().join("program"), folder.path().join("program.json"));
+        // Written by another process: a file that this one has open for writing can't be started by a child of another test.
+        let script = r#"printf '#!/bin/sh\ncat "$0.json"\necho FAILED >&2\nexit 1\n' >"$0" && chmod +x "$0""#;
+        assert!(Command::new("sh").args(["-c", script]).arg(&program).status().unwrap().success());
+        let counted = || run_of(&program, None, &["cost"], 1, &[]);
+        assert!(matches!(counted(), Err(GateError::BaseCounts(why)) if why == "FAILED"));
+        std::fs::write(results, SAMPLE).unwrap();
+        assert!(!counted().unwrap().is_empty());
+    }
+}

@@ -1,0 +1,162 @@
+//! Entries as rows: each result with the plan that was recorded beside it.
+
+use consensus_bench_data::output::printable;
+use consensus_bench_data::plan::{RunPlans, StoredWork, Work};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::store::{RESULTS_FILE, Store};
+use rusqlite::OptionalExtension;
+use serde::Serialize;
+
+use super::{Entry, EntryId, History, HistoryError};
+
+/// An entry as other programs get it.
+#[derive(Clone, Debug, Serialize)]
+pub struct PlannedEntry<'a> {
+    #[serde(flatten)]
+    entry: &'a Entry,
+    /// Its events or sizes, where its scenario does not say them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan: Option<StoredWork>,
+}
+
+impl History {
+    /// The row of one entry.
+    #[doc(hidden)]
+    pub fn row(&self, id: EntryId) -> Result<Row, HistoryError> {
+        self.row_of(&self.get(id)?)
+    }
+
+    /// An entry with its plan.
+    #[doc(hidden)]
+    pub fn planned<'a>(&self, entry: &'a Entry) -> Result<PlannedEntry<'a>, HistoryError> {
+        Ok(PlannedEntry { entry, plan: StoredWork::beyond_scenario(&self.row_of(entry)?) })
+    }
+
+    pub(super) fn row_of(&self, Entry { summary, result }: &Entry) -> Result<Row, HistoryError> {
+        if let Some(plans) = self.plans_of(summary.id)? {
+            return Ok(plans.row(result));
+        }
+        let row = Row::from(result.clone());
+        let of_run = (!is_explained(&row)).then(|| self.plans_of_run(&summary.run_id)).flatten();
+        Ok(of_run.map_or(row, |plans| plans.row(result)))
+    }
+
+    fn plans_of(&self, id: EntryId) -> Result<Option<RunPlans>, HistoryError> {
+        if !self.has_plans {
+            return Ok(None);
+        }
+        let read = || -> rusqlite::Result<Option<String>> {
+            let mut select = self.connection.prepare_cached("SELECT plan FROM plans WHERE entry = ?")?;
+            select.query_row([id.0], |row| row.get(0)).optional()
+        };
+        let text = read().map_err(|source| self.failed(source))?;
+        let plans = text.map(|text| serde_json::from_str(&text)).transpose();
+        plans.map_err(|error| HistoryError::BadResult { id, reason: printable(&error.to_string()) })
+    }
+
+    /// Older versions kept plans only in the folders of runs, which are beside the history until someone removes them.
+    fn plans_of_run(&self, run_id: &str) -> Option<RunPlans> {
+        let home = self.path.parent().filter(|_| Store::is_run(run_id))?;
+        RunPlans::read(&home.join(run_id).join(RESULTS_FILE)).ok()
+    }
+}
+
+/// The plan of a row as the history stores it, in the format of results files.
+pub(super) fn plan_text(row: &Row) -> Result<String, serde_json::Error> {
+    let mut plans = RunPlans::default();
+    plans.enter(row);
+    // The kinds of numbers follow from the result.
+    plans.numbers.clear();
+    serde_json::to_string(&plans)
+}
+
+/// Whether the scenario alone accounts for what a row measured.
+fn is_explained(row: &Row) -> bool {
+    match row.work {
+        Work::Events { .. } => {
+            row.episodes().iter().map(|episode| &episode.name).eq(row.faults.iter().map(|fault| &fault.fault))
+        }
+        // Only groups are measured without phases.
+        Work::Resources | Work::Groups { .. } => !row.scenario.phases.is_empty(),
+        _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use consensus_bench_data::files;
+    use consensus_bench_data::plan::{PlannedRun, Plans, TIMELINE};
+    use consensus_bench_data::results::{FaultResult, RunResults};
+
+    use super::*;
+    use crate::{ExportFormat, Filter, Prune, Retention, SeriesOptions};
+
+    fn run(number: u32) -> RunResults {
+        let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        RunResults { run_id: format!("20261121T11450{number}.000Z-run"), ..run }
+    }
+
+    fn crash_at(at_s: f64) -> Row {
+        let text = format!(
+            "[[scenario]]\nname = 's'\nstorage = 'wal'\nmeasure.kind = 'virtual_fault_tolerance'\n\
+             measure.event = [{{ kind = 'crash', target = 'leader', at_s = {at_s} }}]"
+        );
+        let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
+        let mut result = run(0).results.remove(0);
+        result.metrics.truncate(1);
+        (result.scenario, result.faults) = (plan.scenario, vec![FaultResult::empty(TIMELINE.into(), true)]);
+        Row { work: plan.work, ..Row::from(result) }
+    }
+
+    /// The entries of each series.
+    fn series(history: &History) -> Vec<Vec<i64>> {
+        let all = history.series(&Filter::default(), &SeriesOptions::default()).unwrap().series;
+        let mut ids: Vec<Vec<i64>> =
+            all.iter().map(|one| one.observations.iter().map(|seen| seen.entry.0).collect()).collect();
+        ids.sort();
+        ids
+    }
+
+    #[test]
+    fn each_timeline_has_its_own_series_and_its_plan_goes_with_its_entry() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
+        for at_s in [0.5, 0.6, 0.5] {
+            history.record_row(&run(0), &crash_at(at_s), &Retention::default()).unwrap();
+        }
+        assert_eq!(series(&history), [vec![1, 3], vec![2]]);
+        assert_eq!(history.row(EntryId(2)).unwrap(), crash_at(0.6));
+        let alike = history.series_like(&crash_at(0.6), None, &SeriesOptions::default()).unwrap();
+        assert_eq!(Vec::from_iter(alike.iter().map(|one| one.observations.len())), [1]);
+        assert!(history.export(&Filter::default(), ExportFormat::Json).unwrap().contains("\"at_s\": 0.6"));
+        history.prune_at(Prune::Expired, i64::MAX).unwrap();
+        let left = history.connection.query_row("SELECT count(*) FROM plans", [], |row| row.get::<_, i64>(0));
+        assert_eq!(left.unwrap(), 0);
+    }
+
+    #[test]
+    fn timelines_of_the_second_version_get_the_plans_of_their_runs_or_stay_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("history.sqlite");
+        let mut history = History::open(&path).unwrap();
+        for (number, at_s, has_folder) in [(1, 0.5, true), (2, 0.6, true), (3, 0.5, false), (4, 0.5, false)] {
+            let (run, row, mut plans) = (run(number), crash_at(at_s), RunPlans::default());
+            history.record(&run, &row, &Retention::default()).unwrap();
+            if has_folder {
+                plans.enter(&row);
+                let results = folder.path().join(&run.run_id).join(RESULTS_FILE);
+                std::fs::create_dir(results.parent().unwrap()).unwrap();
+                PlannedRun { run: &run, plans: &plans }.write(&results).unwrap();
+            }
+        }
+        history.connection.execute_batch("DROP TABLE plans; PRAGMA user_version = 2").unwrap();
+        // As for a reader who may not write the file.
+        let unchanged = History::on(&path, history.connection).unwrap();
+        assert_eq!(series(&unchanged), [[1], [2], [3], [4]]);
+        let mut migrated = History::open(&path).unwrap();
+        migrated.record_row(&run(5), &crash_at(0.5), &Retention::default()).unwrap();
+        assert_eq!(series(&migrated), [vec![1, 5], vec![2], vec![3], vec![4]]);
+    }
+}
