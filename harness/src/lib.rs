@@ -30,12 +30,12 @@ pub mod place {
 }
 pub use consensus_bench_compare as compare;
 pub use consensus_bench_data::{
-    analysis, behaviour, exit, files, machine, output, receipt, results, scenario, store, threshold, topology,
+    analysis, behaviour, exit, files, machine, output, quantity, receipt, results, scenario, store, threshold, topology,
 };
 pub use consensus_bench_gate::{gate, pair};
 pub use consensus_bench_history as history;
 pub use consensus_bench_import as import;
-pub use consensus_bench_load::{interrupt, load, progress, quantity};
+pub use consensus_bench_load::{interrupt, load, progress};
 pub use consensus_bench_profile as profile;
 pub use consensus_bench_report::{export, report};
 pub use consensus_bench_run::{

@@ -10,6 +10,12 @@ pub mod codes;
 pub mod exit;
 pub mod files;
 pub mod machine;
+/// The keys of metrics. They are for the crates of the harness, and not exported to programs.
+pub mod metric {
+    pub use crate::results::declared::{Form, Kind, Quantity};
+    pub use crate::results::exact::part_of;
+    pub use crate::results::key::{Key, Part, Variant};
+}
 pub mod named_manifests;
 pub mod output;
 /// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
@@ -22,7 +28,9 @@ pub mod plan {
     pub use crate::scenario::plan::*;
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
 }
+pub mod quantity;
 pub mod receipt;
+mod released;
 pub mod results;
 pub mod scenario;
 pub mod store;

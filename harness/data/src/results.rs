@@ -4,11 +4,14 @@
 
 mod advice;
 mod conduct;
-mod exact;
+pub(crate) mod declared;
+pub(crate) mod exact;
 mod faults;
 mod headline;
+pub(crate) mod key;
 mod knob;
-mod metrics;
+mod known;
+pub(crate) mod metrics;
 mod number;
 mod quorums;
 mod ranking;
@@ -40,10 +43,8 @@ pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
 pub use headline::{guarantee_in_words, outside_or_all, shown_as};
 pub use knob::Knob;
-pub(crate) use metrics::RUNG_CPU;
-pub use metrics::{
-    KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_PROGRAMS, OF_SIZES, THROUGH_PIPE, head_of,
-};
+pub use known::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES, head_of};
+pub use metrics::{OF_PROGRAMS, THROUGH_PIPE};
 pub use number::{FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{

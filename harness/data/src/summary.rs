@@ -1,7 +1,9 @@
 //! The quantities that the summary of a run shows for a protocol, and where a result keeps them. This module is for the
 //! crates of the harness, and not exported to programs.
 
-use crate::results::{CurvePoint, Metric, Number, OF, RUNG_CPU, ScenarioResult};
+use crate::results::key::Part;
+use crate::results::metrics::RUNG_CPU;
+use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
 use crate::scenario::legacy::placement_of;
 
 /// The highest rate that holds the target.
@@ -29,7 +31,7 @@ pub fn cpu_at(result: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
 }
 
 fn name_of_rung(rate_per_s: f64) -> String {
-    format!("{RUNG_CPU}{OF}{rate_per_s}")
+    Part::Rung(rate_per_s).name_of(RUNG_CPU)
 }
 
 /// The peak resident memory of replicas that are processes of their own. A library shares its process with the harness,

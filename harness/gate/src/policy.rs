@@ -6,6 +6,7 @@ mod scenarios;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::metric::{Form, Key, Quantity};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use schemars::JsonSchema;
@@ -432,7 +433,10 @@ impl Rule {
         if [self.at_most, self.at_least].into_iter().flatten().any(|target| !target.is_finite()) {
             return Err("`at_most` and `at_least` must be finite numbers".into());
         }
-        let is_share = self.metric.ends_with("_ratio") || self.metric.ends_with("_share");
+        let matched = Quantity::all().filter(|quantity| is_like(&self.metric, quantity.name));
+        let forms = Vec::from_iter(matched.map(|quantity| quantity.form));
+        let is_share = Key::of(&self.metric).quantity.form == Form::Share
+            || (!forms.is_empty() && forms.iter().all(|form| *form == Form::Share));
         if let Some(target) = self.at_least.filter(|target| is_share && *target > 1.0) {
             return Err(format!(
                 "at_least = {target} is outside 0 to 1: `{}` is a fraction, so write 95 % as 0.95",

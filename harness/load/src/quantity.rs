@@ -10,9 +10,6 @@ const BYTES: [(f64, &str); 5] = [(1.0, " B"), (1e3, " kB"), (1e6, " MB"), (1e9, 
 /// Factors of a count, smallest first.
 const COUNTS: [(f64, &str); 4] = [(1.0, ""), (1e3, "k"), (1e6, "M"), (1e9, "G")];
 
-/// Metrics that are parts of a whole.
-const SHARES: [&str; 4] = ["success_ratio", "completeness_ratio", "achieved_over_offered", "run_delay_ratio"];
-
 /// What a cell shows where there is no number.
 pub const NOTHING: &str = "-";
 
@@ -39,15 +36,6 @@ pub fn in_unit(value: f64, unit: &str) -> String {
     }
 }
 
-/// A metric's value as people read it: shares in per cent, everything else in its unit.
-pub fn of_metric(name: &str, value: f64, unit: &str) -> String {
-    // Metrics of a combination have it in front of their name.
-    let is_share = SHARES.iter().any(|share| name.ends_with(share)) || name.ends_with("_share");
-    // The lowest and the highest availability have an ending of their own.
-    let is_share = is_share || name.contains("availability_ratio");
-    if is_share { share(value) } else { in_unit(value, unit) }
-}
-
 /// A share as `99.99 %`. It is cut and not rounded: 100 % means that nothing failed.
 pub fn share(value: f64) -> String {
     // The little more keeps 0.57, which has no exact binary form, from becoming 56.99 %.
@@ -64,10 +52,10 @@ pub fn share(value: f64) -> String {
 
 /// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. They have units only where
 /// one differs from the value's. None when both round to the value.
-pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
+pub fn ends_as(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Option<[String; 2]> {
     let is_digit = |letter: char| letter.is_ascii_digit() || ".-<".contains(letter);
-    let value = of_metric(name, value, unit);
-    let ends = ends.map(|end| if end == f64::INFINITY { "∞".into() } else { of_metric(name, end, unit) });
+    let value = text(value);
+    let ends = ends.map(|end| if end == f64::INFINITY { "∞".into() } else { text(end) });
     if ends.iter().all(|end| *end == value) {
         return None;
     }
@@ -83,7 +71,7 @@ pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[Strin
 
 /// A 95 % interval, to stand behind its value: `[356, 546]`. None when both ends round to the value.
 pub fn interval(value: f64, lower: f64, upper: f64, unit: &str) -> Option<String> {
-    ends("", value, [lower, upper], unit).map(|[lower, upper]| format!("[{lower}, {upper}]"))
+    ends_as(|value| in_unit(value, unit), value, [lower, upper]).map(|[lower, upper]| format!("[{lower}, {upper}]"))
 }
 
 /// An interval in per cent of its value: `±4.0 %`, or `-8 +41 %` when one side is more than twice
@@ -183,14 +171,6 @@ mod tests {
         ] {
             assert_eq!(share(value), expected);
         }
-    }
-
-    #[test]
-    fn a_name_tells_a_share() {
-        assert_eq!(of_metric("success_ratio", 0.5, "1"), "50 %");
-        assert_eq!(of_metric("lan_replicas_5_clients_1_completeness_ratio", 0.999_99, "1"), "99.99 %");
-        assert_eq!(of_metric("io_pressure_share", 0.125, "1"), "12.50 %");
-        assert_eq!(of_metric("messages_per_commit", 0.5, "1"), "0.500");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::advice::measured::without_disturbed_verdict;
 use consensus_bench_data::advice::{Background, Places};
 use consensus_bench_data::files::{Document, FileError};
@@ -137,9 +138,8 @@ fn usual(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap
         let key = (protocol.clone(), scenario.clone());
         let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
         let all = history.series(&filter, &options).ok()?.series;
-        // Metrics of a combination have it in front of their name.
         let alike = all.iter().filter(|one| {
-            one.metric.ends_with(ALLOCATIONS)
+            Key::of(&one.metric).is(ALLOCATIONS)
                 && (&one.scenario, &one.settings) == (&result.scenario, &result.settings)
         });
         let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();

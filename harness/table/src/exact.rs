@@ -1,6 +1,7 @@
 //! Counts in virtual time: a row per protocol, topology, size and number of clients; what a protocol signs
 //! and checks, and how costs grow with the cluster, below.
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit, ScenarioResult};
 
 use super::Table;
@@ -129,7 +130,7 @@ fn time(cell: &ExactCell, name: &str) -> Option<String> {
 /// A number, and how many times its floor it is where there is one.
 fn over_floor(cell: &ExactCell, name: &str) -> Option<String> {
     let value = number(cell, name)?;
-    let over = number(cell, &format!("{name}_over_floor"));
+    let over = number(cell, &Key::new(name).with(Variant::OverFloor).name());
     Some(over.map_or_else(|| value.clone(), |over| format!("{value} ({over})")))
 }
 

@@ -1,5 +1,6 @@
 //! Numbers in cells, and the lines that say what their signs mean.
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
 
 use super::Table;
@@ -101,7 +102,7 @@ pub(super) fn value_only(number: Option<Number>) -> String {
 
 /// A metric of one fault of a row; none where the fault was not measured.
 pub(super) fn of_fault(result: &ScenarioResult, fault: &FaultResult, name: &str) -> Option<Number> {
-    let in_row = result.number(&format!("{}_{name}", fault.fault));
+    let in_row = result.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
     in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
 }
 

@@ -1,5 +1,6 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::plan::{Topic, groups_in, work_of};
 use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
@@ -121,7 +122,7 @@ fn procedure(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>
 
 fn groups(result: &ScenarioResult) -> Vec<Line> {
     let line = |count: u64| {
-        let metric = |name: &str| result.metric(&format!("groups_{count}_{name}"));
+        let metric = |name: &str| result.metric(&Part::Groups(count).name_of(name));
         let of_all = |name: &str| metric(name).map(|each| each.value * count as f64);
         let cores = of_all("idle_cpu_ns_per_group_and_s").map(|ns| format!("needs {:.1} cores", ns / 1e9));
         let memory = |verb: &str, name: &str| Some(format!("{verb} {}", in_unit(of_all(name)?, "bytes")));

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use protocol_core::{Descriptor, Order, Role};
 
 use super::tunables::{Knob, knobs};
+use crate::metric::{Part, part_of};
 use crate::results::{
     Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ScenarioResult, ThroughputSummary,
     TimingUsed,
@@ -161,7 +162,7 @@ impl Facts {
             Some(exact) => exact
                 .cells
                 .iter()
-                .map(|cell| known.clone().with_cell(cell, &result.prefix_of(cell), usual))
+                .map(|cell| known.clone().with_cell(cell, &part_of(result, cell), usual))
                 .collect(),
             None => vec![known.with_phase(result, usual)],
         }
@@ -211,14 +212,14 @@ impl Facts {
         }
     }
 
-    fn with_cell(self, cell: &ExactCell, prefix: &str, usual: Option<&BTreeMap<String, f64>>) -> Facts {
+    fn with_cell(self, cell: &ExactCell, part: &Part, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let value = value_in(&cell.metrics);
         let (rate, p50) = (value("throughput_per_s"), value("client_latency_ns_p50"));
         let in_flight = match cell.offered_per_s {
             Some(_) => little(rate, p50),
             None => Some(cell.clients as f64),
         };
-        let usual = usual.and_then(|usual| usual.get(&format!("{prefix}_allocations_per_commit")));
+        let usual = usual.and_then(|usual| usual.get(&part.name_of("allocations_per_commit")));
         let of = Cell::of(cell);
         let known = match &cell.conduct {
             Some(conduct) => self.with_conduct(conduct),

@@ -7,6 +7,7 @@ use consensus_bench_load::quantity;
 use protocol_core::{DriverOptions, StorageSpec};
 
 use super::{CONNECTIONS, PROXY, UNBATCHED};
+use crate::metric::{Key, Kind, Quantity};
 use crate::results::{Change, Effect, Evidence, Recommendation, Status};
 
 /// The name of the evidence that holds a function's share of the CPU time.
@@ -38,7 +39,7 @@ impl Shift {
     }
 
     fn unit(&self) -> &'static str {
-        if self.metric.ends_with("_per_s") { "1/s" } else { "ns" }
+        Key::of(&self.metric).quantity.unit
     }
 
     fn evidence(&self) -> [Evidence; 2] {
@@ -178,7 +179,10 @@ fn metric_in_words(metric: &str) -> &str {
     match metric {
         "cpu_ns_per_commit" => "CPU time",
         "throughput_per_s" => "throughput",
-        other => other.strip_prefix("response_ns_").unwrap_or(other),
+        other => match Key::of(other).quantity {
+            Quantity { kind: Kind::Response, head, .. } if !head.is_empty() => head,
+            _ => other,
+        },
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use consensus_bench_stats as stats;
 
 use super::{Group, blocks};
+use crate::metric::{Key, Kind, Part};
 use crate::results::{
     Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult, THROUGH_PIPE,
 };
@@ -27,10 +28,6 @@ const RANKED: [&str; 10] = [
 /// The highest rate that held a target. Its bounds are the brackets of the searches.
 const SUSTAINABLE: &str = "sustainable_per_s";
 
-/// What else is ranked: of every fault, and of every size of the cluster.
-const RANKED_ENDINGS: [&str; 2] = [OUTAGE, "_best_per_s"];
-const OUTAGE: &str = "_unavailability_ns";
-
 const RESAMPLES: usize = 1_000;
 
 /// Ranges of fewer observations are widened: two ranges of three from one distribution are apart in one case of ten.
@@ -47,7 +44,8 @@ fn ranked_names(group: &Group) -> Vec<String> {
     let mut names: Vec<String> =
         RANKED.iter().filter(|name| has(name)).map(|name| name.to_string()).collect();
     for metric in group.rows.iter().flat_map(|row| &row.metrics) {
-        let is_ranked = RANKED_ENDINGS.iter().any(|ending| metric.name.ends_with(ending));
+        let key = Key::of(&metric.name);
+        let is_ranked = key.quantity.is_ranked_in_parts && key.is(key.quantity.name);
         if is_ranked && !names.contains(&metric.name) {
             names.push(metric.name.clone());
         }
@@ -75,8 +73,8 @@ impl Entry<'_> {
 /// The row's value; an error says why it has none.
 fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     let missing = || {
-        let faults = row.faults.iter().filter(|fault| name.starts_with(&format!("{}_", fault.fault)));
-        let fault = faults.max_by_key(|fault| fault.fault.len());
+        let part = Key::of(name).part;
+        let fault = row.faults.iter().find(|fault| part == Part::Episode(fault.fault.clone()));
         match fault.and_then(|fault| fault.not_measured.as_ref()) {
             Some(reason) => format!("not measured: {reason}"),
             None => "not measured".into(),
@@ -124,7 +122,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
             Err(reason) => not_ranked.push(NotRanked { protocol: row.row_name(), reason }),
         }
     }
-    if name.ends_with(OUTAGE) {
+    if Key::of(name).quantity.kind == Kind::Outage {
         keep_equal_time_outs(&mut entries, &mut not_ranked);
     }
     not_ranked.extend(group.not_ranked.iter().cloned());

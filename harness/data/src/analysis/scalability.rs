@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_stats::{self as stats, Interval, LoadPoint};
 
+use crate::metric::{Key, Part};
 use crate::results::{Estimate, Metric, NotFitted, Scalability, ScalabilityCell, UslFit};
 
 const RESAMPLES: usize = 400;
@@ -61,20 +62,20 @@ fn metrics(found: &Scalability) -> Vec<Metric> {
         upper: cell.upper,
     };
     let of_cells = found.cells.iter().map(|cell| {
-        let size = format!("replicas_{}_clients_{}", cell.replicas, cell.clients);
+        let size = Part::Loop { replicas: cell.replicas, clients: cell.clients };
         metric(size, "throughput_per_s", measured(cell), cell.rounds_per_s.len())
     });
     let of_fits = found.fits.iter().flat_map(|fit| {
         let cells = found.cells.iter().filter(|cell| cell.replicas == fit.replicas);
         let rounds = cells.map(|cell| cell.rounds_per_s.len()).sum();
         let peaks = [("peak_clients", fit.peak_clients), ("peak_per_s", fit.peak_per_s)];
-        let size = format!("replicas_{}", fit.replicas);
+        let size = Part::Size(fit.replicas);
         peaks.into_iter().filter_map(move |(name, peak)| Some(metric(size.clone(), name, peak?, rounds)))
     });
     let best = found.cells.chunk_by(|a, b| a.replicas == b.replicas).filter_map(|cells| {
         let cell = found.best_of(cells[0].replicas)?;
         Some(metric(
-            format!("replicas_{}", cell.replicas),
+            Part::Size(cell.replicas),
             "best_per_s",
             measured(cell),
             cell.rounds_per_s.len(),
@@ -83,12 +84,11 @@ fn metrics(found: &Scalability) -> Vec<Metric> {
     of_cells.chain(of_fits).chain(best).collect()
 }
 
-fn metric(size: String, name: &str, Estimate { value, lower, upper }: Estimate, rounds: usize) -> Metric {
+fn metric(part: Part, name: &str, Estimate { value, lower, upper }: Estimate, rounds: usize) -> Metric {
     Metric {
-        name: format!("{size}_{name}"),
         lower,
         upper,
-        ..Metric::measured(name, value, None, rounds as u64)
+        ..Key::new(name).at(part).measured(value, None, rounds as u64)
     }
 }
 

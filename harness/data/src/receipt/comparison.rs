@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{BETWEEN_RUNS, Bounded, Receipt, ReceiptRow, Tally};
+use crate::metric;
 
 /// Ratios of times agree when a difference of this factor is ruled out.
 pub const TIME_MARGIN: f64 = 1.5;
@@ -197,7 +198,7 @@ fn comparable(
 ) -> Result<[Value; 2], Finding> {
     match (kind, claimed, found) {
         (Kind::Time, Some(claimed), Some(found))
-            if PLAUSIBLE.contains(&name) && !(found.is_disturbed && name.starts_with("response")) =>
+            if PLAUSIBLE.contains(&name) && !(found.is_disturbed && is_response(name)) =>
         {
             Ok([claimed.value, found.value])
         }
@@ -240,7 +241,11 @@ fn judge(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
 }
 
 fn is_time(name: &str) -> bool {
-    name.contains("_ns")
+    metric::Key::of(name).quantity.unit == "ns"
+}
+
+fn is_response(name: &str) -> bool {
+    metric::Key::of(name).quantity.kind == metric::Kind::Response
 }
 
 /// A test of equivalence on the quotient of two ratios: its interval lies within the margin, beyond it, or across its end.

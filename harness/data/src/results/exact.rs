@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterConduct, Metric, ScenarioResult};
+use super::key::{Key, Part};
+use super::{CellLoad, ClusterConduct, Metric, ScenarioResult};
 
 /// Counts and latencies of every combination; the same on every machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -71,42 +72,45 @@ impl ExactCell {
     /// What its metrics' names begin with in the list of the whole result, where its topology is a built-in one. See
     /// [`ScenarioResult::prefix_of`] for all.
     pub fn prefix(&self) -> String {
-        self.prefix_at(&plain(&self.topology))
+        self.part_at(&plain(&self.topology)).prefix()
     }
 
-    /// The same for a topology that metrics call so.
-    fn prefix_at(&self, place: &str) -> String {
+    /// The part that it is, where metrics call its topology so.
+    fn part_at(&self, place: &str) -> Part {
         let load = match self.offered_per_s {
-            Some(rate) => format!("rate_{rate:.0}"),
-            None => format!("clients_{}", self.clients),
+            Some(rate) => CellLoad::RatePerS(rate),
+            None => CellLoad::Clients(self.clients),
         };
-        format!("{place}_replicas_{}_{load}", self.replicas)
+        Part::Cell { place: place.into(), replicas: self.replicas, load }
     }
 
     /// Its metrics as the list of the whole result has them.
     pub fn listed<'a>(&'a self, places: &Places) -> impl Iterator<Item = Metric> + use<'a> {
-        let prefix = self.prefix_at(places.of(&self.topology));
-        self.metrics
-            .iter()
-            .map(move |metric| Metric { name: format!("{prefix}_{}", metric.name), ..metric.clone() })
+        let part = self.part_at(places.of(&self.topology));
+        self.metrics.iter().map(move |metric| part.listed(metric))
     }
 }
 
 impl ScenarioResult {
     /// What the names of a combination's metrics begin with in the list of this result.
     pub fn prefix_of(&self, cell: &ExactCell) -> String {
-        let cells = self.exact.as_ref().map_or(&[][..], |exact| &exact.cells);
-        let place =
-            |cell: &ExactCell| (cell.topology.clone(), cell.replicas, cell.clients, cell.offered_per_s);
-        let listed = || {
-            // Metrics are listed in the order of their cells.
-            let before = cells.iter().take_while(|one| place(one) != place(cell));
-            let first = self.metrics.get(before.map(|one| one.metrics.len()).sum::<usize>())?;
-            let prefix = first.name.strip_suffix(&cell.metrics.first()?.name)?.strip_suffix('_')?;
-            prefix.ends_with(&cell.prefix_at("")).then(|| prefix.to_string())
-        };
-        listed().unwrap_or_else(|| cell.prefix())
+        part_of(self, cell).prefix()
     }
+}
+
+/// The part under which a result lists the metrics of one of its cells.
+pub fn part_of(result: &ScenarioResult, cell: &ExactCell) -> Part {
+    let cells = result.exact.as_ref().map_or(&[][..], |exact| &exact.cells);
+    let place = |cell: &ExactCell| (cell.topology.clone(), cell.replicas, cell.clients, cell.offered_per_s);
+    let listed = || {
+        // Metrics are listed in the order of their cells.
+        let before = cells.iter().take_while(|one| place(one) != place(cell));
+        let first = result.metrics.get(before.map(|one| one.metrics.len()).sum::<usize>())?;
+        let Part::Cell { place, .. } = Key::of(&first.name).part else { return None };
+        let part = cell.part_at(&place);
+        (part.listed(cell.metrics.first()?).name == first.name).then_some(part)
+    };
+    listed().unwrap_or_else(|| cell.part_at(&plain(&cell.topology)))
 }
 
 /// What metrics call topologies: by their names, and not by their files, which may be anywhere. Two of one name are told
@@ -145,7 +149,8 @@ impl GrowthFit {
     }
 
     fn name_at(&self, place: &str) -> String {
-        format!("{place}_clients_{}_{}_growth_exponent", self.clients, self.cost)
+        let part = Part::Growth { place: place.into(), clients: self.clients };
+        Key::new("growth_exponent").about(&self.cost).at(part).name()
     }
 
     /// Its name in the list of a whole result.

@@ -1,7 +1,8 @@
 //! The value that stands for a metric where results are shown first, judged or ranked.
 
-use super::metrics::RUNG_CPU;
-use super::{Knob, Metric, PhaseResult, ScenarioResult};
+use super::declared::Kind;
+use super::key::{Key, Part, Variant};
+use super::{Metric, PhaseResult, ScenarioResult};
 
 /// What the name of a latency ends in that leaves out requests which were under way while the machine itself stood
 /// still.
@@ -28,7 +29,7 @@ pub fn outside_or_all<T>(outside: Option<T>, all: Option<T>, left_out: Option<f6
 
 /// What a metric is called where it is shown as [`outside_or_all`] has it: `response_ns_p99` for both values.
 pub fn shown_as(name: &str) -> &str {
-    name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
+    Key::shown_name(name)
 }
 
 /// What a protocol guarantees or calls a commit, as it is shown. Results are compared by what they have stored.
@@ -45,14 +46,15 @@ fn named<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
 
 /// The share of the requests that latencies outside stalls leave out; none where they have all.
 pub fn left_out(metrics: &[Metric]) -> Option<f64> {
-    let outside = metrics.iter().find(|metric| metric.name.ends_with(OUTSIDE_STALLS))?;
+    let share = named(metrics, STALLED_SHARE)?.value;
+    let outside = metrics.iter().find(|metric| Key::of(&metric.name).variant == Variant::OutsideStalls)?;
     let all = named(metrics, shown_as(&outside.name))?;
-    Some(named(metrics, STALLED_SHARE)?.value).filter(|_| outside.n < all.n)
+    Some(share).filter(|_| outside.n < all.n)
 }
 
 fn headline<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
-    let is_response = name.starts_with("response_ns_");
-    let outside = is_response.then(|| named(metrics, &format!("{name}{OUTSIDE_STALLS}"))).flatten();
+    let key = Some(Key::of(name)).filter(|key| key.quantity.kind == Kind::Response && key.variant == Variant::Plain);
+    let outside = key.and_then(|key| named(metrics, &key.with(Variant::OutsideStalls).name()));
     let left_out = named(metrics, STALLED_SHARE).map(|share| share.value);
     outside_or_all(outside, named(metrics, name), left_out)
 }
@@ -80,9 +82,10 @@ impl ScenarioResult {
     /// too many requests, which earlier versions wrote.
     pub fn sound_metrics(&self) -> impl Iterator<Item = &Metric> {
         let too_many = left_out(&self.metrics).is_some_and(|share| !may_leave_out(share));
-        let own = self.metrics.iter().filter(|metric| Knob::in_name(&metric.name).is_none());
-        let own = own.filter(|metric| !metric.name.starts_with(RUNG_CPU));
-        own.filter(move |metric| !(too_many && metric.name.ends_with(OUTSIDE_STALLS)))
+        self.metrics.iter().filter(move |metric| {
+            let Key { part, variant, doubled, .. } = Key::of(&metric.name);
+            doubled.is_none() && !matches!(part, Part::Rung(_)) && !(too_many && variant == Variant::OutsideStalls)
+        })
     }
 }
 

@@ -21,10 +21,10 @@ pub enum Knob {
     Compaction,
 }
 
-/// Between a metric's name and the knob's.
-const WITH_DOUBLE: &str = "_with_double_";
-
 impl Knob {
+    /// Between a metric's name and the knob's.
+    pub(crate) const WITH_DOUBLE: &str = "_with_double_";
+
     /// All knobs.
     pub const ALL: [Knob; 5] =
         [Knob::FaultLength, Knob::Rate, Knob::Timeout, Knob::Duration, Knob::Compaction];
@@ -50,12 +50,6 @@ impl Knob {
             Knob::Duration => "duration",
             Knob::Compaction => "compaction",
         };
-        format!("{metric}{WITH_DOUBLE}{knob}")
-    }
-
-    /// The metric and the knob in a name that [`name_of`](Knob::name_of) made.
-    pub fn in_name(name: &str) -> Option<(&str, Knob)> {
-        let (metric, _) = name.rsplit_once(WITH_DOUBLE)?;
-        Some((metric, Knob::ALL.into_iter().find(|knob| knob.name_of(metric) == name)?))
+        format!("{metric}{}{knob}", Knob::WITH_DOUBLE)
     }
 }

@@ -1,7 +1,12 @@
-//! Every metric on a line of its own: its name, its unit, which way is better, and what kind of number a run in real
+//! Every quantity on a line of its own: its name, its unit, which way is better, and what kind of number a run in real
 //! time gives. What each one means is in docs/metrics.md.
 
-use super::{Better, Class, Metric, OF};
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
+use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};
+use super::declared::{Quantity, describes, higher, lower};
 
 /// The metric that marks a real-time row whose replicas are another program.
 pub const THROUGH_PIPE: &str = "through_pipe";
@@ -11,141 +16,98 @@ pub const OF_PROGRAMS: &str = "times and rates include a pipe to its program; CP
 /// The CPU time per commit of one point of the curve, whose offered rate follows the name.
 pub(crate) const RUNG_CPU: &str = "curve_cpu_ns_per_commit";
 
-/// What all values of one metric have in common.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct KnownMetric {
-    /// As in results; scenarios put the fault, the cluster's size or the place before it.
-    pub name: &'static str,
-    /// In words of the field.
-    pub unit: &'static str,
-    /// Which way is better.
-    pub better: Better,
-    /// In real time. What is counted in virtual time is exact.
-    pub class: Class,
-    /// The head of its column, wherever it has one.
-    pub head: &'static str,
-}
-
-const fn lower(name: &'static str, unit: &'static str) -> KnownMetric {
-    KnownMetric { name, unit, better: Better::Lower, class: Class::Wall, head: "" }
-}
-
-const fn higher(name: &'static str, unit: &'static str) -> KnownMetric {
-    KnownMetric { name, unit, better: Better::Higher, class: Class::Wall, head: "" }
-}
-
-/// Neither way is better.
-const fn describes(name: &'static str, unit: &'static str) -> KnownMetric {
-    KnownMetric { name, unit, better: Better::Neither, class: Class::Wall, head: "" }
-}
-
-impl KnownMetric {
-    const fn of_cpu(self) -> Self {
-        KnownMetric { class: Class::Cpu, ..self }
-    }
-
-    const fn head(self, head: &'static str) -> Self {
-        KnownMetric { head, ..self }
-    }
-}
-
 /// Metrics of phases in real time. Which of them a run has depends on its scenario and on the machine.
-pub const OF_PHASES: &[KnownMetric] = &[
+pub(super) const PHASES: &[Quantity] = &[
     higher("throughput_per_s", "1/s").head("commits/s"),
-    higher("success_ratio", "1").head("success"),
+    higher("success_ratio", "1").form(Share).head("success"),
     // From when a request was due.
-    lower("response_ns_mean", "ns").head("mean"),
-    lower("response_ns_sd", "ns").head("sd"),
-    lower("response_ns_p50", "ns").head("p50"),
-    lower("response_ns_p75", "ns").head("p75"),
-    lower("response_ns_p90", "ns").head("p90"),
-    lower("response_ns_p95", "ns").head("p95"),
-    lower("response_ns_p99", "ns").head("p99"),
-    lower("response_ns_p999", "ns").head("p99.9"),
-    lower("response_ns_p9999", "ns").head("p99.99"),
-    lower("response_ns_p50_outside_stalls", "ns"),
-    lower("response_ns_p95_outside_stalls", "ns"),
-    lower("response_ns_p99_outside_stalls", "ns"),
-    lower("response_ns_p999_outside_stalls", "ns"),
+    lower("response_ns_mean", "ns").kind(Response).head("mean"),
+    lower("response_ns_sd", "ns").kind(Response).head("sd"),
+    lower("response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("p50"),
+    lower("response_ns_p75", "ns").kind(Response).form(Percentile(7_500)).head("p75"),
+    lower("response_ns_p90", "ns").kind(Response).form(Percentile(9_000)).head("p90"),
+    lower("response_ns_p95", "ns").kind(Response).form(Percentile(9_500)).head("p95"),
+    lower("response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("p99"),
+    lower("response_ns_p999", "ns").kind(Response).form(Percentile(9_990)).head("p99.9"),
+    lower("response_ns_p9999", "ns").kind(Response).form(Percentile(9_999)).head("p99.99"),
     // The same of reads and writes apart, where there are both.
-    lower("read_response_ns_p50", "ns").head("read p50"),
-    lower("read_response_ns_p99", "ns").head("read p99"),
-    lower("write_response_ns_p50", "ns").head("write p50"),
-    lower("write_response_ns_p99", "ns").head("write p99"),
+    lower("read_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("read p50"),
+    lower("read_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("read p99"),
+    lower("write_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("write p50"),
+    lower("write_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("write p99"),
     // From when it was sent, and its parts.
-    lower("service_ns_mean", "ns"),
-    lower("service_ns_p50", "ns"),
-    lower("service_ns_p99", "ns"),
-    lower("queue_delay_ns_p99", "ns"),
-    lower("submission_ns_mean", "ns"),
-    lower("submission_ns_p50", "ns"),
-    lower("submission_ns_p99", "ns"),
-    lower("replication_ns_mean", "ns"),
-    lower("replication_ns_p50", "ns"),
-    lower("replication_ns_p99", "ns"),
-    lower("quorum_wait_ns_mean", "ns"),
-    lower("quorum_wait_ns_p50", "ns"),
-    lower("quorum_wait_ns_p99", "ns"),
+    lower("service_ns_mean", "ns").kind(Service),
+    lower("service_ns_p50", "ns").kind(Service).form(Percentile(5_000)),
+    lower("service_ns_p99", "ns").kind(Service).form(Percentile(9_900)),
+    lower("queue_delay_ns_p99", "ns").form(Percentile(9_900)),
+    lower("submission_ns_mean", "ns").kind(Stage),
+    lower("submission_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
+    lower("submission_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
+    lower("replication_ns_mean", "ns").kind(Stage),
+    lower("replication_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
+    lower("replication_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
+    lower("quorum_wait_ns_mean", "ns").kind(Stage),
+    lower("quorum_wait_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
+    lower("quorum_wait_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
     lower("consensus_ns_mean", "ns"),
-    lower("fsync_ns_mean", "ns"),
-    lower("fsync_ns_p50", "ns"),
-    lower("fsync_ns_p99", "ns"),
-    lower("application_ns_mean", "ns"),
-    lower("application_ns_p50", "ns"),
-    lower("application_ns_p99", "ns"),
-    lower("answer_ns_mean", "ns"),
-    lower("answer_ns_p50", "ns"),
-    lower("answer_ns_p99", "ns"),
+    lower("fsync_ns_mean", "ns").kind(Stage),
+    lower("fsync_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
+    lower("fsync_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
+    lower("application_ns_mean", "ns").kind(Stage),
+    lower("application_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
+    lower("application_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
+    lower("answer_ns_mean", "ns").kind(Stage),
+    lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
+    lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
     // What a commit costs.
-    lower("cpu_ns_per_commit", "ns").of_cpu().head("CPU/commit"),
-    lower("messages_per_commit", "1").head("messages/commit"),
-    lower("messages_per_commit_over_floor", "1"),
-    lower("control_messages_per_commit", "1"),
-    lower("bytes_per_commit", "bytes").head("bytes/commit"),
-    lower("syncs_per_commit", "1"),
-    lower("log_bytes_per_commit", "bytes"),
+    lower("cpu_ns_per_commit", "ns").kind(Resource).of_cpu().head("CPU/commit"),
+    lower("messages_per_commit", "1").kind(Traffic).head("messages/commit"),
+    lower("control_messages_per_commit", "1").kind(Traffic),
+    lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit"),
+    lower("syncs_per_commit", "1").kind(Traffic),
+    lower("log_bytes_per_commit", "bytes").kind(Traffic),
     lower("allocations_per_commit", "1").head("allocations/commit"),
     lower("allocated_bytes_per_commit", "bytes"),
-    describes("commands_per_proposal", "1"),
+    describes("commands_per_proposal", "1").kind(Traffic),
     describes("messages_per_wake_up", "1"),
     describes("heartbeats_per_s", "1/s"),
     // Rates that hold, and where the load breaks them.
     higher("sustainable_per_s", "1/s").head("sustained"),
-    lower("saturated_cpu_ns_per_commit", "ns").of_cpu().head("CPU/commit"),
+    lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).of_cpu().head("CPU/commit"),
     describes(RUNG_CPU, "ns").of_cpu(),
     higher("maximum_per_s", "1/s"),
     higher("optimal_per_s", "1/s"),
-    higher("breaking_point_per_s", "1/s"),
-    lower("recovery_ns", "ns").head("recovery"),
+    higher("breaking_point_per_s", "1/s").form(Bracket),
+    lower("recovery_ns", "ns").form(Bracket).head("recovery"),
     // How well the generator kept its promise, and how undisturbed the run was.
-    describes("achieved_over_offered", "1"),
-    describes("lateness_ns_p99", "ns"),
-    describes("generator_cpu_ns_per_request", "ns").of_cpu(),
-    describes("spin_cpu_ns_per_request", "ns").of_cpu(),
-    describes("run_delay_ratio", "1"),
-    describes("stalled_share", "1"),
-    describes("throttled_share", "1"),
-    describes("wake_up_delay_ns_p50", "ns"),
+    describes("achieved_over_offered", "1").form(Share),
+    describes("lateness_ns_p99", "ns").form(Percentile(9_900)),
+    describes("generator_cpu_ns_per_request", "ns").kind(Resource).of_cpu(),
+    describes("spin_cpu_ns_per_request", "ns").kind(Resource).of_cpu(),
+    describes("run_delay_ratio", "1").form(Share),
+    describes("stalled_share", "1").form(Share),
+    describes("throttled_share", "1").form(Share),
+    describes("wake_up_delay_ns_p50", "ns").form(Percentile(5_000)),
     describes("election_window_ns_min", "ns"),
     describes("election_window_ns_max", "ns"),
     // The machine.
-    describes("cpu_process_cores", "cores").of_cpu(),
-    describes("cpu_machine_share", "1").of_cpu(),
-    describes("cpu_cluster_share", "1").of_cpu(),
-    describes("cluster_thread_cores", "cores").of_cpu(),
-    describes("generator_thread_cores", "cores").of_cpu(),
-    describes("sampler_thread_cores", "cores").of_cpu(),
-    describes("busy_cores", "cores").of_cpu(),
-    describes("run_delay_share", "1"),
+    describes("cpu_process_cores", "cores").kind(Resource).of_cpu(),
+    describes("cpu_machine_share", "1").kind(Resource).form(Share).of_cpu(),
+    describes("cpu_cluster_share", "1").kind(Resource).form(Share).of_cpu(),
+    describes("cluster_thread_cores", "cores").kind(Resource).of_cpu(),
+    describes("generator_thread_cores", "cores").kind(Resource).of_cpu(),
+    describes("sampler_thread_cores", "cores").kind(Resource).of_cpu(),
+    describes("busy_cores", "cores").kind(Resource).of_cpu(),
+    describes("run_delay_share", "1").form(Share),
     describes("load_average", "1"),
-    describes("cpu_pressure_share", "1"),
-    describes("io_pressure_share", "1"),
-    describes("memory_pressure_share", "1"),
-    lower("own_heap_bytes", "bytes").head("memory"),
-    lower("rss_bytes_max", "bytes").head("resident memory"),
-    lower("heap_live_bytes_max", "bytes"),
-    lower("memory_used_bytes_max", "bytes"),
-    lower("memory_growth_bytes_per_s", "bytes/s"),
+    describes("cpu_pressure_share", "1").kind(Resource).form(Share),
+    describes("io_pressure_share", "1").kind(Resource).form(Share),
+    describes("memory_pressure_share", "1").kind(Resource).form(Share),
+    lower("own_heap_bytes", "bytes").kind(Resource).head("memory"),
+    lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory"),
+    lower("heap_live_bytes_max", "bytes").kind(Resource),
+    lower("memory_used_bytes_max", "bytes").kind(Resource),
+    lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource),
     describes("os_network_bytes_per_s", "bytes/s"),
     describes("transport_bytes_per_s", "bytes/s"),
     describes("transport_messages_per_s", "1/s"),
@@ -153,10 +115,10 @@ pub const OF_PHASES: &[KnownMetric] = &[
     describes("syncs_per_s", "1/s"),
     describes("storage_write_bytes_per_s", "bytes/s"),
     // Several hosts.
-    describes("cores", "cores"),
-    describes("host_round_trip_ns", "ns"),
-    describes("host_bandwidth_per_s", "bytes/s"),
-    describes("host_flush_ns", "ns"),
+    describes("cores", "cores").kind(Resource),
+    describes("host_round_trip_ns", "ns").form(Bracket),
+    describes("host_bandwidth_per_s", "bytes/s").form(Bracket),
+    describes("host_flush_ns", "ns").form(Bracket),
     describes("links_by_kernel", "1"),
     describes("generators", "1"),
     describes("generator_clock_error_ns", "ns"),
@@ -165,95 +127,94 @@ pub const OF_PHASES: &[KnownMetric] = &[
 ];
 
 /// Metrics of a fault in real time, whose name comes before them.
-pub const OF_FAULTS: &[KnownMetric] = &[
-    lower("unavailability_ns", "ns"),
-    lower("unavailability_ns_p90", "ns"),
-    lower("unavailability_ns_max", "ns"),
-    higher("availability_ratio", "1").head("available"),
+pub(super) const FAULTS: &[Quantity] = &[
+    lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
+    lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000)),
+    higher("availability_ratio", "1").form(Share).head("available"),
     describes("gap_before_ns", "ns"),
-    lower("first_commit_ns", "ns"),
-    lower("recovered_ns", "ns"),
+    lower("first_commit_ns", "ns").kind(Recovery),
+    lower("recovered_ns", "ns").kind(Recovery),
     lower("restart_ns", "ns"),
     lower("new_term_ns", "ns"),
     lower("new_leader_ns", "ns"),
     lower("backlog_drain_ns", "ns"),
-    lower("response_ns_p99_before", "ns"),
-    lower("response_ns_p99_during", "ns"),
-    lower("failed_requests", "1"),
+    lower("response_ns_p99_before", "ns").kind(Response).form(CyclePercentile),
+    lower("response_ns_p99_during", "ns").kind(Response).form(CyclePercentile),
+    lower("failed_requests", "1").kind(Requests),
     lower("new_views", "1"),
     lower("commands_lost", "1"),
-    lower("reads_unavailability_ns", "ns"),
-    lower("reads_failed_requests", "1"),
+    lower("reads_unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
+    lower("reads_failed_requests", "1").kind(Requests),
     // Faults of disks: shares of the cycles, and the witnesses.
-    describes("replaced_share", "1"),
-    describes("leader_rotates_share", "1"),
-    describes("stopped_share", "1"),
-    lower("restart_needed_share", "1"),
-    describes("reads_answered_share", "1"),
+    describes("replaced_share", "1").form(Share),
+    describes("leader_rotates_share", "1").form(Share),
+    describes("stopped_share", "1").form(Share),
+    lower("restart_needed_share", "1").form(Share),
+    describes("reads_answered_share", "1").form(Share),
     describes("flushes_held", "1"),
     describes("flushes_failed", "1"),
     // Changes of members, and replicas that need a snapshot.
     lower("changed_ns", "ns"),
-    describes("changed_ns_floor", "ns"),
+    describes("changed_ns_floor", "ns").form(Floor),
     lower("snapshot_bytes_sent", "bytes"),
-    lower("leader_cpu_ns", "ns").of_cpu(),
+    lower("leader_cpu_ns", "ns").kind(Resource).of_cpu(),
 ];
 
 /// Metrics of many groups in one process, whose number comes before them.
-pub const OF_GROUPS: &[KnownMetric] = &[
-    lower("heap_bytes_per_group", "bytes"),
-    lower("resident_bytes_per_group", "bytes"),
-    lower("idle_cpu_ns_per_group_and_s", "ns").of_cpu(),
-    lower("busy_response_ns_p50", "ns"),
-    lower("busy_response_ns_p99", "ns"),
-    lower("idle_response_ns_p50", "ns"),
-    lower("idle_response_ns_p99", "ns"),
+pub(super) const GROUPS: &[Quantity] = &[
+    lower("heap_bytes_per_group", "bytes").kind(Resource),
+    lower("resident_bytes_per_group", "bytes").kind(Resource),
+    lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).of_cpu(),
+    lower("busy_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)),
+    lower("busy_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)),
+    lower("idle_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)),
+    lower("idle_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)),
 ];
 
 /// Metrics of a cluster's size, which comes before them.
-pub const OF_SIZES: &[KnownMetric] =
-    &[higher("best_per_s", "1/s"), describes("peak_clients", "1"), higher("peak_per_s", "1/s")];
+pub(super) const SIZES: &[Quantity] =
+    &[higher("best_per_s", "1/s").ranked_in_parts(), describes("peak_clients", "1"), higher("peak_per_s", "1/s")];
 
 /// What only virtual time tells, beside some of the above.
-const COUNTED: &[KnownMetric] = &[
-    lower("client_latency_ns_p50", "ns").head("p50"),
-    lower("client_latency_ns_p99", "ns"),
-    lower("leader_latency_ns_p50", "ns"),
-    lower("leader_latency_ns_p99", "ns"),
+const COUNTED: &[Quantity] = &[
+    lower("client_latency_ns_p50", "ns").form(Percentile(5_000)).head("p50"),
+    lower("client_latency_ns_p99", "ns").form(Percentile(9_900)),
+    lower("leader_latency_ns_p50", "ns").form(Percentile(5_000)),
+    lower("leader_latency_ns_p99", "ns").form(Percentile(9_900)),
     lower("rounds_per_commit", "1"),
     lower("signatures_per_commit", "1"),
     lower("verifications_per_commit", "1"),
     lower("macs_per_commit", "1"),
     // Of reads that come one by one; the way of reading comes before the name.
-    lower("messages_per_read", "1"),
-    lower("rounds_per_read", "1"),
-    lower("allocations_per_read", "1"),
+    lower("messages_per_read", "1").split(),
+    lower("rounds_per_read", "1").split(),
+    lower("allocations_per_read", "1").split(),
     lower("failed_hand_over_ns", "ns"),
     // The variant of the message comes before the name.
-    lower("sent_per_commit", "1"),
+    lower("sent_per_commit", "1").split(),
     // Of a cluster without load.
     lower("idle_messages_per_s", "1/s"),
     lower("messages_per_change", "1"),
-    describes("messages_per_change_floor", "1"),
-    describes("leader_bytes_share", "1"),
-    lower("growth_exponent", "1"),
+    describes("messages_per_change_floor", "1").form(Floor),
+    describes("leader_bytes_share", "1").form(Share),
+    lower("growth_exponent", "1").split(),
     // Faults.
     lower("caught_up_ns", "ns"),
-    lower("response_ns_p99_after", "ns"),
+    lower("response_ns_p99_after", "ns").kind(Response).form(CyclePercentile),
     lower("messages_per_cycle", "1"),
     lower("bytes_per_cycle", "bytes"),
-    higher("commits_during", "1"),
+    higher("commits_during", "1").kind(Requests),
     higher("recovered_before_its_end", "1"),
     // How updates spread.
-    lower("spread_50_ns_p50", "ns"),
-    lower("spread_50_ns_p99", "ns"),
-    lower("spread_90_ns_p50", "ns"),
-    lower("spread_90_ns_p99", "ns"),
-    lower("spread_99_ns_p50", "ns"),
-    lower("spread_99_ns_p99", "ns"),
-    lower("spread_100_ns_p50", "ns"),
-    lower("spread_100_ns_p99", "ns"),
-    higher("completeness_ratio", "1"),
+    lower("spread_50_ns_p50", "ns").form(Percentile(5_000)),
+    lower("spread_50_ns_p99", "ns").form(Percentile(9_900)),
+    lower("spread_90_ns_p50", "ns").form(Percentile(5_000)),
+    lower("spread_90_ns_p99", "ns").form(Percentile(9_900)),
+    lower("spread_99_ns_p50", "ns").form(Percentile(5_000)),
+    lower("spread_99_ns_p99", "ns").form(Percentile(9_900)),
+    lower("spread_100_ns_p50", "ns").form(Percentile(5_000)),
+    lower("spread_100_ns_p99", "ns").form(Percentile(9_900)),
+    higher("completeness_ratio", "1").form(Share),
     lower("payload_messages_per_delivery", "1"),
     lower("control_messages_per_delivery", "1"),
     lower("detection_ns", "ns"),
@@ -261,42 +222,25 @@ const COUNTED: &[KnownMetric] = &[
     lower("false_suspicions", "1"),
 ];
 
-/// The line of a metric, whatever generator or host it is of.
-///
-/// # Panics
-/// If it has none: a metric that nobody defined is a mistake in this program.
-fn known(name: &str) -> KnownMetric {
-    let own = name.split(OF).next().unwrap_or(name);
-    let all = [OF_PHASES, OF_FAULTS, OF_GROUPS, OF_SIZES, COUNTED];
-    let found = all.into_iter().flatten().find(|known| known.name == own);
-    *found.unwrap_or_else(|| panic!("{own} is missing in results/metrics.rs"))
-}
+/// What the gate counts of its workloads, beside some of the above.
+const WORKLOADS: &[Quantity] = &[
+    lower("instructions_per_commit", "1"),
+    lower("instructions_per_operation", "1"),
+    lower("allocations_per_operation", "1"),
+    lower("allocated_bytes_per_operation", "bytes"),
+];
 
-/// The head of a metric's column: the same in terminal tables and on pages.
-pub fn head_of(name: &str) -> &'static str {
-    known(name).head
-}
-
-impl Metric {
-    /// A value of real time, with the bounds of its interval if these are finite.
-    pub fn measured(name: &str, value: f64, bounds: Option<(f64, f64)>, n: u64) -> Self {
-        let KnownMetric { unit, better, class, .. } = known(name);
-        let bounds = bounds.filter(|(lower, upper)| lower.is_finite() && upper.is_finite());
-        Metric {
-            name: name.into(),
-            value,
-            lower: bounds.map(|bounds| bounds.0),
-            upper: bounds.map(|bounds| bounds.1),
-            unit: unit.into(),
-            better,
-            class,
-            n,
-        }
+impl Quantity {
+    /// All that are declared.
+    pub fn all() -> impl Iterator<Item = &'static Quantity> {
+        [PHASES, FAULTS, GROUPS, SIZES, COUNTED, WORKLOADS].into_iter().flatten()
     }
 
-    /// A count or a time of virtual time: nothing is sampled, so there is no interval.
-    pub fn exact(name: &str, value: f64) -> Self {
-        Metric { class: Class::Exact, ..Metric::measured(name, value, None, 1) }
+    /// The declared quantity of exactly this name.
+    pub fn named(name: &str) -> Option<&'static Quantity> {
+        static BY_NAME: LazyLock<BTreeMap<&str, &Quantity>> =
+            LazyLock::new(|| Quantity::all().map(|quantity| (quantity.name, quantity)).collect());
+        BY_NAME.get(name).copied()
     }
 }
 
@@ -308,7 +252,7 @@ mod tests {
 
     #[test]
     fn each_metric_has_one_line_and_one_unit() {
-        let all = || [OF_PHASES, OF_FAULTS, OF_GROUPS, OF_SIZES, COUNTED].into_iter().flatten();
+        let all = Quantity::all;
         let names: BTreeSet<&str> = all().map(|known| known.name).collect();
         assert_eq!(names.len(), all().count());
         for known in all() {
@@ -322,6 +266,12 @@ mod tests {
                 _ => "1",
             };
             assert_eq!(known.unit, unit, "{}", known.name);
+            if known.name.ends_with("_share") || known.name.ends_with("_ratio") {
+                assert_eq!(known.form, Share, "{}", known.name);
+            }
+            if known.name.contains("_ns_p") && !known.name.contains("_ns_per_") {
+                assert!(matches!(known.form, Percentile(_) | CyclePercentile), "{}", known.name);
+            }
         }
     }
 }

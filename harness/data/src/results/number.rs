@@ -10,11 +10,13 @@ mod tests;
 
 use std::fmt;
 
-use consensus_bench_load::quantity::{self, NOTHING};
+use consensus_bench_load::quantity::{NOTHING, ends_as};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Class, KneeLimit, Knob, Metric, OF, OUTSIDE_STALLS, ScenarioResult};
+use super::declared::{Form, Kind};
+use super::key::{Key, Part};
+use super::{Class, KneeLimit, Knob, Metric, ScenarioResult};
 use crate::scenario::Measure;
 use crate::scenario::legacy::placement_of;
 use crate::scenario::plan::{Clock, EventLoad};
@@ -25,15 +27,6 @@ pub const FEWEST_BEYOND: f64 = 15.0;
 const ALL_OFFERED: f64 = 0.99;
 /// At this utilisation a single queue with random arrivals and equal work (M/D/1) holds a request twice as long as its work takes.
 const SATURATED: f64 = 0.8;
-/// Metrics whose bounds are two observations with the true value between them.
-const BRACKETED: [&str; 6] = [
-    "breaking_point_per_s",
-    "saturated_cpu_ns_per_commit",
-    "recovery_ns",
-    "host_round_trip_ns",
-    "host_bandwidth_per_s",
-    "host_flush_ns",
-];
 /// What stands behind a number that changed when a setting of the benchmark was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 
@@ -93,13 +86,15 @@ impl Number {
     /// A metric without the row that it belongs to: no limit of the run is known.
     pub fn of(metric: &Metric) -> Number {
         let number = Number::plain(metric);
-        let name = base_name(&metric.name);
-        match samples_beyond(name, metric.n as f64) {
+        let Key { part, quantity, .. } = Key::of(&metric.name);
+        // A cell's recovery is one observation.
+        let is_bracket = quantity.form == Form::Bracket && !matches!(part, Part::Cell { .. });
+        match samples_beyond(quantity.form, metric.n as f64) {
             _ if !metric.value.is_finite() => number.absent("it is not a finite number"),
             _ if metric.class == Class::Exact => number,
             // Other tools do not always say how many samples they had.
             Some(beyond) if metric.n > 1 && beyond < FEWEST_BEYOND => number.absent(TOO_FEW),
-            _ if BRACKETED.contains(&name) => Number { kind: NumberKind::Range, ..number },
+            _ if is_bracket => Number { kind: NumberKind::Range, ..number },
             _ => number,
         }
     }
@@ -149,7 +144,7 @@ impl Number {
     /// The value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
     pub fn value_text(&self) -> String {
         let Metric { name, value, unit, .. } = &self.metric;
-        let value = quantity::of_metric(base_name(name), *value, unit);
+        let value = Key::of(name).quantity.text(*value, unit);
         match self.kind {
             NumberKind::Absent => NOTHING.into(),
             NumberKind::AtLeast => format!("≥ {value}"),
@@ -166,7 +161,8 @@ impl Number {
         let is_range = self.kind == NumberKind::Range;
         let Some(lower) = *lower else { return (is_range && *n == 1).then(|| "(n=1)".into()) };
         let ends = [lower, upper.unwrap_or(f64::INFINITY)];
-        match quantity::ends(base_name(name), *value, ends, unit) {
+        let quantity = Key::of(name).quantity;
+        match ends_as(|value| quantity.text(value, unit), *value, ends) {
             Some([lower, upper]) if !is_range => Some(format!("[{lower}, {upper}]")),
             Some([lower, upper]) if *n > 1 => Some(format!("({lower} to {upper}, n={n})")),
             Some([lower, upper]) => Some(format!("({lower} to {upper})")),
@@ -216,17 +212,10 @@ impl Qualified {
 
 const TOO_FEW: &str = "fewer than 15 samples lie beyond this percentile";
 
-/// A metric's name without the generator or host that it belongs to.
-fn base_name(name: &str) -> &str {
-    let name = name.split(OF).next().unwrap_or(name);
-    name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
-}
-
-/// How many of the samples lie beyond the percentile that a name ends in; none for the median and for other metrics.
-fn samples_beyond(name: &str, samples: f64) -> Option<f64> {
-    let (_, digits) = name.rsplit_once("_ns_p")?;
-    let (percentile, whole) = (f64::from(digits.parse::<u32>().ok()?), 10f64.powi(digits.len() as i32));
-    (percentile > whole / 2.0).then(|| samples * (whole - percentile) / whole)
+/// How many of the samples lie beyond a percentile; none for the median and for other quantities.
+fn samples_beyond(form: Form, samples: f64) -> Option<f64> {
+    let Form::Percentile(below @ 5_001..) = form else { return None };
+    Some(samples * f64::from(10_000 - below) / 10_000.0)
 }
 
 impl ScenarioResult {
@@ -237,25 +226,32 @@ impl ScenarioResult {
 
     /// One of its metrics, or of its phases', with what kind of number it is.
     pub fn number_of(&self, metric: &Metric) -> Number {
-        let mut of_fault = self.faults.iter().filter_map(|fault| {
-            fault.number(metric.name.strip_prefix(fault.fault.as_str())?.strip_prefix('_')?)
-        });
-        let mut number = of_fault.next().unwrap_or_else(|| self.limited_by_load(metric));
+        let key = Key::of(&metric.name);
+        let of_fault = match &key.part {
+            Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
+            _ => None,
+        };
+        let of_fault = of_fault.and_then(|fault| fault.number(&key.name_in_part()));
+        let mut number = of_fault.unwrap_or_else(|| self.limited_by_load(metric));
         number.metric.name.clone_from(&metric.name);
-        let (name, timeout_ns) = (base_name(&metric.name), self.scenario.timeout_ms * 1e6);
+        let timeout_ns = self.scenario.timeout_ms * 1e6;
+        let is_percentile = matches!(key.quantity.form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
-        let timed_out = name.contains("response_ns_p") && metric.value >= 0.999 * timeout_ns;
+        let timed_out = key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
         if timed_out && number.kind.is_value() && !matches!(self.scenario.measure, Measure::Exact(_)) {
             number = number.bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
         if let Some(load) = EventLoad::of(&self.scenario.measure).filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
-            if name.ends_with("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
+            if key.is("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
                 number = number.absent(TOO_FEW);
             }
         }
         if number.kind.is_value() {
-            let follows = |knob: &Knob| self.metric(&knob.name_of(name)).is_some();
+            // What one generator saw follows the knobs that the whole load follows.
+            let key = if matches!(key.part, Part::Host(_)) { key.at(Part::Whole) } else { key };
+            let name = key.shown().name();
+            let follows = |knob: &Knob| self.metric(&knob.name_of(&name)).is_some();
             number.follows = Knob::ALL.into_iter().filter(follows).collect();
         }
         number

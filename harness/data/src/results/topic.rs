@@ -1,6 +1,7 @@
 //! What results are about, which decides their tables. Results name their events, so stored ones need no plan for it.
 
 use super::ScenarioResult;
+use super::key::{Key, Part};
 use crate::scenario::plan::{EventKind, EventLoad, Work};
 
 /// What the rows of a scenario are about.
@@ -69,7 +70,7 @@ impl Topic {
 
 /// The numbers of groups of which a result has metrics, ascending.
 pub fn groups_in(result: &ScenarioResult) -> Vec<u64> {
-    let count = |name: &str| name.strip_prefix("groups_")?.split('_').next()?.parse().ok();
+    let count = |name: &str| if let Part::Groups(count) = Key::of(name).part { Some(count) } else { None };
     let counts: std::collections::BTreeSet<u64> =
         result.metrics.iter().filter_map(|metric| count(&metric.name)).collect();
     counts.into_iter().collect()

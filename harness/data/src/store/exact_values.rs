@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, Document, FileError};
+use crate::metric::{Key, Variant};
 use crate::results::{Class, ScenarioResult};
 use crate::scenario::USUAL_SEED;
 
@@ -45,7 +46,7 @@ impl ExactValues {
     pub fn with_zeros<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
         let mut rows: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for result in results {
-            let reported = |name: &str| !name.ends_with("_over_floor");
+            let reported = |name: &str| Key::of(name).variant != Variant::OverFloor;
             let exact =
                 result.metrics.iter().filter(|metric| metric.class == Class::Exact && reported(&metric.name));
             let values: BTreeMap<String, f64> =

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::plan::{Work, work_of};
 use consensus_bench_data::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
 use consensus_bench_data::scenario::{Measure, Scenario};
@@ -29,21 +30,21 @@ impl Policy {
 
 /// The metrics that a real run may have.
 fn names_of(scenario: &Scenario) -> Vec<String> {
-    let after = |prefix: String, metrics: &[KnownMetric]| {
-        metrics.iter().map(|metric| format!("{prefix}_{}", metric.name)).collect::<Vec<_>>()
+    let after = |part: Part, metrics: &[KnownMetric]| {
+        metrics.iter().map(|metric| Key::of(metric.name).at(part.clone()).name()).collect::<Vec<_>>()
     };
     let work = work_of(scenario);
     let own: Vec<String> = match (&work, &scenario.measure) {
         (Work::Groups { counts }, _) => {
-            counts.iter().flat_map(|count| after(format!("groups_{count}"), OF_GROUPS)).collect()
+            counts.iter().flat_map(|&count| after(Part::Groups(count), OF_GROUPS)).collect()
         }
         (Work::Events { .. }, _) => {
-            work.episodes(scenario).into_iter().flat_map(|episode| after(episode.name, OF_FAULTS)).collect()
+            work.episodes(scenario).into_iter().flat_map(|episode| after(Part::Episode(episode.name), OF_FAULTS)).collect()
         }
         (_, Measure::Scalability(sweep)) => {
             let of_size = |&size: &usize| {
-                let of_clients = |clients| format!("replicas_{size}_clients_{clients}_throughput_per_s");
-                let peaks = after(format!("replicas_{size}"), OF_SIZES);
+                let of_clients = |&clients| Part::Loop { replicas: size, clients }.name_of("throughput_per_s");
+                let peaks = after(Part::Size(size), OF_SIZES);
                 sweep.clients.iter().map(of_clients).chain(peaks).collect::<Vec<_>>()
             };
             sweep.replicas.iter().flat_map(of_size).collect()

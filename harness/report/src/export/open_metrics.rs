@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::NumberKind;
-use consensus_bench_run::measure::OF;
 
 use super::{ExportedFile, Number, Remark};
 
@@ -24,12 +24,13 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
     let mut families = Families::new();
     for number in numbers {
         let metric = number.metric;
-        let (measured, host) = match metric.name.split_once(OF) {
-            Some((measured, host)) => (measured, Some(host)),
-            None => (metric.name.as_str(), None),
+        let key = Key::of(&metric.name);
+        let (measured, host) = match &key.part {
+            Part::Host(host) => (key.name_in_part(), Some(host.as_str())),
+            _ => (metric.name.clone(), None),
         };
         let labels = labels(number, host);
-        let name = format!("{PREFIX}{}", plain(measured));
+        let name = format!("{PREFIX}{}", plain(&measured));
         let mut add = |name: String, help: String, value: f64| {
             let (_, samples) = families.entry(name).or_insert_with(|| (help, Vec::new()));
             samples.push((labels.clone(), value));

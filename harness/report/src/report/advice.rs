@@ -1,5 +1,6 @@
 //! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
 
+use consensus_bench_data::metric::{Key, Kind};
 use consensus_bench_data::advice::is_defect;
 use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
 use consensus_bench_data::output::with_own_command;
@@ -109,27 +110,19 @@ fn evidence_of(evidence: &Evidence, places: &Places) -> Markup {
     }
 }
 
-/// The chart that shows a metric.
-fn card_of(metric: &str, source: &str) -> &'static str {
-    let has = |words: &[&str]| words.iter().any(|word| metric.contains(word) || source.contains(word));
-    if has(&["profile", "flame", "allocation_share", "encoding_share"]) {
-        ids::PROFILE
-    } else if has(&["sustainable", "knee"]) {
-        ids::LOAD
-    } else if has(&["unavailability", "recovered", "election"]) {
-        ids::RECOVERY
-    } else if has(&["submission", "replication", "quorum_wait", "fsync_ns", "application", "answer_"]) {
-        ids::PARTS
-    } else if has(&["messages_per", "bytes_per_commit", "syncs_per_commit", "commands_per_proposal"]) {
-        ids::COST
-    } else if has(&["sigma", "kappa", "peak_"]) {
-        ids::SCALABILITY
-    } else if has(&["cpu", "cores", "memory", "heap", "rss", "pressure"]) {
-        ids::RESOURCES
-    } else if has(&["response_ns_p"]) {
-        ids::PERCENTILES
-    } else {
-        ids::OVER_TIME
+/// The chart that shows a piece of evidence: a metric, a setting, or a number that a rule derived.
+fn card_of(what: &str, source: &str) -> &'static str {
+    match (what, Key::of(what).quantity.kind) {
+        _ if source.contains("profile") || source.contains("flame") => ids::PROFILE,
+        ("allocation_share" | "encoding_share", _) => ids::PROFILE,
+        ("sustainable_per_s", _) => ids::LOAD,
+        ("election_min_ms" | "election_max_ms" | "heartbeats_per_election", _) => ids::RECOVERY,
+        (_, Kind::Outage | Kind::Recovery) => ids::RECOVERY,
+        (_, Kind::Stage) => ids::PARTS,
+        (_, Kind::Traffic) => ids::COST,
+        (_, Kind::Resource) => ids::RESOURCES,
+        ("response_ns_p99_over_p50", _) | (_, Kind::Response) => ids::PERCENTILES,
+        _ => ids::OVER_TIME,
     }
 }
 

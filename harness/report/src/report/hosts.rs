@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{Metric, ScenarioResult};
-use consensus_bench_run::measure::OF;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
@@ -33,13 +33,13 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
 }
 
 fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
-    let of_hosts: Vec<(&ScenarioResult, BTreeMap<&str, Vec<&Metric>>)> =
+    let of_hosts: Vec<(&ScenarioResult, BTreeMap<String, Vec<&Metric>>)> =
         rows.shown().map(|result| (result, by_host(result))).filter(|(_, hosts)| !hosts.is_empty()).collect();
     if of_hosts.is_empty() {
         return None;
     }
     let value = |metrics: &[&Metric], name: &str| {
-        let of = |metric: &&&Metric| metric.name.split(OF).next() == Some(name);
+        let of = |metric: &&&Metric| Key::of(&metric.name).is(name);
         metrics
             .iter()
             .find(of)
@@ -58,10 +58,10 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
 }
 
 /// Metrics that belong to one host or generator.
-fn by_host(result: &ScenarioResult) -> BTreeMap<&str, Vec<&Metric>> {
-    let mut hosts: BTreeMap<&str, Vec<&Metric>> = BTreeMap::new();
+fn by_host(result: &ScenarioResult) -> BTreeMap<String, Vec<&Metric>> {
+    let mut hosts: BTreeMap<String, Vec<&Metric>> = BTreeMap::new();
     for metric in result.sound_metrics() {
-        if let Some((_, host)) = metric.name.split_once(OF) {
+        if let Part::Host(host) = Key::of(&metric.name).part {
             hosts.entry(host).or_default().push(metric);
         }
     }
@@ -79,7 +79,7 @@ mod tests {
     fn a_rate_of_the_curve_is_not_taken_for_a_host() {
         let mut result = samples::run().results.remove(0);
         result.metrics =
-            vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured(&format!("cores{OF}a"), 2.0, None, 1)];
+            vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured("cores@a", 2.0, None, 1)];
         assert_eq!(Vec::from_iter(by_host(&result).into_keys()), ["a"]);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{ExactCell, GrowthFit, Metric};
 use consensus_bench_stats::power_law;
 use protocol_core::{Answered, Counters, Floors, MessageKind, Observation};
@@ -159,10 +160,7 @@ pub(crate) fn shares_of_variants(
     let commands = (messages as f64 / all.value).round();
     let metric = |&(variant, count): &(&str, u64)| {
         let variant = String::from_iter(variant.chars().filter(char::is_ascii_alphanumeric));
-        Metric {
-            name: format!("{variant}_sent_per_commit"),
-            ..Metric::exact("sent_per_commit", count as f64 / commands)
-        }
+        Key::new("sent_per_commit").about(&variant).exact(count as f64 / commands)
     };
     variants.iter().map(metric).filter(|metric| metric.value.is_finite()).collect()
 }
@@ -171,7 +169,7 @@ pub(crate) fn shares_of_variants(
 fn over_floor(name: &str, value: f64, floor: f64) -> Vec<Metric> {
     let mut metrics = vec![Metric::exact(name, value)];
     if floor > 0.0 {
-        metrics.push(Metric { name: format!("{name}_over_floor"), ..Metric::exact(name, value / floor) });
+        metrics.push(Key::new(name).with(Variant::OverFloor).exact(value / floor));
     }
     metrics
 }

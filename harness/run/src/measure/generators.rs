@@ -1,7 +1,8 @@
 //! What the requests of each generator were like, where several send one load. One that differs from the others shows a
 //! host or a link that does.
 
-use consensus_bench_data::results::{Better, Metric, OF, STALLED_SHARE};
+use consensus_bench_data::metric::Part;
+use consensus_bench_data::results::{Better, Metric, STALLED_SHARE};
 use consensus_bench_load::load::OutsideStalls;
 use hdrhistogram::Histogram;
 
@@ -19,7 +20,7 @@ pub(crate) struct GeneratorRecord {
 
 impl GeneratorRecord {
     pub(crate) fn metrics(&self, seed: u64) -> Vec<Metric> {
-        let own = |name: &str| format!("{name}{OF}{}", self.name);
+        let own = |name: &str| Part::Host(self.name.clone()).name_of(name);
         let responses: Vec<&Histogram<u64>> = self.responses.iter().collect();
         let quantile = |(name, quantile)| Metric {
             better: Better::Neither,

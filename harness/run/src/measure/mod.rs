@@ -36,6 +36,7 @@ pub(crate) use reads::{reads_apart, without_floors};
 pub use target::{Steadiness, derived_metrics, generator_kept_up};
 pub use virtual_faults::virtual_fault_metrics;
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::results::{Interval, Metric};
 use consensus_bench_load::load::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
@@ -186,7 +187,7 @@ impl PhaseTotals<'_> {
         );
         let floor = floors.messages_per_batch / batch.value;
         let over_floor = Metric {
-            name: "messages_per_commit_over_floor".into(),
+            name: Key::new("messages_per_commit").with(Variant::OverFloor).name(),
             value: messages.value / floor,
             lower: messages.lower.map(|lower| lower / floor),
             upper: messages.upper.map(|upper| upper / floor),

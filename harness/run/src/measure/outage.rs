@@ -1,5 +1,6 @@
 //! What a fault did to the clients, from the end of every single request.
 
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
@@ -285,10 +286,7 @@ fn worst_outages(cycles: &[FaultCycle]) -> Vec<Metric> {
 
 /// The metrics of all faults under one roof, each with its fault's name in front.
 pub fn fault_metrics_of_scenario(faults: &[FaultResult]) -> Vec<Metric> {
-    let named = |fault: &FaultResult, metric: &Metric| Metric {
-        name: format!("{}_{}", fault.fault, metric.name),
-        ..metric.clone()
-    };
+    let named = |fault: &FaultResult, metric: &Metric| Part::Episode(fault.fault.clone()).listed(metric);
     faults.iter().flat_map(|fault| fault.metrics.iter().map(move |metric| named(fault, metric))).collect()
 }
 

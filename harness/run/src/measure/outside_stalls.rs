@@ -1,8 +1,9 @@
 //! Response times without the stalls of the machine, how many requests were left out for them, and whether even that
 //! leaves something to rely on.
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{
-    Metric, OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out,
+    Metric, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out,
 };
 use consensus_bench_load::load::{OutsideStalls, PhaseRecord};
 use consensus_bench_load::machine::quota::Periods;
@@ -38,7 +39,7 @@ pub(crate) fn metrics_outside_stalls(
     let percentiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
     let percentile = |(suffix, quantile)| {
         let of_all = format!("response_ns_{suffix}");
-        let name = format!("{of_all}{OUTSIDE_STALLS}");
+        let name = Key::new(&of_all).with(Variant::OutsideStalls).name();
         match leaves_out {
             true => Some(quantile_of_blocks(&name, quantile, &responses, seed)),
             false => {

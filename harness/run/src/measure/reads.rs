@@ -1,5 +1,6 @@
 //! Response times of reads apart from those of what changes something.
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::PhaseRecord;
 use hdrhistogram::Histogram;
@@ -36,5 +37,5 @@ pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: 
 
 /// Drops the ratios to floors, which are those of writes, where some commits are reads that cost less.
 pub(crate) fn without_floors(metrics: &mut Vec<Metric>) {
-    metrics.retain(|metric| !metric.name.ends_with("_over_floor"));
+    metrics.retain(|metric| Key::of(&metric.name).variant != Variant::OverFloor);
 }

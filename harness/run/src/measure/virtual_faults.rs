@@ -1,6 +1,7 @@
 //! From the cycles of one fault in virtual time to its metrics. The seeds are all there is, not a sample of
 //! more: their least, middle and most are given, and no interval.
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{FaultCycle, Metric};
 
 use super::outage::median;
@@ -17,9 +18,9 @@ pub fn virtual_fault_metrics(cycles: &[FaultCycle], tolerated: bool) -> Vec<Metr
         values.sort_by(f64::total_cmp);
         let middle = median(&values.iter().collect::<Vec<_>>());
         if let (Some(&least), Some(&most)) = (values.first(), values.last()) {
-            for (ending, value) in [("", middle), ("_min", least), ("_max", most)] {
+            for (variant, value) in [(Variant::Plain, middle), (Variant::Lowest, least), (Variant::Highest, most)] {
                 let n = values.len() as u64;
-                metrics.push(Metric { n, name: format!("{name}{ending}"), ..Metric::exact(name, value) });
+                metrics.push(Metric { n, ..Key::new(name).with(variant).exact(value) });
             }
         }
     };

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::results::{MemoryLevel, Metric, OF, ResourceSample};
+use consensus_bench_data::metric::Part;
+use consensus_bench_data::results::{MemoryLevel, Metric, ResourceSample};
 use consensus_bench_stats::{Estimate, bootstrap_interval, theil_sen};
 
 use super::servers::HOST;
@@ -55,7 +56,7 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
     metrics.extend(names.into_iter().filter_map(|name| {
         let host = name.strip_prefix(HOST)?;
         let busy = |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
-        Some(phase.mean(&format!("busy_cores{OF}{host}"), busy))
+        Some(phase.mean(&Part::Host(host.into()).name_of("busy_cores"), busy))
     }));
     // It is itself a mean over a minute, so its samples are not a basis for an interval.
     let load = phase.mean("load_average", |sample| sample.load_average_1m);

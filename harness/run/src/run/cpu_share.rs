@@ -1,14 +1,14 @@
 //! How much of its machine a cluster uses. The machine's own counters include every other program.
 
-use consensus_bench_data::results::{Metric, OF, ScenarioResult};
+use consensus_bench_data::metric::Key;
+use consensus_bench_data::results::{Metric, ScenarioResult};
 
 /// The CPU time of all replicas as a share of their hosts' cores, or of `cores_here` if they run on this machine. None
 /// unless resources were sampled.
 pub(super) fn cluster_cpu_share(result: &ScenarioResult, cores_here: usize) -> Option<Metric> {
     result.resources.as_ref()?;
     let (cpu, rate) = (result.metric("cpu_ns_per_commit")?, result.metric("throughput_per_s")?);
-    let of_host = format!("cores{OF}");
-    let hosts = result.metrics.iter().filter(|metric| metric.name.starts_with(&of_host));
+    let hosts = result.metrics.iter().filter(|metric| Key::of(&metric.name).is("cores"));
     let cores = hosts.map(|host| host.value).reduce(|all, one| all + one).unwrap_or(cores_here as f64);
     let share = |ns: f64| ns * rate.value / 1e9 / cores;
     let bounds = cpu.lower.map(share).zip(cpu.upper.map(share));
@@ -34,7 +34,7 @@ mod tests {
         ];
         result.resources = Some(Default::default());
         assert_eq!(cluster_cpu_share(&result, 2).unwrap().value, 0.25);
-        result.metrics.extend(["a", "b"].map(|host| metric(&format!("cores{OF}{host}"), 4.0)));
+        result.metrics.extend(["a", "b"].map(|host| metric(&format!("cores@{host}"), 4.0)));
         assert_eq!(cluster_cpu_share(&result, 2).unwrap().value, 0.0625);
     }
 }

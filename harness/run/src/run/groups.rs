@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
 use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
@@ -83,8 +84,7 @@ pub(super) fn run(
             Sample { misfit: None, .. } => groups.measure(count as usize, progress)?,
         };
         groups.check_and_stop(&mut result.safety)?;
-        let named = |metric: Metric| Metric { name: format!("groups_{count}_{}", metric.name), ..metric };
-        result.metrics.extend(metrics.into_iter().map(named));
+        result.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
     Ok(())
 }

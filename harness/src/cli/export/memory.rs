@@ -3,27 +3,33 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_data::metric::{Key, Kind, Part, Quantity};
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use serde_json::{Map, Value, json};
 
 /// Arguments of the tool, as memories usually have them.
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
-/// What an entry says of each scenario, by the beginning of metrics' names.
-const PARTS: [(&str, &[&str]); 3] = [
-    ("throughput", &["throughput_per_s", "sustainable_per_s", "success_ratio"]),
-    ("latency", &["response_ns_", "service_ns_"]),
-    (
-        "resourceUsage",
-        &[
-            "cpu_",
-            "rss_bytes_max",
-            "own_heap_bytes",
-            "messages_per_commit",
-            "bytes_per_commit",
-            "syncs_per_commit",
-        ],
-    ),
+/// What an entry says of each scenario.
+const PARTS: [(&str, Holds); 3] = [
+    ("throughput", |quantity| ["throughput_per_s", "sustainable_per_s", "success_ratio"].contains(&quantity.name)),
+    ("latency", |quantity| matches!(quantity.kind, Kind::Response | Kind::Service)),
+    ("resourceUsage", |quantity| RESOURCES.contains(&quantity.name)),
 ];
+const RESOURCES: [&str; 10] = [
+    "cpu_ns_per_commit",
+    "cpu_process_cores",
+    "cpu_machine_share",
+    "cpu_cluster_share",
+    "cpu_pressure_share",
+    "rss_bytes_max",
+    "own_heap_bytes",
+    "messages_per_commit",
+    "bytes_per_commit",
+    "syncs_per_commit",
+];
+
+/// Whether a part of an entry holds a quantity.
+type Holds = fn(&Quantity) -> bool;
 
 /// Other names for the tool's arguments, as NAME=OTHER; without OTHER an argument is left out.
 pub(super) fn renamed(given: &[String]) -> Result<BTreeMap<&'static str, String>, String> {
@@ -78,10 +84,10 @@ pub(super) fn entries(
 fn value_of(run: &RunResults, protocol: &str, results: &[&ScenarioResult]) -> Value {
     let mut value =
         json!({ "protocol": protocol, "run": run.run_id, "timestamp": run.started_unix_s * 1_000 });
-    for (part, beginnings) in PARTS {
+    for (part, holds) in PARTS {
         let of_scenario = |result: &&ScenarioResult| {
-            let wanted = |name: &str| beginnings.iter().any(|beginning| name.starts_with(beginning));
-            let metrics = result.metrics.iter().filter(|metric| wanted(&metric.name));
+            let wanted = |key: Key| matches!(key.part, Part::Whole | Part::Host(_)) && holds(key.quantity);
+            let metrics = result.metrics.iter().filter(|metric| wanted(Key::of(&metric.name)));
             let metrics: Map<String, Value> =
                 metrics.map(|metric| (metric.name.clone(), json!(metric.value))).collect();
             (result.scenario.name.clone(), Value::Object(metrics))

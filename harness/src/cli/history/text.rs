@@ -174,11 +174,6 @@ fn kept(entry: &Summary, now_ms: i64) -> String {
     }
 }
 
-/// The name without the fault it belongs to.
-pub(super) fn base(name: &str) -> &str {
-    name.rsplit('/').next().unwrap_or(name)
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;

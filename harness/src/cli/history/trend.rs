@@ -101,7 +101,7 @@ fn one(trend: &Trend, all: &[Trend], fewest: usize) -> String {
 }
 
 fn row(series: &Series, change: &Change) -> [String; 9] {
-    let shown = |value| quantity::of_metric(text::base(&series.metric), value, &series.unit);
+    let shown = |value| quantity::of_metric(&series.metric, value, &series.unit);
     let direction = match change.direction {
         Direction::Worse => "worse",
         Direction::Better => "better",

@@ -5,8 +5,9 @@ mod knobs;
 
 use std::path::Path;
 
+use consensus_bench_data::metric::{Key, Kind, Part, Variant};
 use consensus_bench_data::results::{
-    Better, Class, Knob, Metric, Number, NumberKind, OF, Outcome, ScenarioResult, shown_as,
+    Better, Class, Knob, Metric, Number, NumberKind, Outcome, ScenarioResult, shown_as,
 };
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -16,8 +17,6 @@ use consensus_bench_table::missing_numbers;
 /// A number follows a knob if it changes by this factor, up or down: halfway, in ratios, between not at all and in
 /// proportion.
 const FOLLOWS_FROM: f64 = std::f64::consts::SQRT_2;
-/// Endings of metrics that count requests, and so follow rate and length by definition, and of the ends of ranges.
-const NOT_JUDGED: [&str; 4] = ["commits_during", "failed_requests", "_ns_min", "_ns_max"];
 /// The count of lost commands, which is compared like a metric.
 const LOST: &str = "commands_lost";
 
@@ -103,8 +102,9 @@ impl Change {
 /// The numbers of a row that state a value and have a better side, and its lost commands.
 fn numbers(result: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
-        let is_own = !metric.name.contains(OF) && shown_as(&metric.name) == metric.name;
-        is_own && metric.better != Better::Neither && !NOT_JUDGED.iter().any(|end| metric.name.ends_with(end))
+        let key = Key::of(&metric.name);
+        let is_own = !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
+        is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
     let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));
     let lost = result.commands_lost().map(|lost| Number::of(&Metric::measured(LOST, lost as f64, None, 1)));
@@ -130,7 +130,7 @@ fn differs(number: &Number, other: &Number) -> Option<bool> {
     let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
     let (value, others) = (number.metric.value, other.metric.value);
     // An availability can't double when it is above a half, but the share of the time without commits can halve.
-    let is_availability = number.metric.name.ends_with("availability_ratio");
+    let is_availability = Key::of(&number.metric.name).is("availability_ratio");
     let exceeds = |high: f64, low: f64| {
         high >= FOLLOWS_FROM * low || (is_availability && 1.0 - low >= FOLLOWS_FROM * (1.0 - high))
     };

@@ -4,6 +4,8 @@
 use consensus_bench_stats::FEWEST_FOR_MEDIAN;
 
 use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW};
+use crate::results::declared::{Form, Kind};
+use crate::results::key::{Key, Variant};
 use crate::results::{Class, FaultCycle, FaultResult, Metric};
 
 /// An outage has to leave out this many requests in a row. Fewer are a client that changes its replica.
@@ -24,9 +26,10 @@ impl FaultResult {
     pub fn number(&self, name: &str) -> Option<Number> {
         let metric = self.metric(name)?;
         let number = self.over_cycles(metric);
-        let is_outage = name.contains("unavailability_ns");
-        let ends_with_outage = ["first_commit_ns", "recovered_ns", "response_ns_p99_during"];
-        let ends_with_outage = self.tolerated && ends_with_outage.iter().any(|one| name.starts_with(one));
+        let key = Key::of(name);
+        let is_outage = key.quantity.kind == Kind::Outage;
+        let ends_with_outage = key.quantity.kind == Kind::Recovery || key.quantity.name == "response_ns_p99_during";
+        let ends_with_outage = self.tolerated && ends_with_outage;
         let Some(first) = self.cycles.first() else { return Some(number) };
         if name == "response_ns_p99_during" && metric.class != Class::Exact && !self.is_procedure() {
             let samples = first.rate_before_per_s * first.fault_ns as f64 / 1e9 * metric.n as f64;
@@ -62,10 +65,14 @@ impl FaultResult {
     /// A median over cycles has a 95 % interval, or a range where there are few cycles or where they are seeds.
     fn over_cycles(&self, metric: &Metric) -> Number {
         let mut number = Number::plain(metric);
-        let end = |ending: &str| self.metric(&format!("{}{ending}", metric.name)).map(|end| end.value);
-        let is_time = metric.unit == "ns" && !metric.name.ends_with("_floor");
+        let key = Key::of(&metric.name);
+        let end = |end| {
+            let end = self.metric(&key.clone().with(end).name()).filter(|_| key.variant == Variant::Plain);
+            end.map(|end| end.value)
+        };
+        let is_time = metric.unit == "ns" && key.quantity.form != Form::Floor;
         let is_median = metric.lower.is_some() || is_time || metric.name == "availability_ratio";
-        if let (Class::Exact, Some(lowest), Some(highest)) = (metric.class, end("_min"), end("_max")) {
+        if let (Class::Exact, Some(lowest), Some(highest)) = (metric.class, end(Variant::Lowest), end(Variant::Highest)) {
             (number.kind, number.metric.lower, number.metric.upper) =
                 (NumberKind::Range, Some(lowest), Some(highest));
         } else if metric.class != Class::Exact && is_median && (metric.n as usize) < FEWEST_FOR_MEDIAN {

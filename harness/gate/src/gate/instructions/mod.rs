@@ -14,6 +14,7 @@ use std::time::Instant;
 pub(crate) use program::count_work;
 pub use summary::{Counted, Per};
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::exit::EXIT_UNSAFE;
@@ -183,7 +184,7 @@ pub fn judge(
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let known = |_: &str, metric: &str| {
-        let unit = if metric.starts_with("allocated_bytes") { "bytes" } else { "1" };
+        let unit = Key::of(metric).quantity.unit;
         Some(Known { unit: unit.into(), better: Better::Lower })
     };
     judge_values(Tier::Instructions, old, new, reference, known, policy)

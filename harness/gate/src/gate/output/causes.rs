@@ -1,5 +1,6 @@
 //! One line for each cause. One change of a protocol moves hundreds of values, and the most basic of them says what it was.
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_table::quantity;
 
 use super::wording;
@@ -9,11 +10,9 @@ use crate::report::{Finding, FindingVerdict, GateReport, Tier};
 const MOST_CAUSES: usize = 8;
 /// A smaller relative change is more often an effect than a cause.
 const NOTABLE: f64 = 0.05;
-/// The variant of a message comes before this name.
-const SENT: &str = "_sent_per_commit";
 /// Metrics from causes to effects: their names, and the words before and after their values.
-const BASIC: [(&str, &str, &str); 13] = [
-    (SENT, "", " per commit"),
+const BASIC: [(&str, &str, &str); 14] = [
+    ("sent_per_commit", "", " per commit"),
     ("messages_per_commit", "messages", " per commit"),
     ("syncs_per_commit", "fsyncs", " per commit"),
     ("signatures_per_commit", "signatures", " per commit"),
@@ -26,6 +25,7 @@ const BASIC: [(&str, &str, &str); 13] = [
     ("instructions_per_commit", "instructions", " per commit"),
     ("cpu_ns_per_commit", "CPU time", " per commit"),
     ("unavailability_ns", "outage", ""),
+    ("reads_unavailability_ns", "outage of reads", ""),
 ];
 
 /// What one tier found of one protocol.
@@ -63,7 +63,8 @@ fn order(finding: &Finding) -> impl Ord + use<> {
 }
 
 fn basic(metric: &str) -> Option<usize> {
-    BASIC.iter().position(|(name, ..)| metric.ends_with(name))
+    let key = Key::of(metric);
+    BASIC.iter().position(|(name, ..)| key.is(name))
 }
 
 impl Cause<'_> {
@@ -93,14 +94,13 @@ pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
         let said = remark.split("; ").next().filter(|_| is_list).unwrap_or(&remark);
         return format!("{scenario}: {}", if said.is_empty() { "the whole row" } else { said });
     }
+    let key = Key::of(&finding.metric);
+    let subject = key.subject.as_deref().unwrap_or_default();
     let (place, name, per) = match basic(&finding.metric).map(|index| BASIC[index]) {
-        Some((SENT, _, per)) => {
-            let before = finding.metric.trim_end_matches(SENT);
-            let (place, variant) = before.rsplit_once('_').unwrap_or(("", before));
-            (place, variant, per)
-        }
-        Some((metric, name, per)) => (finding.metric.trim_end_matches(metric), name, per),
-        None => ("", finding.metric.as_str(), ""),
+        // A variant of messages is called by its own name.
+        Some((_, "", per)) => (key.part.in_words(), subject, per),
+        Some((_, name, per)) => (format!("{} {subject}", key.part.in_words()), name, per),
+        None => (String::new(), finding.metric.as_str(), ""),
     };
     let head = wording::head(tier, finding);
     let values = match wording::has_base(tier) {
@@ -108,7 +108,6 @@ pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
         false => head,
     };
     let interval = finding.shift.as_ref().map(wording::interval).unwrap_or_default();
-    let place = place.replace('_', " ");
     let about = Vec::from_iter(
         [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()),
     );

@@ -1,5 +1,6 @@
 //! What a proof says, in sentences for someone who has never seen one.
 
+use consensus_bench_data::metric::{Key, Kind};
 use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity;
 
@@ -80,7 +81,7 @@ fn speed(proof: &Proof) -> Option<String> {
     let others = speed.findings.iter().filter_map(|finding| {
         let shift = finding
             .shift
-            .filter(|_| finding.better == Better::Higher || finding.metric.starts_with("response"))?;
+            .filter(|_| finding.better == Better::Higher || Key::of(&finding.metric).quantity.kind == Kind::Response)?;
         Some(format!("{} {}", measured_name(finding), change(shift.relative)))
     });
     let others: Vec<String> = others.collect();

@@ -1,5 +1,6 @@
 //! What a commit costs in virtual time, by the programs of both sides, and which of these counts changed.
 
+use consensus_bench_data::metric::{Key, Part, Variant};
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 
@@ -64,7 +65,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     for finding in counts.findings.iter().filter(is_told) {
         let (place, metric) = split(&finding.metric);
         let known = COUNTS.iter().position(|(name, ..)| *name == metric);
-        let (name, role) = known.map_or((in_words(metric), role_of(metric)), |index| {
+        let (name, role) = known.map_or((in_words(&metric), role_of(&metric)), |index| {
             (COUNTS[index].1.to_string(), COUNTS[index].2)
         });
         let one = ChangedCount {
@@ -74,7 +75,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
                 "{}{}{}",
                 finding.row,
                 if place.is_empty() { "" } else { ", " },
-                place.replace('_', " ")
+                place
             ),
             base: finding.base,
             head: finding.head,
@@ -95,12 +96,12 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
 }
 
 fn role_of(metric: &str) -> Role {
-    if metric.ends_with("allocations_per_read") { Role::CpuTime } else { Role::Cost }
+    if Key::of(metric).is("allocations_per_read") { Role::CpuTime } else { Role::Cost }
 }
 
 /// Whether it counts one variant of messages. A change may send one variant instead of another, so only their sum is judged.
 fn is_of_a_variant(finding: &Finding) -> bool {
-    finding.metric.ends_with("_sent_per_commit")
+    Key::of(&finding.metric).is("sent_per_commit")
 }
 
 /// A metric without a name of its own here; a row as a whole has none at all.
@@ -117,12 +118,13 @@ pub(in crate::gate) fn is_worse(verdict: FindingVerdict) -> bool {
     matches!(verdict, FindingVerdict::Regressed | FindingVerdict::Missing | FindingVerdict::Unsafe)
 }
 
-/// Cluster and load of a count, and its name: `lan_replicas_3_clients_1_messages_per_commit`.
-fn split(metric: &str) -> (&str, &str) {
-    const LAST: &str = "_clients_";
-    let Some(begin) = metric.find(LAST) else { return ("", metric) };
-    let digits = metric[begin + LAST.len()..].find('_').map(|length| begin + LAST.len() + length);
-    digits.map_or(("", metric), |end| (&metric[..end], &metric[end + 1..]))
+/// Cluster and load of a count in words, and its name there.
+fn split(metric: &str) -> (String, String) {
+    let key = Key::of(metric);
+    match key.part {
+        Part::Cell { .. } | Part::Growth { .. } => (key.part.in_words(), key.name_in_part()),
+        _ => (String::new(), metric.into()),
+    }
 }
 
 impl Gate<'_> {
@@ -162,7 +164,8 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
         metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value)
     };
     let below = |ratio: &Metric| {
-        let name = ratio.name.strip_suffix("_over_floor")?;
+        let key = Some(Key::of(&ratio.name)).filter(|key| key.variant == Variant::OverFloor)?;
+        let name = &key.with(Variant::Plain).name();
         // A loop that begins or ends within a batch may count a little less.
         let usual = value(base, &ratio.name).unwrap_or(1.0).min(1.0);
         let now = value(head, name).filter(|_| ratio.value < usual - ROUNDING)?;

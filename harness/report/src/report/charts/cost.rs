@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{ExactCell, ScenarioResult};
 use consensus_bench_table::read_notes;
 
@@ -88,7 +89,7 @@ fn chart(
             points: here.iter().filter_map(point).collect(),
         });
         let floor = |cell: &&ExactCell| {
-            let over = value(cell, &format!("{metric}_over_floor")).filter(|&over| over > 0.0)?;
+            let over = value(cell, &Key::new(metric).with(Variant::OverFloor).name()).filter(|&over| over > 0.0)?;
             Some(Point::at(cell.replicas as f64, value(cell, metric)? / over))
         };
         let points: Vec<Point> = here.iter().filter_map(floor).collect();

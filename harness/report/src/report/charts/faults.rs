@@ -1,5 +1,6 @@
 //! Faults: commits around each of them, and how long it took to come back.
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FaultCycle, FaultResult, ScenarioResult};
 
 use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
@@ -142,7 +143,7 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
 
 fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Option<Point> {
     let fault = fault_of(result, name)?;
-    let number = result.number(&format!("{name}_{metric}")).or_else(|| fault.number(metric))?;
+    let number = result.number(&Key::of(metric).at(Part::Episode(name.into())).name()).or_else(|| fault.number(metric))?;
     let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();
     let mut notes = Vec::from_iter(number.doubt());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::metric::part_of;
 use consensus_bench_data::analysis::are_peers;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words, verdict_of};
@@ -77,7 +78,7 @@ impl<'a> Boards<'a> {
         let of = |metric: &str, label: &str, card| {
             let first = rows.shown().find_map(|result| Some((result, result.exact.as_ref()?.cells.first()?)));
             // What is counted has a name for each combination; the first is the smallest.
-            let of_cell = first.map(|(result, cell)| format!("{}_{metric}", result.prefix_of(cell)));
+            let of_cell = first.map(|(result, cell)| part_of(result, cell).name_of(metric));
             let mut board = self.board(rows, of_cell.as_deref().unwrap_or(metric), label, card)?;
             if let Some((_, cell)) = first {
                 board.note = format!(

@@ -1,6 +1,7 @@
 //! Other scenarios also yield a rate that a protocol reaches. Where that differs from the highest rate of its curve, a
 //! reader has to know which difference of method is behind it.
 
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::{Number, ScenarioResult};
 use consensus_bench_data::scenario::Measure;
 use consensus_bench_data::summary::HIGHEST_RATE;
@@ -23,7 +24,7 @@ const METHODS: [Method; 2] = [
     Method {
         rate_of: |result, replicas| {
             let is_sweep = matches!(result.scenario.measure, Measure::Scalability(_));
-            result.number(&format!("replicas_{replicas}_best_per_s")).filter(|_| is_sweep)
+            result.number(&Part::Size(replicas).name_of("best_per_s")).filter(|_| is_sweep)
         },
         higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread; a shared \
                  machine's speed may also have changed between the two",

@@ -1,5 +1,6 @@
 //! Every protocol under every scenario: one number each, the one that the scenario is about.
 
+use consensus_bench_data::metric::{Key, Part, part_of};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::{Topic, groups_in};
 use consensus_bench_data::results::{
@@ -156,12 +157,10 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
 
 /// What a number means little without: the availability beside an outage, and the rate of a constant load.
 fn context(result: &ScenarioResult, metric: &str) -> Option<String> {
-    match metric.strip_suffix("_unavailability_ns") {
-        Some(fault) => Some(format!(
-            ", {} available",
-            result.number(&format!("{fault}_availability_ratio"))?.value_text()
-        )),
-        None => Some(format!(" at {}", constant_rate(result)?)),
+    let key = Key::of(metric);
+    match key.is("unavailability_ns") {
+        true => Some(format!(", {} available", result.number(&key.part.name_of("availability_ratio"))?.value_text())),
+        false => Some(format!(" at {}", constant_rate(result)?)),
     }
 }
 
@@ -178,9 +177,11 @@ pub(super) fn metric_or_smallest(result: &ScenarioResult, metric: &str) -> Optio
     if let Some(found) = metric_of(result, metric) {
         return Some((found, None));
     }
+    let key = Key::of(metric);
+    let Part::Cell { place, .. } = &key.part else { return None };
     let of = |cell: &ExactCell| {
-        let found = cell.metrics.iter().find(|one| metric.ends_with(&format!("_{}", one.name)))?;
-        let same_place = metric.starts_with(&format!("{}_", cell.topology));
+        let found = cell.metric(&key.name_in_part())?;
+        let same_place = matches!(part_of(result, cell), Part::Cell { place: own, .. } if own == *place);
         same_place.then(|| (found.clone(), Some(cell.replicas)))
     };
     result.exact.as_ref()?.cells.iter().find_map(of)

@@ -1,5 +1,6 @@
 //! The share of a fault's time with commits. The longest gap alone does not tell one outage from one that keeps recurring.
 
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{median, median_interval, nearest_rank};
@@ -67,12 +68,11 @@ pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
 /// The median over seeds, with the lowest and the highest.
 pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
     let Some((middle, (lowest, highest))) = middle_and_range(seeds) else { return Vec::new() };
-    let metric = |(ending, value)| Metric {
-        name: format!("{NAME}{ending}"),
+    let metric = |(variant, value)| Metric {
         n: seeds.len() as u64,
-        ..Metric::exact(NAME, value)
+        ..Key::new(NAME).with(variant).exact(value)
     };
-    [("", middle), ("_min", lowest), ("_max", highest)].map(metric).into()
+    [(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric).into()
 }
 
 fn middle_and_range(values: &[f64]) -> Option<(f64, (f64, f64))> {

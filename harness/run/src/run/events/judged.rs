@@ -1,5 +1,6 @@
 //! From what was seen on the clusters of an episode to its cycles and metrics.
 
+use consensus_bench_data::metric::{Key, Kind};
 use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::scenario::FaultKind;
@@ -117,7 +118,8 @@ impl Judged {
         if episode.faults().next().is_none() {
             // A procedure has no end that the cluster waits for.
             metrics.retain(|metric| {
-                !metric.name.starts_with("recovered") && !metric.name.starts_with("first_commit")
+                let quantity = Key::of(&metric.name).quantity;
+                quantity.kind != Kind::Recovery && quantity.name != "recovered_before_its_end"
             });
         }
         metrics.extend(

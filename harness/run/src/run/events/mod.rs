@@ -17,6 +17,7 @@ mod virtual_time;
 
 use std::path::Path;
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::{Clock, Episode};
 use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety, ScenarioResult};
 use consensus_bench_load::interrupt;
@@ -109,7 +110,7 @@ pub(super) fn run(
 
 fn conclude(mut failed: Vec<String>, result: &mut ScenarioResult) {
     result.metrics = fault_metrics_of_scenario(&result.faults);
-    let has = |ending: &str| result.metrics.iter().any(|metric| metric.name.ends_with(ending));
+    let has = |quantity| result.metrics.iter().any(|metric| Key::of(&metric.name).is(quantity));
     if result.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
         let why = "replicas share a thread, so all of them stall while one copies its state: add `--place processes`";
         result.disturbed.push(why.into());

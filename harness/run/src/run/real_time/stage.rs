@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::machine::calibrate_fsync;
-use consensus_bench_data::results::{FsyncCalibration, Metric, OF, Safety};
+use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::interrupt;
 use protocol_core::{Cluster, Fault, FaultError, Observation, Span};
@@ -68,7 +69,7 @@ impl Stage {
             .cluster()
             .host_cores()
             .into_iter()
-            .map(|(host, cores)| Metric::measured(&format!("cores{OF}{host}"), cores as f64, None, 1));
+            .map(|(host, cores)| Key::new("cores").at(Part::Host(host)).measured(cores as f64, None, 1));
         let Some(hosts) = self.cluster().hosts() else { return cores.collect() };
         let of_span = |(name, Span { least, median, most }): (&str, Span)| {
             let bounds = (least as f64, most as f64);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, Safety};
 use protocol_core::{Change, Fault, MessageKind, ReplicaId, Settings, SimulationSpec, Time};
 
@@ -33,10 +34,7 @@ pub(super) fn costs_of_reads(
         let rounds = counted.latency_ns / one_way_ns as f64;
         let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
         let allocations = counted.allocations.map(|allocations| ("allocations_per_read", allocations));
-        metrics.extend(costs.into_iter().chain(allocations).map(|(name, value)| Metric {
-            name: format!("{}_{name}", way.name),
-            ..Metric::exact(name, value)
-        }));
+        metrics.extend(costs.into_iter().chain(allocations).map(|(name, value)| Key::new(name).about(way.name).exact(value)));
         safety.include(counted.safety);
     }
     let descriptor = pair.protocol.descriptor();

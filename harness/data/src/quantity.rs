@@ -1,0 +1,34 @@
+//! Numbers as people read them: three significant digits, a unit that fits, and the ends of an interval in the same unit.
+
+use consensus_bench_load::quantity::ends_as;
+pub use consensus_bench_load::quantity::{NOTHING, change, count, counted, in_unit, interval, share, spread};
+
+use crate::results::key::Key;
+
+/// A metric's value as people read it: shares in per cent, everything else in its unit.
+pub fn of_metric(name: &str, value: f64, unit: &str) -> String {
+    Key::of(name).quantity.text(value, unit)
+}
+
+/// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. They have units only where
+/// one differs from the value's. None when both round to the value.
+pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
+    let quantity = Key::of(name).quantity;
+    ends_as(|value| quantity.text(value, unit), value, ends)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shares_are_in_per_cent_in_every_part_and_variant() {
+        assert_eq!(of_metric("success_ratio", 0.5, "1"), "50 %");
+        assert_eq!(of_metric("lan_replicas_5_clients_1_completeness_ratio", 0.999_99, "1"), "99.99 %");
+        assert_eq!(of_metric("cut_leader_availability_ratio_min", 0.5, "1"), "50 %");
+        assert_eq!(of_metric("stalled_share@a", 0.125, "1"), "12.50 %");
+        assert_eq!(of_metric("success_ratio_with_double_rate", 0.5, "1"), "50 %");
+        assert_eq!(of_metric("encoding_share", 0.5, "1"), "50 %");
+        assert_eq!(of_metric("messages_per_commit", 0.5, "1"), "0.500");
+    }
+}

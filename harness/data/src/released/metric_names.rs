@@ -1,0 +1,202 @@
+//! From a stored name back to its key. Results, histories, policies and findings hold only the names of metrics, and no
+//! other file takes such a name apart.
+
+use std::str::FromStr;
+
+use crate::results::key::{Key, Part, Variant};
+use crate::results::declared::Quantity;
+use crate::results::metrics::RUNG_CPU;
+use crate::results::{CellLoad, Knob, OF, OUTSIDE_STALLS};
+
+const VARIANTS: [Variant; 5] =
+    [Variant::Plain, Variant::OutsideStalls, Variant::OverFloor, Variant::Lowest, Variant::Highest];
+
+impl Key {
+    /// What a name means. Every name has a key that writes the same name, if need be with an unknown quantity.
+    pub fn of(name: &str) -> Key {
+        if let Some(quantity) = Quantity::named(name) {
+            return quantity.into();
+        }
+        parsed(name).filter(|key| key.name() == name).unwrap_or_else(|| unknown(name))
+    }
+
+    /// The name of the [shown](Key::shown) key, as a part of the stored name.
+    pub(crate) fn shown_name(name: &str) -> &str {
+        name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
+    }
+}
+
+impl Knob {
+    /// The metric and the knob in a name that [`name_of`](Knob::name_of) made.
+    pub fn in_name(name: &str) -> Option<(&str, Knob)> {
+        let (metric, _) = name.rsplit_once(Knob::WITH_DOUBLE)?;
+        Some((metric, Knob::ALL.into_iter().find(|knob| knob.name_of(metric) == name)?))
+    }
+}
+
+fn parsed(name: &str) -> Option<Key> {
+    let (name, doubled) = Knob::in_name(name).map_or((name, None), |(name, knob)| (name, Some(knob)));
+    let (name, whose) = name.split_once(OF).map_or((name, None), |(name, whose)| (name, Some(whose)));
+    let of_variant = |variant: Variant| Some(declared(name.strip_suffix(variant.ending())?)?.with(variant));
+    let key = VARIANTS.into_iter().find_map(of_variant).unwrap_or_else(|| unknown(name));
+    let part = match whose {
+        Some(rate) if key.quantity.name == RUNG_CPU => Part::Rung(rate.parse().ok()?),
+        Some(host) => Part::Host(host.into()),
+        None => key.part.clone(),
+    };
+    Some(Key { part, doubled, ..key })
+}
+
+/// The longest declared quantity that a name ends in, with what stands before it.
+fn declared(name: &str) -> Option<Key> {
+    let cuts = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
+    let mut cuts = [("", name)].into_iter().chain(cuts);
+    let (before, quantity) = cuts.find_map(|(before, end)| Some((before, Quantity::named(end)?)))?;
+    let key = Key::from(quantity);
+    if before.is_empty() || !quantity.is_split {
+        return Some(key.at(part(before)));
+    }
+    if quantity.name == "growth_exponent" {
+        let (place, rest) = before.rsplit_once("_clients_")?;
+        let (clients, cost) = rest.split_once('_')?;
+        return Some(key.about(cost).at(Part::Growth { place: place.into(), clients: clients.parse().ok()? }));
+    }
+    let (before, subject) = before.rsplit_once('_').unwrap_or(("", before));
+    Some(key.about(subject).at(part(before)))
+}
+
+fn part(prefix: &str) -> Part {
+    let cell = |before, load| match ending_in(before, "replicas")? {
+        (place, replicas) if !place.is_empty() => Some(Part::Cell { place: place.into(), replicas, load }),
+        _ => None,
+    };
+    let numbered = if let Some((before, clients)) = ending_in(prefix, "clients") {
+        match ending_in(before, "replicas") {
+            Some(("", replicas)) => Some(Part::Loop { replicas, clients }),
+            _ => cell(before, CellLoad::Clients(clients)),
+        }
+    } else if let Some((before, rate)) = ending_in(prefix, "rate") {
+        cell(before, CellLoad::RatePerS(rate))
+    } else if let Some(("", replicas)) = ending_in(prefix, "replicas") {
+        Some(Part::Size(replicas))
+    } else if let Some(("", count)) = ending_in(prefix, "groups") {
+        Some(Part::Groups(count))
+    } else {
+        prefix.is_empty().then_some(Part::Whole)
+    };
+    numbered.unwrap_or_else(|| Part::Episode(prefix.into()))
+}
+
+/// Of a text that ends in `WORD_NUMBER`, what stands before that, and the number.
+fn ending_in<'a, T: FromStr>(text: &'a str, word: &str) -> Option<(&'a str, T)> {
+    let (before, number) = text.rsplit_once('_')?;
+    let (before, last) = before.rsplit_once('_').unwrap_or(("", before));
+    Some((before, number.parse().ok().filter(|_| last == word)?))
+}
+
+/// Advice and external programs have numbers of their own, of which those that end in `_share` are shown in per cent.
+fn unknown(name: &str) -> Key {
+    Key::from(if name.ends_with("_share") { &Quantity::UNKNOWN_SHARE } else { &Quantity::UNKNOWN }).about(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::files;
+    use crate::store::ExactValues;
+
+    fn parts() -> Vec<Part> {
+        let cell = |place: &str, load| Part::Cell { place: place.into(), replicas: 13, load };
+        vec![
+            Part::Whole,
+            Part::Episode("move_leader".into()),
+            Part::Episode("flush_error_once_follower".into()),
+            Part::Episode("join_10mb".into()),
+            Part::Groups(1_000),
+            Part::Size(5),
+            Part::Loop { replicas: 3, clients: 64 },
+            cell("far_follower", CellLoad::Clients(1)),
+            cell("東京_2", CellLoad::RatePerS(2_500.0)),
+            cell("my_replicas_3_clients_1", CellLoad::Clients(8)),
+            Part::Host("user@node_max-2".into()),
+        ]
+    }
+
+    #[test]
+    fn every_declared_quantity_is_read_back_from_every_part() {
+        let mut keys = vec![Key::new(RUNG_CPU).at(Part::Rung(1_234.5))];
+        let growth = Part::Growth { place: "wan_3".into(), clients: 64 };
+        keys.push(Key::new("growth_exponent").about("messages_per_batch").at(growth));
+        for quantity in Quantity::all().filter(|one| ![RUNG_CPU, "growth_exponent"].contains(&one.name)) {
+            let key = if quantity.is_split { Key::from(quantity).about("lease") } else { quantity.into() };
+            keys.extend(parts().into_iter().map(|part| key.clone().at(part)));
+        }
+        for (key, variant) in keys.iter().flat_map(|key| VARIANTS.map(|variant| (key, variant))) {
+            for doubled in [None, Some(Knob::FaultLength)] {
+                let key = Key { variant, doubled, ..key.clone() };
+                assert_eq!(Key::of(&key.name()), key);
+            }
+        }
+    }
+
+    #[test]
+    fn every_metric_of_stored_results_is_a_declared_quantity() {
+        let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let stored = files::read_results(&top.join("harness/tests/it/report-run/results.json")).unwrap();
+        let oldest = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let mut names = BTreeSet::new();
+        for result in stored.results.iter().chain(&oldest.results) {
+            let phases = result.phases.iter().flat_map(|phase| &phase.metrics);
+            let faults = result.faults.iter().flat_map(|fault| &fault.metrics);
+            let cells = result.exact.iter().flat_map(|exact| &exact.cells).flat_map(|cell| &cell.metrics);
+            names.extend(result.metrics.iter().chain(phases).chain(faults).chain(cells).map(|one| one.name.clone()));
+        }
+        let counts = ExactValues::read(&top.join("baselines/exact.json")).unwrap();
+        names.extend(counts.metrics().map(|(_, name)| name.to_string()));
+        assert!(names.len() > 1_000, "{}", names.len());
+        for name in names {
+            let key = Key::of(&name);
+            assert!(Quantity::named(key.quantity.name).is_some(), "{name}");
+            assert_eq!(key.name(), name);
+            if let Part::Episode(episode) = &key.part {
+                assert!(!episode.contains("replicas") && !episode.contains("groups"), "{name}: {key:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn names_are_those_of_released_versions() {
+        let cell = Part::Cell { place: "lan".into(), replicas: 3, load: CellLoad::Clients(1) };
+        let outage = Key::new("unavailability_ns").at(Part::Episode("crash_leader".into()));
+        let p99 = Key::new("response_ns_p99");
+        for (key, name) in [
+            (
+                Key::new("sent_per_commit").about("MsgAppend").at(cell),
+                "lan_replicas_3_clients_1_MsgAppend_sent_per_commit",
+            ),
+            (outage.clone().with(Variant::Lowest), "crash_leader_unavailability_ns_min"),
+            (Key { doubled: Some(Knob::Rate), ..outage }, "crash_leader_unavailability_ns_with_double_rate"),
+            (p99.clone().with(Variant::OutsideStalls), "response_ns_p99_outside_stalls"),
+            (p99.at(Part::Host("a".into())), "response_ns_p99@a"),
+            (Key::new(RUNG_CPU).at(Part::Rung(5_000.0)), "curve_cpu_ns_per_commit@5000"),
+            (Key::new("busy_response_ns_p50").at(Part::Groups(10)), "groups_10_busy_response_ns_p50"),
+            (Key::new("best_per_s").at(Part::Size(5)), "replicas_5_best_per_s"),
+        ] {
+            assert_eq!(key.name(), name);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_name_is_written_as_it_was_read(
+            name in "(_|@|é|07|3|groups|replicas|clients|rate|_max|cores|_sent_per_commit|_growth_exponent|_with_double_rate){0,8}",
+        ) {
+            prop_assert_eq!(Key::of(&name).name(), name);
+        }
+    }
+}
