@@ -4,7 +4,7 @@
 use crate::results::key::Part;
 use crate::results::metrics::RUNG_CPU;
 use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
-use crate::scenario::legacy::placement_of;
+use crate::released::placement::placement_of;
 
 /// The highest rate that holds the target.
 pub const HIGHEST_RATE: &str = "sustainable_per_s";
