@@ -30,7 +30,8 @@ pub mod place {
 }
 pub use consensus_bench_compare as compare;
 pub use consensus_bench_data::{
-    analysis, behaviour, exit, files, machine, output, quantity, receipt, results, scenario, store, threshold, topology,
+    analysis, behaviour, exit, files, machine, output, quantity, receipt, results, scenario, store,
+    threshold, topology,
 };
 pub use consensus_bench_gate::{gate, pair};
 pub use consensus_bench_history as history;

@@ -1,10 +1,10 @@
 //! The quantities that the summary of a run shows for a protocol, and where a result keeps them. This module is for the
 //! crates of the harness, and not exported to programs.
 
+use crate::released::placement::placement_of;
 use crate::results::key::Part;
 use crate::results::metrics::RUNG_CPU;
 use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
-use crate::released::placement::placement_of;
 
 /// The highest rate that holds the target.
 pub const HIGHEST_RATE: &str = "sustainable_per_s";

@@ -71,7 +71,8 @@ pub fn ends_as(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Opti
 
 /// A 95 % interval, to stand behind its value: `[356, 546]`. None when both ends round to the value.
 pub fn interval(value: f64, lower: f64, upper: f64, unit: &str) -> Option<String> {
-    ends_as(|value| in_unit(value, unit), value, [lower, upper]).map(|[lower, upper]| format!("[{lower}, {upper}]"))
+    ends_as(|value| in_unit(value, unit), value, [lower, upper])
+        .map(|[lower, upper]| format!("[{lower}, {upper}]"))
 }
 
 /// An interval in per cent of its value: `±4.0 %`, or `-8 +41 %` when one side is more than twice

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::metric::Key;
 use consensus_bench_data::advice::measured::without_disturbed_verdict;
 use consensus_bench_data::advice::{Background, Places};
 use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
 use consensus_bench_data::store::Store;
 use consensus_bench_stats::median;

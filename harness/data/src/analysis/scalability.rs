@@ -74,22 +74,13 @@ fn metrics(found: &Scalability) -> Vec<Metric> {
     });
     let best = found.cells.chunk_by(|a, b| a.replicas == b.replicas).filter_map(|cells| {
         let cell = found.best_of(cells[0].replicas)?;
-        Some(metric(
-            Part::Size(cell.replicas),
-            "best_per_s",
-            measured(cell),
-            cell.rounds_per_s.len(),
-        ))
+        Some(metric(Part::Size(cell.replicas), "best_per_s", measured(cell), cell.rounds_per_s.len()))
     });
     of_cells.chain(of_fits).chain(best).collect()
 }
 
 fn metric(part: Part, name: &str, Estimate { value, lower, upper }: Estimate, rounds: usize) -> Metric {
-    Metric {
-        lower,
-        upper,
-        ..Key::new(name).at(part).measured(value, None, rounds as u64)
-    }
+    Metric { lower, upper, ..Key::new(name).at(part).measured(value, None, rounds as u64) }
 }
 
 /// All work over all time. Rounds are kept only when there is at least one and all are rates.

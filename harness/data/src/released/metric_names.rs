@@ -3,8 +3,8 @@
 
 use std::str::FromStr;
 
-use crate::results::key::{Key, Part, Variant};
 use crate::results::declared::Quantity;
+use crate::results::key::{Key, Part, Variant};
 use crate::results::metrics::RUNG_CPU;
 use crate::results::{CellLoad, Knob, OF, OUTSIDE_STALLS};
 
@@ -59,7 +59,9 @@ fn declared(name: &str) -> Option<Key> {
     if quantity.name == "growth_exponent" {
         let (place, rest) = before.rsplit_once("_clients_")?;
         let (clients, cost) = rest.split_once('_')?;
-        return Some(key.about(cost).at(Part::Growth { place: place.into(), clients: clients.parse().ok()? }));
+        return Some(
+            key.about(cost).at(Part::Growth { place: place.into(), clients: clients.parse().ok()? }),
+        );
     }
     let (before, subject) = before.rsplit_once('_').unwrap_or(("", before));
     Some(key.about(subject).at(part(before)))
@@ -96,7 +98,8 @@ fn ending_in<'a, T: FromStr>(text: &'a str, word: &str) -> Option<(&'a str, T)> 
 
 /// Advice and external programs have numbers of their own, of which those that end in `_share` are shown in per cent.
 fn unknown(name: &str) -> Key {
-    Key::from(if name.ends_with("_share") { &Quantity::UNKNOWN_SHARE } else { &Quantity::UNKNOWN }).about(name)
+    Key::from(if name.ends_with("_share") { &Quantity::UNKNOWN_SHARE } else { &Quantity::UNKNOWN })
+        .about(name)
 }
 
 #[cfg(test)]
@@ -154,7 +157,9 @@ mod tests {
             let phases = result.phases.iter().flat_map(|phase| &phase.metrics);
             let faults = result.faults.iter().flat_map(|fault| &fault.metrics);
             let cells = result.exact.iter().flat_map(|exact| &exact.cells).flat_map(|cell| &cell.metrics);
-            names.extend(result.metrics.iter().chain(phases).chain(faults).chain(cells).map(|one| one.name.clone()));
+            names.extend(
+                result.metrics.iter().chain(phases).chain(faults).chain(cells).map(|one| one.name.clone()),
+            );
         }
         let counts = ExactValues::read(&top.join("baselines/exact.json")).unwrap();
         names.extend(counts.metrics().map(|(_, name)| name.to_string()));

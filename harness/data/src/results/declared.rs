@@ -116,4 +116,3 @@ impl Quantity {
         Quantity { is_split: true, ..self }
     }
 }
-

@@ -53,7 +53,8 @@ pub fn left_out(metrics: &[Metric]) -> Option<f64> {
 }
 
 fn headline<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
-    let key = Some(Key::of(name)).filter(|key| key.quantity.kind == Kind::Response && key.variant == Variant::Plain);
+    let key = Some(Key::of(name))
+        .filter(|key| key.quantity.kind == Kind::Response && key.variant == Variant::Plain);
     let outside = key.and_then(|key| named(metrics, &key.with(Variant::OutsideStalls).name()));
     let left_out = named(metrics, STALLED_SHARE).map(|share| share.value);
     outside_or_all(outside, named(metrics, name), left_out)
@@ -84,7 +85,9 @@ impl ScenarioResult {
         let too_many = left_out(&self.metrics).is_some_and(|share| !may_leave_out(share));
         self.metrics.iter().filter(move |metric| {
             let Key { part, variant, doubled, .. } = Key::of(&metric.name);
-            doubled.is_none() && !matches!(part, Part::Rung(_)) && !(too_many && variant == Variant::OutsideStalls)
+            doubled.is_none()
+                && !matches!(part, Part::Rung(_))
+                && !(too_many && variant == Variant::OutsideStalls)
         })
     }
 }

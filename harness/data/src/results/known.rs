@@ -42,7 +42,8 @@ pub const OF_GROUPS: &[KnownMetric] = &listed::<{ GROUPS.len() }>(GROUPS, &[]);
 pub const OF_SIZES: &[KnownMetric] = &listed::<{ SIZES.len() }>(SIZES, &[]);
 
 const fn listed<const N: usize>(first: &[Quantity], then: &[Quantity]) -> [KnownMetric; N] {
-    let mut all = [KnownMetric { name: "", unit: "", better: Better::Neither, class: Class::Wall, head: "" }; N];
+    let mut all =
+        [KnownMetric { name: "", unit: "", better: Better::Neither, class: Class::Wall, head: "" }; N];
     let mut at = 0;
     while at < N {
         let Quantity { name, unit, better, class, head, .. } =

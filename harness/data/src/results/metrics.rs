@@ -172,8 +172,11 @@ pub(super) const GROUPS: &[Quantity] = &[
 ];
 
 /// Metrics of a cluster's size, which comes before them.
-pub(super) const SIZES: &[Quantity] =
-    &[higher("best_per_s", "1/s").ranked_in_parts(), describes("peak_clients", "1"), higher("peak_per_s", "1/s")];
+pub(super) const SIZES: &[Quantity] = &[
+    higher("best_per_s", "1/s").ranked_in_parts(),
+    describes("peak_clients", "1"),
+    higher("peak_per_s", "1/s"),
+];
 
 /// What only virtual time tells, beside some of the above.
 const COUNTED: &[Quantity] = &[

@@ -236,7 +236,8 @@ impl ScenarioResult {
         let timeout_ns = self.scenario.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity.form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
-        let timed_out = key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
+        let timed_out =
+            key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
         if timed_out && number.kind.is_value() && !matches!(Work::from(&self.scenario), Work::Exact(_)) {
             number = number.bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }

@@ -38,12 +38,15 @@ fn names_of(scenario: &Scenario) -> Vec<String> {
         Work::Groups { counts } => {
             counts.iter().flat_map(|&count| after(Part::Groups(count), OF_GROUPS)).collect()
         }
-        Work::Events { .. } => {
-            work.episodes(scenario).into_iter().flat_map(|episode| after(Part::Episode(episode.name), OF_FAULTS)).collect()
-        }
+        Work::Events { .. } => work
+            .episodes(scenario)
+            .into_iter()
+            .flat_map(|episode| after(Part::Episode(episode.name), OF_FAULTS))
+            .collect(),
         Work::Scalability(sweep) => {
             let of_size = |&size: &usize| {
-                let of_clients = |&clients| Part::Loop { replicas: size, clients }.name_of("throughput_per_s");
+                let of_clients =
+                    |&clients| Part::Loop { replicas: size, clients }.name_of("throughput_per_s");
                 let peaks = after(Part::Size(size), OF_SIZES);
                 sweep.clients.iter().map(of_clients).chain(peaks).collect::<Vec<_>>()
             };

@@ -36,8 +36,8 @@ pub(crate) use reads::{reads_apart, without_floors};
 pub use target::{Steadiness, derived_metrics, generator_kept_up};
 pub use virtual_faults::virtual_fault_metrics;
 
-use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{Interval, Metric};
 use consensus_bench_load::load::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;

@@ -2,9 +2,7 @@
 //! leaves something to rely on.
 
 use consensus_bench_data::metric::{Key, Variant};
-use consensus_bench_data::results::{
-    Metric, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out,
-};
+use consensus_bench_data::results::{Metric, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
 use consensus_bench_load::load::{OutsideStalls, PhaseRecord};
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::quantity;

@@ -18,7 +18,9 @@ pub fn virtual_fault_metrics(cycles: &[FaultCycle], tolerated: bool) -> Vec<Metr
         values.sort_by(f64::total_cmp);
         let middle = median(&values.iter().collect::<Vec<_>>());
         if let (Some(&least), Some(&most)) = (values.first(), values.last()) {
-            for (variant, value) in [(Variant::Plain, middle), (Variant::Lowest, least), (Variant::Highest, most)] {
+            for (variant, value) in
+                [(Variant::Plain, middle), (Variant::Lowest, least), (Variant::Highest, most)]
+            {
                 let n = values.len() as u64;
                 metrics.push(Metric { n, ..Key::new(name).with(variant).exact(value) });
             }

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::metric::Part;
 use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_load::interrupt;

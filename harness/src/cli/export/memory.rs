@@ -11,7 +11,9 @@ use serde_json::{Map, Value, json};
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
 /// What an entry says of each scenario.
 const PARTS: [(&str, Holds); 3] = [
-    ("throughput", |quantity| ["throughput_per_s", "sustainable_per_s", "success_ratio"].contains(&quantity.name)),
+    ("throughput", |quantity| {
+        ["throughput_per_s", "sustainable_per_s", "success_ratio"].contains(&quantity.name)
+    }),
     ("latency", |quantity| matches!(quantity.kind, Kind::Response | Kind::Service)),
     ("resourceUsage", |quantity| RESOURCES.contains(&quantity.name)),
 ];

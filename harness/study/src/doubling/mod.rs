@@ -103,7 +103,8 @@ impl Change {
 fn numbers(result: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
         let key = Key::of(&metric.name);
-        let is_own = !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
+        let is_own =
+            !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
         is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
     let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));

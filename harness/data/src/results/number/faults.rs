@@ -28,7 +28,8 @@ impl FaultResult {
         let number = self.over_cycles(metric);
         let key = Key::of(name);
         let is_outage = key.quantity.kind == Kind::Outage;
-        let ends_with_outage = key.quantity.kind == Kind::Recovery || key.quantity.name == "response_ns_p99_during";
+        let ends_with_outage =
+            key.quantity.kind == Kind::Recovery || key.quantity.name == "response_ns_p99_during";
         let ends_with_outage = self.tolerated && ends_with_outage;
         let Some(first) = self.cycles.first() else { return Some(number) };
         if name == "response_ns_p99_during" && metric.class != Class::Exact && !self.is_procedure() {
@@ -72,7 +73,9 @@ impl FaultResult {
         };
         let is_time = metric.unit == "ns" && key.quantity.form != Form::Floor;
         let is_median = metric.lower.is_some() || is_time || metric.name == "availability_ratio";
-        if let (Class::Exact, Some(lowest), Some(highest)) = (metric.class, end(Variant::Lowest), end(Variant::Highest)) {
+        if let (Class::Exact, Some(lowest), Some(highest)) =
+            (metric.class, end(Variant::Lowest), end(Variant::Highest))
+        {
             (number.kind, number.metric.lower, number.metric.upper) =
                 (NumberKind::Range, Some(lowest), Some(highest));
         } else if metric.class != Class::Exact && is_median && (metric.n as usize) < FEWEST_FOR_MEDIAN {

@@ -14,10 +14,10 @@ use std::time::Instant;
 pub(crate) use program::count_work;
 pub use summary::{Counted, Per};
 
-use consensus_bench_data::metric::Key;
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::exit::EXIT_UNSAFE;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;

@@ -79,9 +79,9 @@ fn speed(proof: &Proof) -> Option<String> {
         sentence += &format!(": two copies of the same program differed by {} here", size(noise));
     }
     let others = speed.findings.iter().filter_map(|finding| {
-        let shift = finding
-            .shift
-            .filter(|_| finding.better == Better::Higher || Key::of(&finding.metric).quantity.kind == Kind::Response)?;
+        let shift = finding.shift.filter(|_| {
+            finding.better == Better::Higher || Key::of(&finding.metric).quantity.kind == Kind::Response
+        })?;
         Some(format!("{} {}", measured_name(finding), change(shift.relative)))
     });
     let others: Vec<String> = others.collect();

@@ -1,7 +1,7 @@
 //! What a commit costs in virtual time, by the programs of both sides, and which of these counts changed.
 
-use consensus_bench_data::metric::{Key, Part, Variant};
 use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_data::metric::{Key, Part, Variant};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 
 use super::{ProveError, unsafe_base};
@@ -71,12 +71,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
         let one = ChangedCount {
             name,
             role,
-            place: format!(
-                "{}{}{}",
-                finding.row,
-                if place.is_empty() { "" } else { ", " },
-                place
-            ),
+            place: format!("{}{}{}", finding.row, if place.is_empty() { "" } else { ", " }, place),
             base: finding.base,
             head: finding.head,
             verdict: finding.verdict,

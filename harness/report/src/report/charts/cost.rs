@@ -89,7 +89,8 @@ fn chart(
             points: here.iter().filter_map(point).collect(),
         });
         let floor = |cell: &&ExactCell| {
-            let over = value(cell, &Key::new(metric).with(Variant::OverFloor).name()).filter(|&over| over > 0.0)?;
+            let over =
+                value(cell, &Key::new(metric).with(Variant::OverFloor).name()).filter(|&over| over > 0.0)?;
             Some(Point::at(cell.replicas as f64, value(cell, metric)? / over))
         };
         let points: Vec<Point> = here.iter().filter_map(floor).collect();

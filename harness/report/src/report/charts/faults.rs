@@ -138,7 +138,9 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
 
 fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Option<Point> {
     let fault = fault_of(result, name)?;
-    let number = result.number(&Key::of(metric).at(Part::Episode(name.into())).name()).or_else(|| fault.number(metric))?;
+    let number = result
+        .number(&Key::of(metric).at(Part::Episode(name.into())).name())
+        .or_else(|| fault.number(metric))?;
     let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();
     let mut notes = Vec::from_iter(number.doubt());

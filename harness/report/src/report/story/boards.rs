@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::part_of;
 use consensus_bench_data::analysis::are_peers;
+use consensus_bench_data::metric::part_of;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words, verdict_of};
 use consensus_bench_data::summary::SATURATED_CPU;

@@ -159,7 +159,10 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
 fn context(result: &ScenarioResult, metric: &str) -> Option<String> {
     let key = Key::of(metric);
     match key.is("unavailability_ns") {
-        true => Some(format!(", {} available", result.number(&key.part.name_of("availability_ratio"))?.value_text())),
+        true => Some(format!(
+            ", {} available",
+            result.number(&key.part.name_of("availability_ratio"))?.value_text()
+        )),
         false => Some(format!(" at {}", constant_rate(result)?)),
     }
 }

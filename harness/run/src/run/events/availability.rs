@@ -68,10 +68,8 @@ pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
 /// The median over seeds, with the lowest and the highest.
 pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
     let Some((middle, (lowest, highest))) = middle_and_range(seeds) else { return Vec::new() };
-    let metric = |(variant, value)| Metric {
-        n: seeds.len() as u64,
-        ..Key::new(NAME).with(variant).exact(value)
-    };
+    let metric =
+        |(variant, value)| Metric { n: seeds.len() as u64, ..Key::new(NAME).with(variant).exact(value) };
     [(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric).into()
 }
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::machine::calibrate_fsync;
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::interrupt;

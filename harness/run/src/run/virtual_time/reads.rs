@@ -34,7 +34,12 @@ pub(super) fn costs_of_reads(
         let rounds = counted.latency_ns / one_way_ns as f64;
         let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
         let allocations = counted.allocations.map(|allocations| ("allocations_per_read", allocations));
-        metrics.extend(costs.into_iter().chain(allocations).map(|(name, value)| Key::new(name).about(way.name).exact(value)));
+        metrics.extend(
+            costs
+                .into_iter()
+                .chain(allocations)
+                .map(|(name, value)| Key::new(name).about(way.name).exact(value)),
+        );
         safety.include(counted.safety);
     }
     let descriptor = pair.protocol.descriptor();
