@@ -27,6 +27,7 @@ pub mod plan {
     pub use crate::scenario::file::Plans;
     pub use crate::scenario::plan::*;
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
+    pub use crate::store::rows::{RecordedRows, RowOfRun, RunRows};
 }
 pub mod quantity;
 pub mod receipt;
@@ -36,6 +37,7 @@ pub mod row;
 pub mod scenario;
 pub mod store;
 pub mod summary;
+pub mod task;
 pub mod text;
 pub mod threshold;
 pub mod topology;
