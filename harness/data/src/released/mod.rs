@@ -5,6 +5,7 @@
 
 pub(crate) mod failure;
 pub(crate) mod measure;
+mod metric_names;
 pub(crate) mod placement;
 pub(crate) mod series;
 pub(crate) mod stored_work;
