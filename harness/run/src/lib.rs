@@ -2,9 +2,10 @@
 //! `consensus_bench`.
 
 mod admission;
-/// The one measured block. It is for the crates of the harness, and not exported to programs.
+/// The one measured block, and the open loop. They are for the crates of the harness, and not exported to programs.
 pub mod block {
     pub use crate::run::block::*;
+    pub use crate::run::open::{OpenClients, OpenLoad, check_book};
 }
 pub mod costs;
 pub mod expectation;
@@ -24,6 +25,7 @@ pub mod measure;
 pub mod pair;
 pub mod place;
 pub mod reading;
+mod released;
 pub mod resources;
 pub mod run;
 pub mod safety;
@@ -33,8 +35,8 @@ pub mod suite;
 
 // Paths that released programs use.
 pub use consensus_bench_data::{
-    advice, analysis, behaviour, caller, child, codes, exit, files, machine, output, receipt, results,
-    scenario, store, text, threshold, topology,
+    advice, analysis, behaviour, caller, child, codes, exit, files, machine, output, quantity, receipt,
+    results, scenario, store, text, threshold, topology,
 };
-pub use consensus_bench_load::{interrupt, load, progress, quantity};
+pub use consensus_bench_load::{interrupt, load, progress};
 pub use consensus_bench_stats as stats;

@@ -1,5 +1,6 @@
 //! Numbers in cells, and the lines that say what their signs mean.
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
 
 use super::Table;
@@ -13,6 +14,9 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
     let (mut bounds, mut lines) = (Vec::new(), Vec::new());
     for number in numbers {
         bounds.extend(number.bounds_text().map(|_| match number.kind {
+            NumberKind::Range if number.metric.n <= 1 && number.metric.lower.is_some() => {
+                "(a to b): the value lies between these two"
+            }
             NumberKind::Range => "(a to b, n): the range of n repetitions",
             _ => "[a, b]: the 95 % interval",
         }));
@@ -56,6 +60,14 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
         notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
+        // Rows of one run are treated alike, but a table may hold rows of several.
+        let slept = rows.iter().filter(|row| row.metric("spin_cpu_ns_per_request").is_none());
+        let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
+        if !slept.is_empty() {
+            notes.push(format!(
+                "Threads did not spin for {slept}, which adds tens of µs to the response times"
+            ));
+        }
     }
     notes
 }
@@ -101,7 +113,7 @@ pub(super) fn value_only(number: Option<Number>) -> String {
 
 /// A metric of one fault of a row; none where the fault was not measured.
 pub(super) fn of_fault(result: &ScenarioResult, fault: &FaultResult, name: &str) -> Option<Number> {
-    let in_row = result.number(&format!("{}_{name}", fault.fault));
+    let in_row = result.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
     in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
 }
 

@@ -17,6 +17,7 @@ use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, response_times};
 use crate::safety::Registers;
 use crate::spin::Spin;
+use crate::workload::Workload;
 
 /// Times of the requests in flight, by dense id.
 #[derive(Debug, Default)]
@@ -151,14 +152,20 @@ impl Book {
         }
     }
 
+    /// The book of these commands, which checks what they read.
+    #[doc(hidden)]
+    pub fn of_workload(self, workload: &Workload) -> Self {
+        self.watched(workload.registers())
+    }
+
     /// The book of one generator of several, which sends only its share.
     pub fn of_share(mut self, share: Share) -> Self {
         self.share = Some(share);
         self
     }
 
-    /// Whether the parts of each service time are recorded. Their six histograms are a fifth of what the harness takes from
-    /// the cluster's thread for a request.
+    /// Whether the parts of each service time are recorded. Their six histograms take time from the cluster's thread
+    /// for every request.
     #[doc(hidden)]
     pub fn recording_parts(self, records_parts: bool) -> Self {
         Book { records_parts, ..self }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_load::interrupt;
@@ -83,8 +84,7 @@ pub(super) fn run(
             Sample { misfit: None, .. } => groups.measure(count as usize, progress)?,
         };
         groups.check_and_stop(&mut result.safety)?;
-        let named = |metric: Metric| Metric { name: format!("groups_{count}_{}", metric.name), ..metric };
-        result.metrics.extend(metrics.into_iter().map(named));
+        result.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
     Ok(())
 }
@@ -145,14 +145,8 @@ impl<'a> Groups<'a> {
         clusters.extend(host.call("launch of all groups", LONGEST, launching)??);
         let known = loops.len();
         for cluster in &clusters[known..] {
-            let (runtime, payload) = (host.runtime().clone(), pair.scenario.payload_bytes);
-            loops.push(Arc::new(ClosedLoop::new(
-                cluster.clone(),
-                runtime,
-                payload,
-                LONGEST,
-                pair.registers()?,
-            )));
+            let (runtime, workload) = (host.runtime().clone(), pair.workload()?);
+            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, LONGEST)));
         }
         host.call("first commands", LONGEST, one_by_one(loops[known..].to_vec()))??;
         Ok(())

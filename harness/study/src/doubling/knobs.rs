@@ -2,7 +2,7 @@
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Knob;
-use consensus_bench_data::scenario::{Measure, Phase};
+use consensus_bench_data::scenario::Phase;
 use consensus_bench_run::job::Job;
 
 /// The setting that all adapters with a log have for their compaction.
@@ -14,7 +14,7 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
     match knob {
         Knob::FaultLength => double_faults(&mut other),
         Knob::Rate => double_rate(&mut other),
-        Knob::Timeout if job.pair.scenario.phases.is_empty() && job.episodes().is_empty() => {}
+        Knob::Timeout if !has_timeout(&job.work) => {}
         Knob::Timeout => other.pair.scenario.timeout_ms *= 2.0,
         Knob::Duration => double_duration(&mut other),
         Knob::Compaction => {
@@ -28,21 +28,34 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
     (!is_same || other.work != job.work).then_some(other)
 }
 
+/// Whether any of its clients gives up after the scenario's time-out.
+fn has_timeout(work: &Work) -> bool {
+    match work {
+        Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => true,
+        Work::Scalability(_) | Work::Events { .. } => true,
+        Work::Exact(plan) => !plan.rates_per_s.is_empty(),
+        Work::Groups { .. } => false,
+    }
+}
+
+/// The phases that the job runs.
+fn phases(job: &mut Job) -> &mut [Phase] {
+    if job.work.needs_phases() { &mut job.pair.scenario.phases } else { &mut [] }
+}
+
 fn double_faults(job: &mut Job) {
     if job.work.events().all(|event| event.procedure().is_some()) {
         return;
     }
-    match &mut job.pair.scenario.measure {
-        Measure::FaultTolerance(plan) => plan.for_s *= 2.0,
-        Measure::VirtualFaultTolerance(plan) => plan.for_s *= 2.0,
-        _ => {}
-    }
-    if let Work::Events { faults, timeline } = &mut job.work {
-        // Events of a timeline keep their order and their overlaps.
-        for event in faults.iter_mut().chain(timeline) {
-            [&mut event.for_s, &mut event.at_s].into_iter().flatten().for_each(|seconds| *seconds *= 2.0);
+    job.change_work(|work| {
+        if let Work::Events { load, faults, timeline } = work {
+            load.for_s *= 2.0;
+            // Events of a timeline keep their order and their overlaps.
+            for event in faults.iter_mut().chain(timeline) {
+                [&mut event.for_s, &mut event.at_s].into_iter().flatten().for_each(|seconds| *seconds *= 2.0);
+            }
         }
-    }
+    });
 }
 
 fn double_requests(phase: &mut Phase) {
@@ -50,16 +63,13 @@ fn double_requests(phase: &mut Phase) {
 }
 
 fn double_rate(job: &mut Job) {
-    let scenario = &mut job.pair.scenario;
-    match &mut scenario.measure {
-        Measure::FaultTolerance(plan) => plan.rate_per_s *= 2.0,
-        Measure::VirtualFaultTolerance(plan) => plan.rate_per_s *= 2.0,
-        Measure::Throughput(search) => {
-            search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s)
-        }
-        _ => {}
-    }
-    for phase in &mut scenario.phases {
+    job.change_work(|work| match work {
+        Work::Events { load, .. } => load.rate_per_s *= 2.0,
+        Work::Throughput(search) => search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s),
+        Work::Exact(plan) => plan.rates_per_s.iter_mut().for_each(|rate_per_s| *rate_per_s *= 2.0),
+        Work::Load | Work::Latency | Work::Resources | Work::Scalability(_) | Work::Groups { .. } => {}
+    });
+    for phase in phases(job) {
         phase.rate_per_s *= 2.0;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= 2.0);
         double_requests(phase);
@@ -67,18 +77,61 @@ fn double_rate(job: &mut Job) {
 }
 
 fn double_duration(job: &mut Job) {
-    let scenario = &mut job.pair.scenario;
     let double = |times: [&mut f64; 2]| times.into_iter().for_each(|seconds| *seconds *= 2.0);
-    match &mut scenario.measure {
-        Measure::FaultTolerance(plan) => double([&mut plan.before_s, &mut plan.after_s]),
-        Measure::VirtualFaultTolerance(plan) => double([&mut plan.before_s, &mut plan.after_s]),
-        Measure::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
-        Measure::Scalability(sweep) => sweep.round_s *= 2.0,
-        Measure::Exact(plan) => plan.commits *= 2,
-        Measure::Load | Measure::Latency | Measure::Resources => {}
-    }
-    for phase in &mut scenario.phases {
+    job.change_work(|work| match work {
+        Work::Events { load, .. } => double([&mut load.before_s, &mut load.after_s]),
+        Work::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
+        Work::Scalability(sweep) => sweep.round_s *= 2.0,
+        Work::Exact(plan) => plan.commits *= 2,
+        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+    });
+    for phase in phases(job) {
         phase.duration_s *= 2.0;
         double_requests(phase);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::{Plan, disk_faults};
+    use consensus_bench_data::scenario::{self, ExactPlan, KneeSearch, Sweep};
+    use consensus_bench_run::job::job_of;
+    use consensus_bench_run::run::Limits;
+    use consensus_bench_run::suite::Suite;
+
+    use super::*;
+
+    fn plan(keys: &str) -> Plan {
+        scenario::parse("test", &format!("[[scenario]]\nname = 'one'\n{keys}")).unwrap().remove(0).into()
+    }
+
+    #[test]
+    fn every_kind_of_work_has_the_knobs_that_it_uses_and_no_others() {
+        use Knob::{Duration, FaultLength, Rate, Timeout};
+        let phases = plan("phase = [{ kind = 'steady', duration_s = 1, rate_per_s = 100 }]");
+        let crash =
+            plan("measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }");
+        let on_disks = Work::apart(crash.work.event_load().unwrap().clone(), disk_faults());
+        let cases: [(Work, &[Knob]); 10] = [
+            (Work::Load, &[Rate, Timeout, Duration]),
+            (Work::Latency, &[Rate, Timeout, Duration]),
+            (Work::Resources, &[Rate, Timeout, Duration]),
+            (Work::Throughput(KneeSearch::default()), &[Rate, Timeout, Duration]),
+            (Work::Scalability(Sweep::default()), &[Timeout, Duration]),
+            (Work::Exact(ExactPlan::default()), &[Duration]),
+            (
+                Work::Exact(ExactPlan { rates_per_s: vec![50.0], ..ExactPlan::default() }),
+                &[Rate, Timeout, Duration],
+            ),
+            (Work::Groups { counts: vec![2] }, &[]),
+            (crash.work, &[FaultLength, Rate, Timeout, Duration]),
+            (on_disks, &[FaultLength, Rate, Timeout, Duration]),
+        ];
+        for (work, expected) in cases {
+            let mut job = job_of(Suite::default().get("reference").unwrap(), &phases, Limits::default());
+            job.change_work(|own| *own = work);
+            let knobs = Knob::ALL.into_iter().filter(|&knob| doubled(&job, knob).is_some());
+            assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.work);
+        }
     }
 }

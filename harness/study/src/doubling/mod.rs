@@ -5,8 +5,9 @@ mod knobs;
 
 use std::path::Path;
 
+use consensus_bench_data::metric::{Key, Kind, Part, Variant};
 use consensus_bench_data::results::{
-    Better, Class, Knob, Metric, Number, NumberKind, OF, Outcome, ScenarioResult, shown_as,
+    Better, Class, Knob, Metric, Number, NumberKind, Outcome, ScenarioResult, shown_as,
 };
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -16,8 +17,6 @@ use consensus_bench_table::missing_numbers;
 /// A number follows a knob if it changes by this factor, up or down: halfway, in ratios, between not at all and in
 /// proportion.
 const FOLLOWS_FROM: f64 = std::f64::consts::SQRT_2;
-/// Endings of metrics that count requests, and so follow rate and length by definition, and of the ends of ranges.
-const NOT_JUDGED: [&str; 4] = ["commits_during", "failed_requests", "_ns_min", "_ns_max"];
 /// The count of lost commands, which is compared like a metric.
 const LOST: &str = "commands_lost";
 
@@ -46,7 +45,8 @@ pub fn mark_followers(
         if let Some(refused) = Admission::of([(job.pair.id(), job.clone())], folder).refused.pop() {
             return Err(refused.reason);
         }
-        let other = job.run(own.path(), progress);
+        let mut other = job.run(own.path(), progress).result;
+        name_cells_as(result, &mut other);
         let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
         violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {
@@ -88,6 +88,21 @@ pub fn mark_followers(
     found
 }
 
+/// Gives the cells of a run in virtual time the rates and names of those of the base, in their order. A metric's name has
+/// its cell's rate, so a doubled rate would otherwise be compared with another cell, or with none.
+fn name_cells_as(base: &ScenarioResult, other: &mut ScenarioResult) {
+    let (Some(of_base), Some(of_other)) = (&base.exact, &mut other.exact) else { return };
+    // Metrics are listed in the order of their cells.
+    let mut listed = other.metrics.iter_mut();
+    for (own, cell) in of_base.cells.iter().zip(&mut of_other.cells) {
+        let prefix = base.prefix_of(own);
+        cell.offered_per_s = own.offered_per_s;
+        for (metric, listed) in cell.metrics.iter().zip(&mut listed) {
+            listed.name = format!("{prefix}_{}", metric.name);
+        }
+    }
+}
+
 /// A number that differs with a knob doubled.
 struct Change {
     doubled: Metric,
@@ -103,8 +118,10 @@ impl Change {
 /// The numbers of a row that state a value and have a better side, and its lost commands.
 fn numbers(result: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
-        let is_own = !metric.name.contains(OF) && shown_as(&metric.name) == metric.name;
-        is_own && metric.better != Better::Neither && !NOT_JUDGED.iter().any(|end| metric.name.ends_with(end))
+        let key = Key::of(&metric.name);
+        let is_own =
+            !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
+        is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
     let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));
     let lost = result.commands_lost().map(|lost| Number::of(&Metric::measured(LOST, lost as f64, None, 1)));
@@ -130,7 +147,7 @@ fn differs(number: &Number, other: &Number) -> Option<bool> {
     let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
     let (value, others) = (number.metric.value, other.metric.value);
     // An availability can't double when it is above a half, but the share of the time without commits can halve.
-    let is_availability = number.metric.name.ends_with("availability_ratio");
+    let is_availability = Key::of(&number.metric.name).is("availability_ratio");
     let exceeds = |high: f64, low: f64| {
         high >= FOLLOWS_FROM * low || (is_availability && 1.0 - low >= FOLLOWS_FROM * (1.0 - high))
     };

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
-use consensus_bench_data::scenario::{CostsConfig, Measure, NetworkConfig, StorageConfig};
+use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use serde::{Deserialize, Serialize};
 
@@ -97,6 +99,15 @@ pub enum Load {
     Clients(usize),
     /// So many requests per second, whatever is answered.
     Rate(f64),
+}
+
+impl From<Load> for LoadKind {
+    fn from(load: Load) -> Self {
+        match load {
+            Load::Clients(clients) => LoadKind::Closed { clients },
+            Load::Rate(rate_per_s) => LoadKind::Open { rate_per_s },
+        }
+    }
 }
 
 impl Load {
@@ -197,7 +208,7 @@ fn cells_of(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
         cores,
         settings: result.settings.clone(),
     };
-    if let (Measure::Exact(plan), Some(exact)) = (&scenario.measure, &result.exact) {
+    if let (Work::Exact(plan), Some(exact)) = (&Work::from(scenario), &result.exact) {
         let cells = exact.cells.iter();
         let in_place = |cell: &ExactCell| {
             let place = place(Some(&cell.topology), plan.costs, plan.cores);

@@ -17,6 +17,7 @@ pub use summary::{Counted, Per};
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::exit::EXIT_UNSAFE;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
@@ -183,7 +184,7 @@ pub fn judge(
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let known = |_: &str, metric: &str| {
-        let unit = if metric.starts_with("allocated_bytes") { "bytes" } else { "1" };
+        let unit = Key::of(metric).quantity.unit;
         Some(Known { unit: unit.into(), better: Better::Lower })
     };
     judge_values(Tier::Instructions, old, new, reference, known, policy)

@@ -1,5 +1,6 @@
 //! Faults: commits around each of them, and how long it took to come back.
 
+use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FaultCycle, FaultResult, ScenarioResult};
 
 use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
@@ -62,12 +63,7 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
     );
     let longest = cycles.iter().map(|(_, cycle)| cycle.fault_ns).max().unwrap_or(0) as f64 / 1e9;
     let rate = cycles.iter().map(|(_, cycle)| cycle.rate_before_per_s).fold(0.0, f64::max);
-    if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > MOST_OF_RATE * rate) {
-        chart.y_at_most = Some(MOST_OF_RATE * rate);
-        chart
-            .notes
-            .push("Bursts at the upper end exceed the scale: waiting requests are served at once.".into());
-    }
+    chart.clip_bursts(MOST_OF_RATE * rate);
     chart.bands = vec![Band { from: 0.0, to: longest, label: in_words(name), is_fault: true }];
     chart
 }
@@ -142,7 +138,9 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
 
 fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Option<Point> {
     let fault = fault_of(result, name)?;
-    let number = result.number(&format!("{name}_{metric}")).or_else(|| fault.number(metric))?;
+    let number = result
+        .number(&Key::of(metric).at(Part::Episode(name.into())).name())
+        .or_else(|| fault.number(metric))?;
     let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();
     let mut notes = Vec::from_iter(number.doubt());

@@ -17,8 +17,10 @@ mod virtual_time;
 
 use std::path::Path;
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::{Clock, Episode};
 use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety, ScenarioResult};
+use consensus_bench_data::row::Record;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::Order;
@@ -62,9 +64,11 @@ pub(super) fn run(
     folder: &Path,
     progress: &Progress,
     result: &mut ScenarioResult,
+    _record: &mut Record,
 ) -> Result<(), RunError> {
     let mut failed = Vec::new();
-    result.exact = pair.scenario.measure.is_virtual().then(ExactResult::default);
+    result.exact =
+        episodes.iter().any(|episode| episode.load.clock != Clock::Real).then(ExactResult::default);
     for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
         let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
         let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerated);
@@ -109,7 +113,7 @@ pub(super) fn run(
 
 fn conclude(mut failed: Vec<String>, result: &mut ScenarioResult) {
     result.metrics = fault_metrics_of_scenario(&result.faults);
-    let has = |ending: &str| result.metrics.iter().any(|metric| metric.name.ends_with(ending));
+    let has = |quantity| result.metrics.iter().any(|metric| Key::of(&metric.name).is(quantity));
     if result.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
         let why = "replicas share a thread, so all of them stall while one copies its state: add `--place processes`";
         result.disturbed.push(why.into());
