@@ -165,7 +165,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "run --file stranger.toml",
             2,
-            "stranger.toml: line 4 (`[scenario.measure]`): fault.target: unknown",
+            "(`target = \"replica 7\"`): target: unknown",
         ),
         (
             "run --file lonely.toml",

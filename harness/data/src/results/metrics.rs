@@ -171,6 +171,7 @@ pub const OF_FAULTS: &[KnownMetric] = &[
     lower("unavailability_ns_max", "ns"),
     higher("availability_ratio", "1").head("available"),
     describes("gap_before_ns", "ns"),
+    describes("unrecovered_ns", "ns"),
     lower("first_commit_ns", "ns"),
     lower("recovered_ns", "ns"),
     lower("restart_ns", "ns"),

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::legacy;
+use super::event_lines::EventLines;
 use super::plan::{Plan, Where};
 use super::tables::ScenarioTable;
 use super::{Place, Scenario, ScenarioError};
@@ -150,7 +151,10 @@ pub fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
 
 fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {
     let refused = |reason| ScenarioError::Syntax { file: file.into(), reason };
-    let ScenarioFile { scenario: tables, place, hosts, generators } = text::parse(text).map_err(refused)?;
+    let lines = EventLines::of(text);
+    let ScenarioFile { scenario: tables, place, hosts, generators } = text::parse(text).map_err(|reason| {
+ refused(lines.first_error().map_or(reason, |error| text::explained::<ScenarioFile>(&error, text)))
+})?;
     if let Some(count) = generators.filter(|count| !(1..=MOST_GENERATORS).contains(count)) {
         return Err(refused(format!("generators = {count}; expected 1 to {MOST_GENERATORS}")));
     }
@@ -160,13 +164,14 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
     let placement = Where { place, hosts, generators };
     let (mut plans, mut names) =
         (Plans { source: file.into(), all: Vec::new(), hints: Vec::new() }, BTreeSet::new());
-    for table in tables {
+    for (index, table) in tables.into_iter().enumerate() {
         let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
             for reference in plan.scenario.measure.topologies_mut() {
                 *reference = topology::beside(folder, reference);
             }
         }
+        lines.number(index, &mut plan.work);
         plan.check(file)?;
         let name = plan.scenario.name.clone();
         // Results, logs and baselines go by the name, so that of two with one name only one would be left.

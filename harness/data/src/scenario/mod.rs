@@ -4,6 +4,7 @@ mod brief;
 mod check;
 mod costs;
 mod disk_trouble;
+mod event_lines;
 pub(crate) mod file;
 pub(crate) mod legacy;
 mod measure;

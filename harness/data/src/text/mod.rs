@@ -8,6 +8,7 @@ use std::time::Duration;
 
 mod toml_file;
 
+pub(crate) use toml_file::{explained, line_at};
 pub use toml_file::{one_line, parse, remedy};
 
 /// The byte order mark that some editors write first.

@@ -1,11 +1,12 @@
 //! Files of TOML as types, with errors on one line: where, what, and what to write instead.
 
-use std::fmt::{Display, Formatter};
+use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use toml::de::Error;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Error};
 
 use crate::output::printable;
 
@@ -14,16 +15,26 @@ const SHOWN_CHARACTERS: usize = 60;
 
 /// Reads the text of a file. An error is one line without the file's name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, String> {
-    toml::from_str(text).map_err(|error| one_line(&error, text) + &remedy::<T>(&error, text))
+    toml::from_str(text).map_err(|error| explained::<T>(&error, text))
+}
+
+/// An error in a file of this type, with its line and what to write instead.
+pub(crate) fn explained<T: JsonSchema>(error: &Error, text: &str) -> String {
+    one_line(error, text) + &remedy::<T>(error, text)
+}
+
+/// The number of the line with this byte, from 1.
+pub(crate) fn line_at(text: &str, offset: usize) -> usize {
+    text.as_bytes()[..offset.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
 }
 
 /// The parser's message with line and key, without its drawing of the source.
 pub fn one_line(error: &Error, text: &str) -> String {
     let message = error.message().trim().replace('\n', "; ");
-    let reason = match error.span() {
-        Some(span) => {
-            let before = &text.as_bytes()[..span.start.min(text.len())];
-            let line_number = before.iter().filter(|byte| **byte == b'\n').count() + 1;
+    let of_key = Written::unknown(error, &Written::all(text)).map(|key| key.offset);
+    let reason = match of_key.or(error.span().map(|span| span.start)) {
+        Some(offset) => {
+            let line_number = line_at(text, offset);
             let line = text.lines().nth(line_number - 1).unwrap_or_default().trim();
             let shown = match line.char_indices().nth(SHOWN_CHARACTERS) {
                 Some((end, _)) => format!("{}…", &line[..end]),
@@ -42,7 +53,10 @@ pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let schema = schemars::schema_for!(T).to_value();
     let mut tables = Tables { schema: &schema, keys: Vec::new() };
     tables.search(&schema, &Table::default());
-    let remedy = tables.right_brackets(text).or_else(|| tables.place_of(unknown_key(error)?));
+    let file = Written::all(text);
+    let written = Written::unknown(error, &file);
+    let remedy = tables.right_brackets(text).or_else(|| tables.place_of(unknown_key(error)?, written, &file));
+    let remedy = remedy.or_else(|| tables.similar_to(written?, error));
     let remedy = remedy.or_else(|| {
         is_about_a_number(error, text)
             .then(|| "write a number as in 3000 or 0.5, and a count without a decimal point".into())
@@ -70,6 +84,53 @@ fn is_about_a_number(error: &Error, text: &str) -> bool {
     let begins_like_one =
         value.is_some_and(|value| value.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)));
     begins_like_one && text.parse::<toml::Table>().is_err() && !message.contains("duplicate key")
+}
+
+/// A key as a file has it.
+struct Written {
+    name: String,
+    offset: usize,
+    /// The table that it stands in, and where that begins.
+    path: Vec<String>,
+    table_offset: usize,
+    /// Whether it holds a table, or several.
+    is_table: bool,
+    /// Its value, if that is a text.
+    text: Option<String>,
+}
+
+impl Written {
+    /// All keys of a file; none of a text that is no TOML.
+    fn all(text: &str) -> Vec<Written> {
+        let mut keys = Vec::new();
+        if let Ok(file) = DeTable::parse(text) {
+            Written::collect(&Spanned::new(file.span(), DeValue::Table(file.into_inner())), &[], &mut keys);
+        }
+        keys
+    }
+
+    fn collect(node: &Spanned<DeValue>, path: &[String], keys: &mut Vec<Written>) {
+        node.get_ref().as_array().into_iter().flatten().for_each(|item| Written::collect(item, path, keys));
+        for (key, value) in node.get_ref().as_table().into_iter().flatten() {
+            let (name, first) = (key.get_ref().to_string(), value.get_ref().get(0).unwrap_or(value));
+            Written::collect(value, &[path, std::slice::from_ref(&name)].concat(), keys);
+            keys.push(Written {
+                name,
+                offset: key.span().start,
+                path: path.to_vec(),
+                table_offset: node.span().start,
+                is_table: first.get_ref().is_table(),
+                text: value.get_ref().as_str().map(String::from),
+            });
+        }
+    }
+
+    /// The key that an error calls unknown. In a table with a `kind`, the parser points at the table instead.
+    fn unknown<'a>(error: &Error, file: &'a [Written]) -> Option<&'a Written> {
+        let (name, start) = (unknown_key(error)?, error.span()?.start);
+        let named = file.iter().filter(|key| key.name == name && key.offset >= start);
+        named.min_by_key(|key| (key.offset != start, key.table_offset != start, key.offset))
+    }
 }
 
 /// A table of a file.
@@ -108,11 +169,52 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// Where a key belongs; the outermost place where there are several.
-    fn place_of(&self, key: &str) -> Option<String> {
-        let places = self.keys.iter().filter(|(name, _)| *name == key).map(|(_, table)| table);
-        let place = places.min_by_key(|table| (table.path.len(), table.kind))?;
-        Some(format!("it belongs {place}"))
+    /// Where a key belongs; the outermost place where there are several. A key of a distant table means something else.
+    fn place_of(&self, key: &str, written: Option<&Written>, file: &[Written]) -> Option<String> {
+        let fits = |table: &&Table| {
+            written.is_none_or(|written| {
+                let shared = table.path.iter().zip(&written.path).take_while(|(one, other)| *one == other).count();
+                let is_near = shared == table.path.len() || shared + 1 >= written.path.len();
+                is_near && (written.is_table || self.below(table, key).is_none())
+            })
+        };
+        let places = || self.keys.iter().filter(|(name, _)| *name == key).map(|(_, table)| table).filter(fits);
+        let place = places().min_by_key(|table| (table.path.len(), &table.path))?;
+        let kinds = Vec::from_iter(places().filter(|table| table.path == place.path).filter_map(|table| table.kind));
+        let has_kind = file.iter().filter(|key| key.name == "kind" && key.path == place.path).any(|key| {
+            key.text.as_deref().is_some_and(|kind| kinds.contains(&kind))
+        });
+        let kind = match &kinds[..] {
+            [kind] if !has_kind => format!(" with `kind = \"{kind}\"`"),
+            [_, _, ..] if !has_kind => format!(" with one of the kinds `{}`", kinds.join("`, `")),
+            _ => String::new(),
+        };
+        Some(match self.below(place, key).filter(|_| kind.is_empty()) {
+            Some(table) => format!("write {}", table.head()),
+            None if place.path.is_empty() => "it belongs at the top of the file".into(),
+            None => format!("it belongs in {}{kind}", place.head()),
+        })
+    }
+
+    /// The table that a key of this table holds, if it holds one.
+    fn below(&self, table: &Table, key: &str) -> Option<&Table<'a>> {
+        let mut tables = self.keys.iter().map(|(_, table)| table);
+        tables.find(|one| one.path.split_last().is_some_and(|(last, above)| *last == key && above == table.path))
+    }
+
+    /// The one expected key that has all words of this one, or another unit, or is its singular.
+    fn similar_to(&self, written: &Written, error: &Error) -> Option<String> {
+        let key = written.name.as_str();
+        let stem = |name: &str| name.rsplit_once('_').map(|(stem, _)| stem.to_string());
+        let is_similar = |name: &&str| {
+            key.split('_').all(|word| name.split('_').any(|own| own == word))
+                || stem(key).is_some_and(|own| stem(name) == Some(own))
+                || key.strip_suffix('s') == Some(name)
+        };
+        let (_, expected) = error.message().split_once(", expected ")?;
+        let names = self.keys.iter().map(|(name, _)| *name).filter(|name| expected.contains(&format!("`{name}`")));
+        let similar = BTreeSet::from_iter(names.filter(is_similar));
+        similar.first().filter(|_| similar.len() == 1).map(|name| format!("write `{name}` instead"))
     }
 
     /// The first head of a table with one bracket instead of two, or the other way round.
@@ -135,16 +237,6 @@ impl Table<'_> {
     fn head(&self) -> String {
         let path = self.path.join(".");
         if self.many { format!("`[[{path}]]`") } else { format!("`[{path}]`") }
-    }
-}
-
-impl Display for Table<'_> {
-    fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
-        match self.path.as_slice() {
-            [] => write!(f, "at the top of the file")?,
-            _ => write!(f, "in {}", self.head())?,
-        }
-        self.kind.map_or(Ok(()), |kind| write!(f, " with `kind = \"{kind}\"`"))
     }
 }
 

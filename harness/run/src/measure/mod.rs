@@ -30,7 +30,7 @@ pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
     read_metrics, succession_metrics,
 };
-pub(crate) use outage::{gap_before, restart_metric};
+pub(crate) use outage::{Course, acknowledged_in, cycle_of_course, gap_before, longest_outage, restart_metric};
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{reads_apart, without_floors};
 pub use target::{Steadiness, derived_metrics, generator_kept_up};

@@ -1,5 +1,7 @@
 //! What a fault did to the clients, from the end of every single request.
 
+use std::ops::Range;
+
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
@@ -40,11 +42,29 @@ pub struct FaultMarks {
     pub views: u64,
 }
 
+/// The times between the marks that count, where events come and go.
+#[derive(Clone, Debug)]
+pub(crate) struct Course {
+    /// From when the recovery is timed.
+    pub(crate) since_ns: u64,
+    /// When any event was under way.
+    pub(crate) during: Vec<Range<u64>>,
+    /// When any was in full force; in a cycle beyond tolerance, when too many were.
+    pub(crate) in_force: Vec<Range<u64>>,
+}
+
 /// One cycle in numbers. `trace` holds the ends of requests in the order in which they came.
 pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
-    let cycle = Cycle::of(trace, marks);
     // A cluster that can't go on during the fault is watched from its end on.
-    let since = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
+    let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
+    let [during, in_force] = [marks.fault_ns, marks.held_ns].map(|from| Vec::from_iter(Some(from..marks.end_ns)));
+    cycle_of_course(trace, marks, &Course { since_ns, during, in_force })
+}
+
+/// The same for any number of events.
+pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Course) -> FaultCycle {
+    let (cycle, since) = (Cycle::of(trace, marks), course.since_ns);
+    let outage = cycle.longest_gap();
     let rate_before_per_s = cycle.acks_in(marks.calm_ns, marks.fault_ns) as f64 * 1e9
         / (marks.fault_ns - marks.calm_ns).max(1) as f64;
     let first_ack = cycle.first_ack(since, marks.tolerated);
@@ -53,22 +73,30 @@ pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
         replicas: marks.replicas.clone(),
         fault_ns: marks.ended_ns - marks.fault_ns,
         rate_before_per_s,
-        unavailability_ns: cycle.longest_gap(),
+        unavailability_ns: outage.end - outage.start,
         first_commit_ns: first_ack.map(|at| at - since),
         recovered_ns: recovered.map(|at| at - since),
         backlog_drain_ns: first_ack.and_then(|first| cycle.drained_after(first)),
-        p99_before_ns: cycle.p99_of_due(marks.calm_ns, marks.fault_ns),
-        p99_during_ns: cycle.p99_of_due(marks.fault_ns, marks.end_ns),
+        p99_before_ns: p99_of(cycle.due(marks.calm_ns, marks.fault_ns)),
+        p99_during_ns: p99_of(course.during.iter().flat_map(|time| cycle.due(time.start, time.end))),
         failed: cycle.due(marks.fault_ns, marks.watched_ns).filter(|one| !one.acknowledged).count() as u64,
-        acknowledged_during: cycle
-            .due(marks.held_ns, marks.end_ns)
-            .filter(|one| one.acknowledged && one.ended_ns < marks.end_ns)
-            .count() as u64,
+        acknowledged_during: course.in_force.iter().map(|time| acknowledged_in(cycle.due(time.start, time.end), time)).sum(),
         views: marks.views,
         seed: None,
         caught_up_ns: None,
         timeline: Some(cycle.timeline()),
     }
+}
+
+/// How many requests were both due and acknowledged in a time.
+pub(crate) fn acknowledged_in<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
+    let counts = |one: &&Ended| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
+    requests.into_iter().filter(counts).count() as u64
+}
+
+/// When the longest time without an acknowledgement was.
+pub(crate) fn longest_outage(trace: &[Ended], marks: &FaultMarks) -> Range<u64> {
+    Cycle::of(trace, marks).longest_gap()
 }
 
 /// Takes the timelines of all cycles but the one whose outage is the middle of all: pictures of the others
@@ -105,7 +133,8 @@ impl<'a> Cycle<'a> {
     }
 
     fn due(&self, from: u64, to: u64) -> impl Iterator<Item = &Ended> {
-        self.requests.iter().filter(move |one| (from..to).contains(&one.intended_ns))
+        let later = &self.requests[self.requests.partition_point(|one| one.intended_ns < from)..];
+        later.iter().take_while(move |one| one.intended_ns < to)
     }
 
     fn acks_in(&self, from: u64, to: u64) -> usize {
@@ -138,12 +167,14 @@ impl<'a> Cycle<'a> {
     }
 
     /// The longest time without an acknowledgement, from the fault to the end of the observation.
-    fn longest_gap(&self) -> u64 {
+    fn longest_gap(&self) -> Range<u64> {
         let from = self.acks.partition_point(|&at| at < self.marks.fault_ns);
         let mut last = self.marks.fault_ns;
-        let mut longest = 0;
+        let mut longest = last..last;
         for &at in self.acks[from..].iter().chain([&self.marks.watched_ns]) {
-            longest = longest.max(at - last);
+            if at - last > longest.end - longest.start {
+                longest = last..at;
+            }
             last = at;
         }
         longest
@@ -177,13 +208,12 @@ impl<'a> Cycle<'a> {
         }
         None
     }
+}
 
-    fn p99_of_due(&self, from: u64, to: u64) -> u64 {
-        let mut times: Vec<u64> =
-            self.due(from, to).map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
-        times.sort_unstable();
-        nearest_rank(&times, 0.99).unwrap_or(0)
-    }
+fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> u64 {
+    let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
+    times.sort_unstable();
+    nearest_rank(&times, 0.99).unwrap_or(0)
 }
 
 /// Medians over the cycles of one fault, with their intervals or ranges.

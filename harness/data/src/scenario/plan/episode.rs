@@ -1,5 +1,8 @@
 //! Episodes: the events of a plan as they run, each group on a cluster of its own and with every default filled in.
 
+use std::ops::Range;
+
+use super::event::nanos;
 use super::super::{Measure, Procedure, Scenario};
 use super::{Event, Work};
 
@@ -83,7 +86,7 @@ impl Work {
             load: load.clone(),
         };
         let mut timeline = timeline.to_vec();
-        timeline.sort_by(|a, b| a.at_s.unwrap_or(0.0).total_cmp(&b.at_s.unwrap_or(0.0)));
+        timeline.sort_by(Event::order);
         let together = (!timeline.is_empty()).then(|| episode(TIMELINE.into(), timeline));
         faults.iter().map(|event| episode(event.name(), vec![*event])).chain(together).collect()
     }
@@ -110,16 +113,22 @@ impl Episode {
         self.procedures().find_map(Procedure::state_bytes)
     }
 
-    /// When an event begins and ends, in seconds after the undisturbed time. A procedure takes as long as it takes.
-    pub fn span_s(&self, event: &Event) -> (f64, f64) {
-        let begin = event.at_s.unwrap_or(0.0);
+    /// Whether its events share a cluster, each at its time.
+    pub fn is_timeline(&self) -> bool {
+        self.name == TIMELINE
+    }
+
+    /// When an event is planned to be in force, in nanoseconds after the undisturbed time. A procedure takes as long as it
+    /// takes.
+    pub fn span_ns(&self, event: &Event) -> Range<u64> {
+        let begin = nanos(event.at_s.unwrap_or(0.0));
         let lasts = if event.procedure().is_some() { 0.0 } else { event.for_s.unwrap_or(self.load.for_s) };
-        (begin, begin + lasts)
+        begin..begin + nanos(lasts)
     }
 
     /// How long one cycle takes at least, in seconds.
     pub fn cycle_s(&self) -> f64 {
-        let last = self.events.iter().map(|event| self.span_s(event).1).fold(0.0, f64::max);
-        self.load.before_s + last + self.load.after_s
+        let last_ns = self.events.iter().map(|event| self.span_ns(event).end).max().unwrap_or(0);
+        self.load.before_s + last_ns as f64 / 1e9 + self.load.after_s
     }
 }

@@ -1,5 +1,6 @@
 //! Events: everything that can happen to a cluster under load, as files list it and as a cluster is given it.
 
+use std::cmp::Ordering;
 use std::time::Duration;
 
 use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
@@ -49,6 +50,40 @@ pub struct Event {
     /// `clock_jump`: how far the clock jumps ahead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jump_ms: Option<f64>,
+    /// Where its file has it.
+    #[serde(skip)]
+    pub line: Line,
+}
+
+/// The line of a file at which an event begins, for errors. Events are equal wherever they were written.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Line(pub Option<usize>);
+
+impl PartialEq for Line {
+    fn eq(&self, _: &Line) -> bool {
+        true
+    }
+}
+
+impl Line {
+    /// Puts it before a text, where it is known.
+    pub fn before(self, text: String) -> String {
+        self.0.map(|line| format!("line {line}: ")).unwrap_or_default() + &text
+    }
+}
+
+/// What a fault takes for itself on each replica that it hits. A second fault of the same sort would add nothing there, so
+/// it needs another replica. All other faults overlap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Seizure {
+    /// The disk stalls, fails or is full.
+    Disk,
+    /// The replica is Byzantine.
+    Behaviour,
+    /// Its process stands still.
+    Pause,
+    /// Its process is gone.
+    Down,
 }
 
 /// What happens.
@@ -118,6 +153,7 @@ impl Event {
             extra_delay_ms: None,
             state_mb: None,
             jump_ms: None,
+            line: Line(None),
         }
     }
 
@@ -178,24 +214,50 @@ impl Event {
         }
     }
 
-    /// What begins and what ends it at one replica that it hits. Links are apart: see [`Event::on_links`].
-    pub fn on_replica(&self, id: ReplicaId) -> (Option<Action>, Option<Action>) {
-        let both = |begin, end| (Some(Action::Fault(begin)), Some(Action::Fault(end)));
-        match (self.kind, self.behaviour()) {
-            (_, Some(behaviour)) => {
-                both(Fault::Corrupt(id, behaviour), Fault::Corrupt(id, Behaviour::Honest))
-            }
-            (EventKind::Fault(FaultKind::Crash), _) => both(Fault::Crash(id), Fault::Restart(id)),
-            (EventKind::Fault(FaultKind::Pause), _) => both(Fault::Pause(id), Fault::Resume(id)),
-            (EventKind::Disk(trouble), _) => {
-                let fault = self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms)));
-                (Some(Action::Disk(id, fault)), Some(Action::Disk(id, DiskFault::Heal)))
-            }
-            (EventKind::ClockJump, _) => {
-                (Some(Action::JumpClock(id, millis(self.jump_ms.unwrap_or(JUMP_MS)))), None)
-            }
-            _ => (None, None),
+    /// What it takes for itself on the replicas that it hits; none where several such faults add up.
+    pub fn seizes(&self) -> Option<Seizure> {
+        match self.kind {
+            EventKind::Fault(FaultKind::Crash) | EventKind::Disk(DiskTrouble::PowerFailure) => Some(Seizure::Down),
+            EventKind::Fault(FaultKind::Pause) => Some(Seizure::Pause),
+            EventKind::Disk(_) if self.silences() => Some(Seizure::Disk),
+            _ => self.behaviour().map(|_| Seizure::Behaviour),
         }
+    }
+
+    /// The order on a timeline: by time, and then by what the events are, so that the order in a file has no meaning.
+    ///
+    /// Of simultaneous faults, those that stop a replica come last, so that the others find it running. Of simultaneous
+    /// procedures, those that remove a member come last, so that the quorum is kept.
+    pub fn order(&self, other: &Event) -> Ordering {
+        let key = |event: &Event| {
+            let procedure = event.procedure().map(|procedure| match procedure {
+                Procedure::Return(_) | Procedure::ReplaceDead => 0,
+                Procedure::MoveLeader => 2,
+                Procedure::RemoveFollower | Procedure::RemoveLeader => 3,
+                _ => 1,
+            });
+            // Who has no choice of replicas chooses first.
+            let targets = [FaultTarget::Majority, FaultTarget::Leader, FaultTarget::Minority, FaultTarget::Follower];
+            let target = targets.iter().position(|&target| event.target == Some(target));
+            // The bits of numbers that are not negative are in the order of the numbers.
+            let values = [event.for_s, event.loss, event.extra_delay_ms, event.jump_ms].map(|one| one.map(f64::to_bits));
+            (nanos(event.at_s.unwrap_or(0.0)), procedure, event.seizes(), target, event.name(), values)
+        };
+        key(self).cmp(&key(other))
+    }
+
+    /// What it does to one replica that it hits. Links are apart: see [`Event::on_links`].
+    pub fn on_replica(&self, id: ReplicaId) -> Option<Action> {
+        Some(match (self.kind, self.behaviour()) {
+            (_, Some(behaviour)) => Action::Fault(Fault::Corrupt(id, behaviour)),
+            (EventKind::Fault(FaultKind::Crash), _) => Action::Fault(Fault::Crash(id)),
+            (EventKind::Fault(FaultKind::Pause), _) => Action::Fault(Fault::Pause(id)),
+            (EventKind::Disk(trouble), _) => {
+                Action::Disk(id, self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms))))
+            }
+            (EventKind::ClockJump, _) => Action::JumpClock(id, millis(self.jump_ms.unwrap_or(JUMP_MS))),
+            _ => return None,
+        })
     }
 
     /// What it does to the links of a cluster of so many replicas. [`Fault::Heal`] ends all of that.
@@ -229,6 +291,11 @@ impl Event {
 /// A key's name, its value, its range with the words for that, and whether the event's kind has the key.
 pub(super) type OwnKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
 
+/// Seconds as whole nanoseconds, in which 0.1 + 0.2 is 0.3.
+pub fn nanos(seconds: f64) -> u64 {
+    (seconds * 1e9).round() as u64
+}
+
 fn millis(ms: f64) -> Duration {
     Duration::from_secs_f64(ms / 1e3)
 }
@@ -239,10 +306,10 @@ impl Serialize for EventKind {
     }
 }
 
-// Below a tagged table the parser knows no lines, so errors name their key themselves.
+// One line may hold all keys of an event, so errors name their key themselves.
 impl<'de> Deserialize<'de> for EventKind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let refused = |why: String| D::Error::custom(format!("fault.kind: {why}"));
+        let refused = |why: String| D::Error::custom(format!("kind: {why}"));
         let name = String::deserialize(deserializer).map_err(|error| refused(error.to_string()))?;
         EventKind::all().find(|kind| kind.name() == name).ok_or_else(|| {
             let known: Vec<String> = EventKind::all().map(|kind| format!("`{}`", kind.name())).collect();
@@ -252,7 +319,7 @@ impl<'de> Deserialize<'de> for EventKind {
 }
 
 fn named_target<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<FaultTarget>, D::Error> {
-    Option::deserialize(deserializer).map_err(|error| D::Error::custom(format!("fault.target: {error}")))
+    Option::deserialize(deserializer).map_err(|error| D::Error::custom(format!("target: {error}")))
 }
 
 #[cfg(test)]
@@ -260,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_begins_is_what_ends() {
+    fn a_fault_is_given_to_its_links_or_to_its_replica() {
         let (one, others) = (ReplicaId(1), [ReplicaId(0), ReplicaId(2)]);
         let event = |kind| Event::new(kind, Some(FaultTarget::Leader));
         let cut = |from, to| Fault::Cut { from, to };
@@ -272,11 +339,9 @@ mod tests {
         ] {
             assert_eq!(event(EventKind::Fault(kind)).on_links(3, Some(one), &[one]), links, "{kind:?}");
         }
-        let (crash, restart) = (Action::Fault(Fault::Crash(one)), Action::Fault(Fault::Restart(one)));
-        assert_eq!(event(EventKind::Fault(FaultKind::Crash)).on_replica(one), (Some(crash), Some(restart)));
+        assert_eq!(event(EventKind::Fault(FaultKind::Crash)).on_replica(one), Some(Action::Fault(Fault::Crash(one))));
         let slow = Event { extra_delay_ms: Some(7.0), ..event(EventKind::Disk(DiskTrouble::Slow)) };
-        let (slower, heal) = (DiskFault::Slow(Duration::from_millis(7)), DiskFault::Heal);
-        assert_eq!(slow.on_replica(one), (Some(Action::Disk(one, slower)), Some(Action::Disk(one, heal))));
+        assert_eq!(slow.on_replica(one), Some(Action::Disk(one, DiskFault::Slow(Duration::from_millis(7)))));
     }
 
     #[test]
@@ -284,7 +349,7 @@ mod tests {
         for kind in EventKind::all() {
             assert_eq!(serde_json::from_value::<EventKind>(kind.name().into()).unwrap(), kind);
             let (event, one) = (Event::new(kind, None), ReplicaId(1));
-            let hits = event.on_replica(one).0.is_some() || !event.on_links(3, Some(one), &[one]).is_empty();
+            let hits = event.on_replica(one).is_some() || !event.on_links(3, Some(one), &[one]).is_empty();
             assert_ne!(hits, event.procedure().is_some(), "{kind:?}");
         }
     }

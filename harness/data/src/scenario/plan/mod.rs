@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
-pub use event::{Event, EventKind};
+pub use event::{Event, EventKind, Line, Seizure, nanos};
 
 use super::{DiskTrouble, FaultTarget, Measure, Place, Procedure, Scenario, ScenarioError};
 

@@ -64,7 +64,7 @@ impl Lists<'_> {
             self.check_event(&key, event)?;
         }
         for (index, event) in timeline.iter().enumerate() {
-            let key = |name: &str| format!("event {} ({}): {name}", index + 1, event.name());
+            let key = |name: &str| event.line.before(format!("event {} ({}): {name}", index + 1, event.name()));
             for (name, value) in [("replicas", event.replicas), ("cycles", event.cycles)] {
                 let allowed = "none: all events of a timeline use the scenario's value";
                 checker.require(value.is_none(), &key(name), value.unwrap_or_default(), allowed)?;
@@ -148,19 +148,14 @@ impl Lists<'_> {
     /// The procedures of one cluster must not contradict each other.
     fn check_procedures(&self, episode: &Episode) -> Checked {
         let checker = self.checker;
-        let one_state = episode
-            .procedures()
-            .filter_map(Procedure::state_bytes)
-            .all(|bytes| Some(bytes) == episode.state_bytes());
-        checker.require(
-            one_state,
-            "measure.event: state_mb",
-            "several sizes",
-            "one size: a cluster has one state",
-        )?;
         let is_down = |one: &Procedure| matches!(one, Procedure::Return(_) | Procedure::ReplaceDead);
         let (mut members, mut down) = (episode.members, episode.procedures().filter(is_down).count());
-        for procedure in episode.procedures() {
+        for (event, procedure) in episode.events.iter().filter_map(|event| Some((event, event.procedure()?))) {
+            let key = |name: &str| event.line.before(format!("{}: {name}", event.name()));
+            if let Some(bytes) = procedure.state_bytes() {
+                let allowed = "one size for all events: a cluster has one state";
+                checker.require(Some(bytes) == episode.state_bytes(), &key("state_mb"), bytes / 1_000_000, allowed)?;
+            }
             let mut has_quorum = members > 2 * down;
             match procedure {
                 Procedure::RemoveFollower | Procedure::RemoveLeader => members = members.saturating_sub(1),
@@ -169,7 +164,7 @@ impl Lists<'_> {
             }
             has_quorum &= members > 2 * down && members >= 2;
             let allowed = "more replicas: the procedures of its timeline would leave no quorum";
-            checker.require(has_quorum, "replicas", episode.members, allowed)?;
+            checker.require(has_quorum, &key("the scenario's replicas"), episode.members, allowed)?;
         }
         Ok(())
     }

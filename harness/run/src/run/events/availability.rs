@@ -1,5 +1,7 @@
 //! The share of a fault's time with commits. The longest gap alone does not tell one outage from one that keeps recurring.
 
+use std::ops::Range;
+
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{median, median_interval, nearest_rank};
@@ -16,13 +18,13 @@ const LONGEST_JITTER_NS: u64 = 50_000_000;
 /// and than this many times the spread of the response times.
 const TIMES_THE_SPREAD: u64 = 2;
 
-/// The availability in one cycle; none for a fault without a length.
+/// The availability in the times of one cycle `during` which an event was in force; none if they have no length.
 ///
 /// After a commit, the next one is due as much later as the next request was. A silence lasts from then until it comes. So
 /// neither the gaps of a sparse load nor a long but steady response time count against the cluster.
-pub(super) fn availability(trace: &[Ended], marks: &FaultMarks) -> Option<f64> {
-    let FaultMarks { calm_ns, fault_ns, end_ns, watched_ns, .. } = *marks;
-    let length_ns = end_ns.checked_sub(fault_ns).filter(|&ns| ns > 0)?;
+pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<u64>]) -> Option<f64> {
+    let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *marks;
+    let length_ns = Some(during.iter().map(|time| time.end - time.start).sum::<u64>()).filter(|&ns| ns > 0)?;
     let requests = || trace.iter().filter(|one| one.ended_ns >= calm_ns && one.intended_ns < watched_ns);
     let mut due = Vec::from_iter(requests().map(|one| one.intended_ns));
     due.sort_unstable();
@@ -31,7 +33,7 @@ pub(super) fn availability(trace: &[Ended], marks: &FaultMarks) -> Option<f64> {
     let tolerated_ns = usual_delay_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
     let silence_ns = |expected_ns: Option<u64>, came_ns: u64| match expected_ns {
         Some(from_ns) if came_ns > from_ns + tolerated_ns => {
-            came_ns.min(end_ns).saturating_sub(from_ns.max(fault_ns))
+            during.iter().map(|time| came_ns.min(time.end).saturating_sub(from_ns.max(time.start))).sum()
         }
         _ => 0,
     };
@@ -84,8 +86,6 @@ fn middle_and_range(values: &[f64]) -> Option<(f64, (f64, f64))> {
 
 #[cfg(test)]
 mod tests {
-    use std::ops::Range;
-
     use rand::{Rng, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
@@ -120,11 +120,15 @@ mod tests {
     }
 
     fn of(due: &[u64], answer: impl Fn(u64) -> Option<u64>) -> f64 {
+        during(std::slice::from_ref(&(2_000 * MS..4_000 * MS)), due, answer)
+    }
+
+    fn during(times: &[Range<u64>], due: &[u64], answer: impl Fn(u64) -> Option<u64>) -> f64 {
         let ended = |&intended_ns: &u64| {
             let answered = answer(intended_ns);
             Ended { intended_ns, ended_ns: answered.unwrap_or(9_000 * MS), acknowledged: answered.is_some() }
         };
-        availability(&Vec::from_iter(due.iter().map(ended)), &marks()).unwrap()
+        availability(&Vec::from_iter(due.iter().map(ended)), &marks(), times).unwrap()
     }
 
     /// Answers take this long, and those that would come in a silence come at its end.
@@ -175,8 +179,9 @@ mod tests {
     fn only_the_time_of_the_fault_counts() {
         assert_eq!(of(&evenly(1), silent(1, &[1_200..1_240, 4_100..4_900])), 1.0);
         assert_eq!(of(&evenly(1), silent(1, &[1_990..4_500, 4_600..4_700])), 0.0);
-        let instant = FaultMarks { end_ns: 2_000 * MS, ..marks() };
-        assert_eq!(availability(&[], &instant), None);
+        assert_eq!(availability(&[], &marks(), &[]), None);
+        let two_faults = [2_000 * MS..2_400 * MS, 3_900 * MS..4_000 * MS];
+        assert_eq!(during(&two_faults, &evenly(1), silent(1, &[2_000..2_800, 9_000..9_001])), 0.2);
     }
 
     #[test]

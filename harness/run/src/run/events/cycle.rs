@@ -2,16 +2,20 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::plan::nanos;
+use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
 use protocol_core::{Fault, Observation, ReplicaId};
 
 use super::super::RunError;
 use super::super::observed::{is_led, most_delivered, view};
 use super::error::EventError;
+use super::moments::moments;
 use super::operator::{Operator, Step};
 use super::scene::Scene;
-use super::timeline::{Timeline, nanos};
+use super::strikes::Given;
+use super::timeline::Timeline;
 use super::tolerance::Tolerance;
-use crate::measure::{ChangeCycle, DiskCycle, FaultMarks, Succession};
+use crate::measure::{ChangeCycle, Course, DiskCycle, FaultMarks, Succession};
 use crate::safety::conflicts;
 
 /// Requests count as due during a procedure for at least so long: most are over before the next request.
@@ -33,8 +37,12 @@ pub(super) struct Cycle {
 
 /// What was seen in one cycle.
 pub(super) struct Seen {
+    pub(super) record: CycleRecord,
+    /// The time of the scene from which the record counts.
+    pub(super) zero_ns: u64,
     pub(super) marks: FaultMarks,
-    /// Of the first fault that hit a leader.
+    pub(super) course: Course,
+    /// Of the first fault that silenced a leader, or else of the first that hit one.
     pub(super) succession: Succession,
     /// Whether the lead moved on all the time without a fault. Then no leader is replaced because of one.
     pub(super) leader_rotates: bool,
@@ -70,49 +78,44 @@ impl Cycle {
         let limit = timeline.scene.pace().limit;
         let before = wait(timeline, None, limit, |_, now| (tolerance.leaderless || is_led(now), 0))?;
         let before = before.ok_or(RunError::NoLeader(limit))?;
-        let zero_ns = timeline.scene.now_ns();
-        timeline.start(before.leader, leader_rotates);
+        let zero_ns = timeline.start(leader_rotates);
         let mut steps: Vec<Step> = Vec::new();
         for one in planned {
             timeline.pass(Duration::from_nanos(
-                (zero_ns + nanos(one.at_s)).saturating_sub(timeline.scene.now_ns()),
+                (zero_ns + episode.span_ns(&one.event).start).saturating_sub(timeline.scene.now_ns()),
             ))?;
             steps.push(operator.carry_out(timeline, &one)?);
         }
         timeline.finish()?;
+        let record = record_of(timeline, &steps, zero_ns);
         let (caught_up_ns, watched_ns, after) = recover(timeline)?;
         compare_logs(timeline)?;
         operator.stop_others(timeline)?;
-        let over = &timeline.over;
-        if over.iter().any(|given| given.is_unseen()) {
+        let over = &timeline.strikes.over;
+        // On a timeline the record says so, and the other events keep their numbers.
+        if !episode.is_timeline() && over.iter().any(Given::is_unseen) {
             return Err(EventError::Unseen);
         }
-        let of_faults =
-            over.iter().map(|given| [given.began_ns, given.held_ns, given.end_ns, given.ended_ns]);
-        let of_steps = steps.iter().map(|step| {
-            [step.began_ns, step.began_ns, step.done_ns.max(step.began_ns + DURING_NS), step.done_ns]
-        });
-        let span =
-            |a: [u64; 4], b: [u64; 4]| [a[0].min(b[0]), a[1].min(b[1]), a[2].max(b[2]), a[3].max(b[3])];
-        let [fault_ns, held_ns, end_ns, ended_ns] =
-            of_faults.chain(of_steps).reduce(span).unwrap_or_default();
-        let hit =
-            over.iter().flat_map(|given| given.hit.iter()).chain(steps.iter().map(|step| &step.replica));
-        let (tolerated, views) = (tolerance.tolerated, view(&after).saturating_sub(view(&before)));
-        let replicas = hit.map(|id| id.0).collect();
+        let of_all = |time: fn(&Strike) -> u64| record.strikes.iter().map(move |strike| zero_ns + time(strike));
+        let marks = FaultMarks {
+            replicas: record.strikes.iter().flat_map(|strike| strike.replicas.iter().copied()).collect(),
+            calm_ns,
+            fault_ns: of_all(|strike| strike.began_ns).min().unwrap_or(zero_ns),
+            held_ns: of_all(|strike| strike.held_ns).min().unwrap_or(zero_ns),
+            end_ns: of_all(counts_until_ns).max().unwrap_or(zero_ns),
+            ended_ns: of_all(|strike| strike.ended_ns).max().unwrap_or(zero_ns),
+            watched_ns,
+            tolerated: record.is_tolerated(),
+            views: view(&after).saturating_sub(view(&before)),
+        };
+        let of_leaders = over.iter().filter(|given| given.succession.is_some());
+        let first_of_leader = of_leaders.min_by_key(|given| (!given.event.silences(), given.began_ns));
         Ok(Seen {
-            marks: FaultMarks {
-                replicas,
-                calm_ns,
-                fault_ns,
-                held_ns,
-                end_ns,
-                ended_ns,
-                watched_ns,
-                tolerated,
-                views,
-            },
-            succession: over.iter().find_map(|given| given.succession).unwrap_or_default(),
+            course: course_of(&record, zero_ns),
+            record,
+            zero_ns,
+            marks,
+            succession: first_of_leader.and_then(|given| given.succession).unwrap_or_default(),
             leader_rotates,
             disks: over.iter().flat_map(|given| &given.disks).map(|(_, disk)| *disk).collect(),
             change: steps.first().zip(steps.last()).map(|(first, last)| ChangeCycle {
@@ -123,6 +126,52 @@ impl Cycle {
             caught_up_ns,
         })
     }
+}
+
+/// What happened, once all events are over.
+fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
+    let of_fault = |given: &Given| Strike {
+        event: given.event,
+        replicas: given.hit.iter().map(|id| id.0).collect(),
+        hit_leader: given.leader.is_some(),
+        began_ns: given.began_ns - zero_ns,
+        held_ns: given.held_ns - zero_ns,
+        lifted_ns: given.end_ns - zero_ns,
+        ended_ns: given.ended_ns - zero_ns,
+        met_no_flush: given.is_unseen(),
+    };
+    let of_step = |step: &Step| Strike {
+        event: step.event,
+        replicas: vec![step.replica.0],
+        hit_leader: false,
+        began_ns: step.began_ns - zero_ns,
+        held_ns: step.began_ns - zero_ns,
+        lifted_ns: step.done_ns - zero_ns,
+        ended_ns: step.done_ns - zero_ns,
+        met_no_flush: false,
+    };
+    let mut strikes = Vec::from_iter(timeline.strikes.over.iter().map(of_fault).chain(steps.iter().map(of_step)));
+    strikes.sort_by(|one, other| one.began_ns.cmp(&other.began_ns).then_with(|| one.event.order(&other.event)));
+    let rosters = timeline.rosters.iter().map(|(from_ns, roster)| (from_ns.saturating_sub(zero_ns), roster.clone()));
+    let moments = moments(timeline.tolerance, &strikes, &Vec::from_iter(rosters));
+    CycleRecord { strikes, missed: timeline.missed.clone(), moments }
+}
+
+/// Until when requests count as due during an event.
+fn counts_until_ns(strike: &Strike) -> u64 {
+    strike.event.procedure().map_or(strike.lifted_ns, |_| strike.lifted_ns.max(strike.began_ns + DURING_NS))
+}
+
+/// The times of a record that the numbers of its cycle refer to.
+fn course_of(record: &CycleRecord, zero_ns: u64) -> Course {
+    let with_events = |from: fn(&Strike) -> u64| joined(record.strikes.iter().map(|one| from(one)..counts_until_ns(one)));
+    let (during, beyond) = (with_events(|strike| strike.began_ns), record.stretches(Demand::MayStop));
+    let first = record.strikes.iter().find(|strike| strike.silenced()).or(record.strikes.first());
+    let since_ns = beyond.last().map(|last| last.end).or(first.map(|strike| strike.began_ns)).unwrap_or(0);
+    let in_force = if beyond.is_empty() { with_events(|strike| strike.held_ns) } else { beyond };
+    let [during, in_force] =
+        [during, in_force].map(|times| times.iter().map(|time| zero_ns + time.start..zero_ns + time.end).collect());
+    Course { since_ns: zero_ns + since_ns, during, in_force }
 }
 
 /// Compares the logs of all running replicas after procedures, also of those that are no longer members.
@@ -157,7 +206,7 @@ fn pass_calm(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError
 fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), EventError> {
     let (pace, tolerance) = (timeline.scene.pace(), timeline.tolerance);
     let after = Duration::from_nanos(nanos(tolerance.episode.load.after_s));
-    let Some(during) = timeline.over.last().map(|last| last.during.clone()) else {
+    let Some(during) = timeline.strikes.over.last().map(|last| last.during.clone()) else {
         timeline.pass(after)?;
         return Ok((None, timeline.scene.now_ns(), timeline.scene.observe()?));
     };
@@ -183,7 +232,7 @@ fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), E
     }
     let now = catch_up(timeline, &now)?;
     // The restart of a replica that its disk left stuck is not part of the outage.
-    let has_disks = timeline.over.iter().any(|given| !given.disks.is_empty());
+    let has_disks = timeline.strikes.over.iter().any(|given| !given.disks.is_empty());
     Ok((None, if has_disks { watched_ns } else { timeline.scene.now_ns() }, now))
 }
 
@@ -207,14 +256,13 @@ fn wait_or_restart(
 ) -> Result<Option<Observation>, EventError> {
     let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
     let may_be_stuck = |(id, disk): &(ReplicaId, DiskCycle)| !disk.restart_needed && members.contains(id);
-    let disks = timeline.over.iter().flat_map(|given| &given.disks);
+    let disks = timeline.strikes.over.iter().flat_map(|given| &given.disks);
     let suspects: Vec<ReplicaId> = disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id).collect();
     if !suspects.is_empty() {
         if let Some(now) = wait(timeline, look, pace.patience, &state)? {
             return Ok(Some(now));
         }
-        timeline
-            .over
+        timeline.strikes.over
             .iter_mut()
             .flat_map(|given| &mut given.disks)
             .for_each(|(_, disk)| disk.restart_needed = true);

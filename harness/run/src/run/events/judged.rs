@@ -2,16 +2,18 @@
 
 use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
+use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{Ended, Trace};
 use consensus_bench_stats::nearest_rank;
 use protocol_core::Counters;
 
 use super::availability::{availability, availability_metric, virtual_availability_metrics};
+use super::cause::unrecovered_ns;
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
 use crate::measure::{
-    FaultMarks, change_metrics, disk_metrics, fault_cycle, fault_metrics, gap_before, read_metrics,
+    FaultMarks, acknowledged_in, change_metrics, cycle_of_course, disk_metrics, fault_metrics, gap_before, longest_outage, read_metrics,
     restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
 };
 
@@ -29,6 +31,10 @@ pub(super) struct Judged {
     availability: Vec<f64>,
     /// The 99th percentile of the requests that were due after each cycle's events.
     p99_after_ns: Vec<u64>,
+    /// How long each outage of a timeline had lasted, where the end of a fault ended it.
+    unrecovered_ns: Vec<u64>,
+    /// Commands that were due and acknowledged while no quorum could take part; of one cluster only.
+    pub(super) false_acknowledgements: u64,
     /// What each simulated cluster did from its start to the end of its cycle.
     pub(super) work: Vec<Counters>,
 }
@@ -44,7 +50,7 @@ impl Judged {
     pub(super) fn of(tolerance: &Tolerance, seen: Vec<Seen>, trace: Trace, seed: Option<u64>) -> Judged {
         let cycles_of = |ends: &[Ended]| {
             let cycle = |one: &Seen| {
-                let found = fault_cycle(ends, &one.marks);
+                let found = cycle_of_course(ends, &one.marks, &one.course);
                 let p99_before_ns = p99_undisturbed(ends, &one.marks).unwrap_or(found.p99_before_ns);
                 FaultCycle { seed, caught_up_ns: one.caught_up_ns, p99_before_ns, ..found }
             };
@@ -58,7 +64,14 @@ impl Judged {
         let gaps_before_ns = seen.iter().map(|one| gap_before(&judged, &one.marks)).collect();
         let p99_after_ns = seen.iter().filter_map(|one| p99_after(&judged, &one.marks)).collect();
         let with_faults = seen.iter().filter(|_| tolerance.episode.faults().next().is_some());
-        let availability = with_faults.filter_map(|one| availability(&judged, &one.marks)).collect();
+        let availability = with_faults.filter_map(|one| availability(&judged, &one.marks, &one.course.during)).collect();
+        let unrecovered = |one: &Seen| unrecovered_ns(&judged, longest_outage(&judged, &one.marks), &one.record, one.zero_ns);
+        // The numbers of a single fault show this by themselves.
+        let unrecovered_ns = seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
+        let without_quorum = seen.iter().flat_map(|one| {
+            one.record.stretches(Demand::MustStop).into_iter().map(|time| one.zero_ns + time.start..one.zero_ns + time.end)
+        });
+        let false_acknowledgements = without_quorum.map(|time| acknowledged_in(&judged, &time)).sum();
         Judged {
             cycles: cycles_of(&judged),
             seen,
@@ -66,6 +79,8 @@ impl Judged {
             gaps_before_ns,
             availability,
             p99_after_ns,
+            unrecovered_ns,
+            false_acknowledgements,
             work: Vec::new(),
         }
     }
@@ -78,7 +93,18 @@ impl Judged {
         self.gaps_before_ns.extend(other.gaps_before_ns);
         self.availability.extend(other.availability);
         self.p99_after_ns.extend(other.p99_after_ns);
+        self.unrecovered_ns.extend(other.unrecovered_ns);
         self.work.extend(other.work);
+        if !self.is_tolerated() {
+            // Then only the times beyond tolerance are of interest, and some cycles may have none.
+            let tolerated = self.cycles.iter_mut().zip(&self.seen).filter(|(_, seen)| seen.marks.tolerated);
+            tolerated.for_each(|(cycle, _)| cycle.acknowledged_during = 0);
+        }
+    }
+
+    /// Whether the cluster had to go on at every moment of every cycle.
+    pub(super) fn is_tolerated(&self) -> bool {
+        self.seen.iter().all(|seen| seen.marks.tolerated)
     }
 
     /// Medians over the cycles: with intervals in real time, and exact in virtual time.
@@ -88,6 +114,8 @@ impl Judged {
         let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
         let mut others = change_metrics(episode.state_bytes().is_some(), &changes);
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
+        let unrecovered = self.unrecovered_ns.iter().min();
+        others.extend(unrecovered.map(|&ns| Metric::measured("unrecovered_ns", ns as f64, None, self.unrecovered_ns.len() as u64)));
         let rotating = seen.iter().filter(|one| one.leader_rotates).count();
         others.extend((rotating > 0).then(|| {
             Metric::measured(
@@ -101,7 +129,7 @@ impl Judged {
             others.extend(read_metrics(&self.of_reads, seed));
         }
         if episode.load.clock == Clock::Real {
-            let mut metrics = fault_metrics(&self.cycles, tolerance.tolerated, seed);
+            let mut metrics = fault_metrics(&self.cycles, self.is_tolerated(), seed);
             metrics.extend(availability_metric(&self.availability));
             metrics.extend(others);
             let gap = consensus_bench_stats::median(&mut self.gaps_before_ns.clone());
@@ -113,7 +141,7 @@ impl Judged {
             metrics.extend(disk_metrics(&disks, seed));
             return metrics;
         }
-        let mut metrics = virtual_fault_metrics(&self.cycles, tolerance.tolerated);
+        let mut metrics = virtual_fault_metrics(&self.cycles, self.is_tolerated());
         if episode.faults().next().is_none() {
             // A procedure has no end that the cluster waits for.
             metrics.retain(|metric| {

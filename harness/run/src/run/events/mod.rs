@@ -2,14 +2,20 @@
 //! clock. A [`cycle`] runs on a [`scene`], which [`real_time`] or [`virtual_time`] provides.
 
 mod availability;
+mod cause;
+mod condition;
 mod cycle;
 mod error;
 mod failover;
+mod feasible;
 mod judged;
+mod links;
+mod moments;
 mod operator;
 mod real_load;
 mod real_time;
 mod scene;
+mod strikes;
 mod timeline;
 mod tolerance;
 mod virtual_load;
@@ -29,6 +35,7 @@ use super::{Pair, RunError};
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
 use crate::place::{Place, is_server, no_fault_of};
 use error::EventError;
+use feasible::impossible_fault;
 use judged::{ClusterRun, Judged};
 use real_time::Witness;
 use tolerance::Tolerance;
@@ -43,15 +50,23 @@ pub(super) fn refusal(
     if !episode.procedures().all(|procedure| operator::is_supported(procedure, &*pair.protocol)) {
         return Ok(Some("unsupported by its adapter".into()));
     }
-    let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
+    let tolerance = tolerance(pair, episode)?;
     let out_of_reach =
         || episode.faults().find_map(|event| no_fault_of(&*pair.protocol, place, event.disk_trouble()?));
-    match (tolerance.means_nothing().or_else(out_of_reach), &episode.load.clock) {
+    let why = tolerance.means_nothing().or_else(out_of_reach).map(String::from);
+    match (why.or_else(|| impossible_fault(&tolerance)), &episode.load.clock) {
         (None, Clock::Virtual { topology, clients }) => {
             Simulated::new(pair, &tolerance, (topology, *clients))?.refusal()
         }
-        (why, _) => Ok(why.map(String::from)),
+        (why, _) => Ok(why),
     }
+}
+
+fn tolerance<'a>(pair: &Pair, episode: &'a Episode) -> Result<Tolerance<'a>, RunError> {
+    // A server may promise only the memory of its nodes, and flush now and then. A single fault of a majority's disks asks
+    // just that question; on a timeline, a stalled disk beside another fault does not.
+    let waits_for_disks = !(is_server(&*pair.protocol) && episode.is_timeline());
+    Ok(Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?, waits_for_disks))
 }
 
 /// Runs every episode that the protocol can, and fills the result with what was measured.
@@ -66,8 +81,8 @@ pub(super) fn run(
     let mut failed = Vec::new();
     result.exact = pair.scenario.measure.is_virtual().then(ExactResult::default);
     for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
-        let tolerance = Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?);
-        let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerated);
+        let tolerance = tolerance(pair, episode)?;
+        let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerates_each());
         found.not_measured = refusal(pair, place, episode)?;
         if found.not_measured.is_none() {
             let mut run = EpisodeRun {
@@ -81,7 +96,13 @@ pub(super) fn run(
                 is_safe: true,
             };
             let ended = run.measure();
-            found.cycles = run.judged.cycles;
+            let judged = run.judged;
+            if !judged.seen.is_empty() {
+                found.tolerated = judged.is_tolerated();
+                let cycles = judged.seen.into_iter().map(|seen| seen.record).collect();
+                record.episodes.push(EpisodeRecord { name: episode.name.clone(), cycles });
+            }
+            found.cycles = judged.cycles;
             keep_one_timeline(&mut found.cycles);
             match ended {
                 // What was cut off has not failed.
@@ -200,7 +221,10 @@ impl EpisodeRun<'_> {
 
     /// Enters the check of a cluster at once, so that a later cycle that fails does not hide what this one lost.
     fn check(&mut self, ClusterRun { judged, mut safety }: ClusterRun) -> Judged {
-        safety.violations.extend(self.tolerance.false_acknowledgements(&judged.cycles));
+        let (name, count) = (&self.found.fault, judged.false_acknowledgements);
+        safety.violations.extend((count > 0).then(|| {
+            format!("{name}: {count} commands were acknowledged while a majority could not take part")
+        }));
         self.is_safe &= safety.violations.is_empty();
         self.found.note_check(&mut safety);
         self.result.safety.include(safety);

@@ -40,9 +40,8 @@ pub(super) fn time_for_state(state_bytes: Option<u64>, bandwidth: Option<f64>) -
 
 /// A procedure for which the cluster is ready.
 pub(super) struct Planned {
+    pub(super) event: Event,
     procedure: Procedure,
-    /// When it is due, in seconds on the timeline.
-    pub(super) at_s: f64,
     /// The replica that is down and will be started.
     away: Option<ReplicaId>,
     /// The member that is down and will be replaced.
@@ -51,6 +50,7 @@ pub(super) struct Planned {
 
 /// A procedure that was carried out.
 pub(super) struct Step {
+    pub(super) event: Event,
     /// The replica that joined, left or took the lead.
     pub(super) replica: ReplicaId,
     pub(super) began_ns: u64,
@@ -73,10 +73,7 @@ impl Operator {
     /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
     pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<Planned>, EventError> {
         let episode = timeline.tolerance.episode;
-        let plan = |event| {
-            let procedure = Event::procedure(event)?;
-            Some(Planned { procedure, at_s: episode.span_s(event).0, away: None, dead: None })
-        };
+        let plan = |&event: &Event| Some(Planned { event, procedure: event.procedure()?, away: None, dead: None });
         let mut planned: Vec<Planned> = episode.events.iter().filter_map(plan).collect();
         if !planned.is_empty() {
             self.catch_up(timeline)?;
@@ -107,7 +104,7 @@ impl Operator {
     }
 
     pub(super) fn carry_out(&self, timeline: &mut Timeline, planned: &Planned) -> Result<Step, EventError> {
-        let Planned { procedure, away, dead, .. } = *planned;
+        let Planned { event, procedure, away, dead } = *planned;
         let (leader, follower) = self.roles(timeline)?;
         let cpu_before = timeline.scene.cpu_ns(leader);
         // How long a process takes to start says nothing of the protocol.
@@ -144,7 +141,7 @@ impl Operator {
             _ => {}
         }
         let leader_cpu_ns = cpu_after.zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
-        Ok(Step { replica, began_ns, done_ns, leader_cpu_ns })
+        Ok(Step { event, replica, began_ns, done_ns, leader_cpu_ns })
     }
 
     /// Replicas that were removed hear of no more commands, and so are not asked for them.
@@ -170,6 +167,7 @@ impl Operator {
                 .collect(),
             _ => return Ok(()),
         };
+        timeline.members_change();
         timeline.scene.change(leader, Change::Members(timeline.members.clone()))?.map_err(failed)?;
         timeline.pass(MEETS_AFTER * (1 + timeline.cycle as u32 % 4))?;
         faults.into_iter().try_for_each(|fault| timeline.inject(fault))?;
@@ -195,12 +193,15 @@ impl Operator {
     /// Until one of the wanted members leads and has applied that they are.
     fn set_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (wanted, replicas) = (timeline.members.clone(), timeline.tolerance.episode.replicas());
+        timeline.members_change();
         self.ask_leader(
             timeline,
             "the members did not change",
             Change::Members(wanted.clone()),
             |leader, standing| wanted.contains(&leader) && standing.has_members(&wanted, replicas),
-        )
+        )?;
+        timeline.members_changed();
+        Ok(())
     }
 
     /// Asks each new leader at once, and the same one from time to time, until it is done.
@@ -252,11 +253,11 @@ impl Operator {
         })
     }
 
-    /// Until every member that runs and has no fault has applied what any of them has now.
+    /// Until every member that runs and takes part has applied what any of them has now.
     fn catch_up(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (most, members) = (most_delivered(&timeline.scene.observe()?), running_members(timeline)?);
         let all_have = |timeline: &mut Timeline, now: &Observation| {
-            Ok(members.iter().all(|&id| now.replicas[id.index()].delivered >= most || timeline.is_hit(id)))
+            Ok(members.iter().all(|&id| now.replicas[id.index()].delivered >= most || timeline.is_silenced(id)))
         };
         self.wait(timeline, "members did not catch up", all_have).map(drop)
     }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
@@ -21,10 +22,13 @@ use super::cycle::{Cycle, Seen};
 use super::error::{EventError, failed};
 use super::failover::{Failover, Sights};
 use super::judged::{ClusterRun, Judged};
+use super::links::Mending;
 use super::operator::time_for_state;
 use super::real_load::under_load;
-use super::scene::{Pace, Scene};
+use super::scene::{Pace, Probe, Scene};
 use super::tolerance::Tolerance;
+use crate::measure::FaultMarks;
+use crate::place::is_server;
 use crate::safety::{self, Claims, settled};
 
 /// How often a sleep looks for an interrupt.
@@ -48,6 +52,7 @@ pub(super) fn run(
     fsync: &mut Option<FsyncCalibration>,
 ) -> Result<(ClusterRun, Witness), EventError> {
     let (episode, bandwidth) = (tolerance.episode, pair.scenario.network.bandwidth_bytes_per_s);
+    let is_server = is_server(&*pair.protocol);
     let pace = Pace {
         look: Duration::from_millis(2),
         operator_look: Duration::from_micros(500),
@@ -55,6 +60,7 @@ pub(super) fn run(
         is_real: true,
         limit: pair.limits.settle,
         patience: patient(Duration::from_secs(10)),
+        mending: if is_server { Mending::OneByOne } else { Mending::AllAtOnce },
     };
     // Replicas answer nothing while they copy a state.
     let limits = episode.state_bytes().map_or(pair.limits, |bytes| {
@@ -69,11 +75,12 @@ pub(super) fn run(
     let sights = Sights::default();
     let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
     let (seen, load) = under_load(pair, planned, &stage, progress, |epoch, book| {
-        let mut scene = RealScene { stage: &stage, epoch, book, sights: &sights, pace };
+        let mut scene = RealScene { stage: &stage, epoch, book, sights: &sights, pace, is_server };
         scene.cycles(tolerance, cycles, bandwidth, progress)
     })?;
     let seen = seen?;
-    let may_lose = may_lose_writes(pair.protocol.descriptor().implementation, &episode.name);
+    let implementation = pair.protocol.descriptor().implementation;
+    let may_lose = episode.events.iter().any(|event| may_lose_writes(implementation, &event.name()));
     let check =
         |claims: Claims| if may_lose { check_allowing_loss(&stage, claims) } else { stage.check(claims) };
     let mut safety = if seen.is_empty() { Safety::default() } else { check(load.claims.clone())? };
@@ -164,11 +171,13 @@ pub(super) fn write_failover(
     let mut cycles: Vec<_> = judged.cycles.iter().zip(judged.seen.iter().zip(witnesses)).collect();
     cycles.sort_by_key(|(cycle, _)| cycle.unavailability_ns);
     let median = cycles.get(cycles.len().saturating_sub(1) / 2);
-    let Some((cycle, (Seen { marks, succession, .. }, Witness { sights, requests, .. }))) =
+    let Some((cycle, (Seen { marks, succession, course, .. }, Witness { sights, requests, .. }))) =
         median.filter(|(_, (seen, _))| seen.succession.new_leader_ns.is_some())
     else {
         return Ok(());
     };
+    // The failover begins with the fault that took the leader.
+    let marks = &FaultMarks { fault_ns: if marks.tolerated { course.since_ns } else { marks.fault_ns }, ..marks.clone() };
     let trace =
         Failover { title: format!("{}: {name}", pair.name), marks, succession, cycle, sights, requests }
             .trace();
@@ -183,6 +192,7 @@ struct RealScene<'a> {
     book: Arc<Book>,
     sights: &'a Sights,
     pace: Pace,
+    is_server: bool,
 }
 
 impl RealScene<'_> {
@@ -256,13 +266,26 @@ impl Scene for RealScene<'_> {
         self.book.writes_acknowledged()
     }
 
-    fn answers_reads(&self, id: ReplicaId) -> Result<Option<bool>, RunError> {
+    // Replicas that share the cluster's thread do nothing in between.
+    fn act_at_once(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
+        if faults.is_empty() {
+            return Ok(());
+        }
         let cluster = self.stage.cluster().clone();
-        self.stage.call(
-            "answers_reads",
-            self.stage.limits().grace,
-            async move { cluster.answers_reads(id).await },
-        )
+        let all = async move {
+            for fault in faults {
+                Action::Fault(fault).on(&*cluster).await?;
+            }
+            Ok(())
+        };
+        self.stage.call("inject", self.stage.limits().grace, all)?.map_err(EventError::Refused)
+    }
+
+    fn probe_reads(&self, id: ReplicaId) -> Option<Probe> {
+        let (cluster, (sender, answer)) = (self.stage.cluster().clone(), channel());
+        let asking = async move { sender.send(cluster.answers_reads(id).await).ok() };
+        let spawn = || self.stage.runtime().spawn(asking).abort_handle();
+        self.is_server.then(spawn).map(|task| Probe { asked: Instant::now(), answer, task })
     }
 
     fn cpu_ns(&self, id: ReplicaId) -> Option<u64> {

@@ -1,11 +1,14 @@
 //! A cluster under load as the event runner sees it, in either clock.
 
-use std::time::Duration;
+use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
 
-use protocol_core::{Action, AppliedLog, Change, ChangeError, DiskSeen, Observation, ReplicaId, Standing};
+use protocol_core::{Action, AppliedLog, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing};
+use tokio::task::AbortHandle;
 
 use super::super::RunError;
 use super::error::EventError;
+use super::links::Mending;
 
 /// How closely a cluster is watched. In real time every look disturbs it; in virtual time looks are free.
 #[derive(Clone, Copy)]
@@ -22,6 +25,8 @@ pub(super) struct Pace {
     pub(super) limit: Duration,
     /// How long a replica whose disk works again may take to come back, before it is restarted.
     pub(super) patience: Duration,
+    /// How its links come back.
+    pub(super) mending: Mending,
 }
 
 impl Pace {
@@ -31,6 +36,29 @@ impl Pace {
     /// The time until the next look, after so long a wait.
     pub(super) fn next_look(&self, waited: Duration) -> Duration {
         if self.is_real { self.look.max(waited / Pace::LOOKS) } else { self.look }
+    }
+}
+
+/// The question whether a replica answers reads. It runs beside the timeline, and is never waited for.
+pub(super) struct Probe {
+    pub(super) asked: Instant,
+    pub(super) answer: Receiver<Option<bool>>,
+    pub(super) task: AbortHandle,
+}
+
+impl Probe {
+    /// A healthy replica may be silent for less than this.
+    const FAIR: Duration = Duration::from_millis(200);
+
+    /// Whether it has answered by now; none where clients can't ask it, or if it had too little time.
+    pub(super) fn answer(self) -> Option<bool> {
+        self.answer.try_recv().unwrap_or_else(|_| (self.asked.elapsed() >= Probe::FAIR).then_some(false))
+    }
+}
+
+impl Drop for Probe {
+    fn drop(&mut self) {
+        self.task.abort();
     }
 }
 
@@ -52,9 +80,14 @@ pub(super) trait Scene {
     /// A count that rises whenever a write is served.
     fn writes_served(&self, now: &Observation) -> u64;
 
-    /// Whether a replica answers reads of what it holds; none where clients can't ask it.
-    fn answers_reads(&self, _id: ReplicaId) -> Result<Option<bool>, RunError> {
-        Ok(None)
+    /// Gives faults of links with as little time between them as there can be, and returns the first error.
+    fn act_at_once(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
+        faults.into_iter().try_for_each(|fault| self.act(Action::Fault(fault)))
+    }
+
+    /// Begins to ask a replica for what it holds; none where clients can't ask it.
+    fn probe_reads(&self, _id: ReplicaId) -> Option<Probe> {
+        None
     }
 
     /// CPU time so far, of a replica that has a process of its own.

@@ -3,16 +3,19 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::Event;
+use consensus_bench_data::plan::{Event, Seizure};
 use consensus_bench_data::scenario::FaultTarget;
 use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::{is_led, view};
+use super::super::observed::is_led;
 use super::error::EventError;
+use super::links::Mending;
+use super::moments::Roster;
 use super::scene::Scene;
+use super::strikes::{Given, Strikes};
 use super::tolerance::Tolerance;
-use crate::measure::{DiskCycle, Succession};
+use crate::measure::Succession;
 
 /// A scene with the faults that are still to come, those in force, and those that are over.
 pub(super) struct Timeline<'a> {
@@ -22,64 +25,58 @@ pub(super) struct Timeline<'a> {
     pub(super) cycle: usize,
     /// The replicas that are to be members now.
     pub(super) members: Members,
-    pub(super) over: Vec<Given>,
-    /// Each with the time at which it is due.
-    pending: Vec<(u64, Event)>,
-    in_force: Vec<Given>,
-    /// The latest leader that was seen.
-    leader: Option<ReplicaId>,
+    pub(super) strikes: Strikes,
+    /// The faults that never found a replica to hit.
+    pub(super) missed: Vec<Event>,
+    /// The members now, and before that each time with the moment at which they began to be so.
+    roster: Roster,
+    pub(super) rosters: Vec<(u64, Roster)>,
+    pending: Vec<Pending>,
     /// Whether the lead moves on by itself, so that a new leader does not indicate a failover.
     leader_rotates: bool,
-    /// Since when a fault that is due has found no replica to hit.
-    postponed_ns: Option<u64>,
+    /// Since when no fault has been in force.
+    calm_ns: u64,
 }
 
-/// A fault that was given, and what was seen of it.
-pub(super) struct Given {
-    pub(super) event: Event,
-    pub(super) hit: Vec<ReplicaId>,
-    /// Before and after it was given.
-    pub(super) began_ns: u64,
-    pub(super) held_ns: u64,
-    /// Before and after it was taken back.
-    pub(super) end_ns: u64,
-    pub(super) ended_ns: u64,
-    /// The cluster just before it was taken back.
-    pub(super) during: Observation,
-    /// Who took over; none unless it hit a leader that others can replace.
-    pub(super) succession: Option<Succession>,
-    /// What became of each disk that it hit.
-    pub(super) disks: Vec<(ReplicaId, DiskCycle)>,
-    view_before: u64,
-    leader_before: Option<ReplicaId>,
-    links: Vec<Fault>,
+/// A fault that is still to come.
+struct Pending {
+    event: Event,
+    due_ns: u64,
+    /// When its replicas are looked for next. Later than it is due if they were not found.
+    next_ns: u64,
 }
 
 impl<'a> Timeline<'a> {
     /// A timeline on which nothing is due yet.
     pub(super) fn new(scene: &'a mut dyn Scene, tolerance: &'a Tolerance<'a>, cycle: usize) -> Self {
-        let members = ReplicaId::all(tolerance.episode.replicas()).collect();
-        let (over, pending, in_force) = (Vec::new(), Vec::new(), Vec::new());
+        let episode = tolerance.episode;
+        let members: Members = ReplicaId::all(episode.replicas()).collect();
+        let roster = Roster::of(members.clone());
+        let mending = if episode.is_timeline() { scene.pace().mending } else { Mending::AllAtOnce };
         Timeline {
             scene,
             tolerance,
             cycle,
             members,
-            over,
-            pending,
-            in_force,
-            leader: None,
+            strikes: Strikes::new(episode.replicas(), mending),
+            missed: Vec::new(),
+            rosters: vec![(0, roster.clone())],
+            roster,
+            pending: Vec::new(),
             leader_rotates: false,
-            postponed_ns: None,
+            calm_ns: 0,
         }
     }
 
-    /// Makes the faults due, with now as the time zero.
-    pub(super) fn start(&mut self, leader: Option<ReplicaId>, leader_rotates: bool) {
-        let (episode, now_ns) = (self.tolerance.episode, self.scene.now_ns());
-        self.pending =
-            episode.faults().map(|event| (now_ns + nanos(episode.span_s(event).0), *event)).collect();
-        (self.leader, self.leader_rotates) = (leader, leader_rotates);
+    /// Makes the faults due, and returns the time from which they count.
+    pub(super) fn start(&mut self, leader_rotates: bool) -> u64 {
+        let (episode, zero_ns) = (self.tolerance.episode, self.scene.now_ns());
+        let pending = |&event: &Event| {
+            let due_ns = zero_ns + episode.span_ns(&event).start;
+            Pending { event, due_ns, next_ns: due_ns }
+        };
+        (self.pending, self.leader_rotates) = (episode.faults().map(pending).collect(), leader_rotates);
+        zero_ns
     }
 
     /// Lets time pass.
@@ -108,184 +105,148 @@ impl<'a> Timeline<'a> {
     /// Takes back whatever can be after an error, so that the safety check finds a cluster that can settle.
     pub(super) fn abandon(&mut self) {
         self.pending.clear();
-        while let Some(given) = self.in_force.pop() {
-            self.take_back(&given, |_| true).ok();
+        while let Some(last) = self.strikes.in_force.len().checked_sub(1) {
+            self.strikes.end(self.scene, last).ok();
         }
     }
 
     /// Whether a fault is in force or still to come.
     pub(super) fn is_busy(&self) -> bool {
-        !self.pending.is_empty() || !self.in_force.is_empty()
+        !self.pending.is_empty() || !self.strikes.in_force.is_empty()
     }
 
-    /// Whether a replica has a fault now.
-    pub(super) fn is_hit(&self, id: ReplicaId) -> bool {
-        self.in_force.iter().any(|given| given.hit.contains(&id))
+    /// Whether the others have to do without a replica because of a fault.
+    pub(super) fn is_silenced(&self, id: ReplicaId) -> bool {
+        self.strikes.at(id).any(Event::silences)
     }
 
+    /// Does something that is no fault of the timeline, such as an operator's crash of a replica.
     pub(super) fn inject(&mut self, fault: Fault) -> Result<(), EventError> {
-        self.scene.act(Action::Fault(fault))
+        if let Fault::Restart(id) = fault {
+            self.roster.down.remove(&id);
+            self.note_roster();
+        }
+        self.scene.act(Action::Fault(fault))?;
+        if let Fault::Crash(id) = fault {
+            self.roster.down.insert(id);
+            self.note_roster();
+        }
+        Ok(())
+    }
+
+    /// Notes that the cluster is about to be asked for the wanted members.
+    pub(super) fn members_change(&mut self) {
+        self.roster.next.clone_from(&self.members);
+        self.note_roster();
+    }
+
+    /// Notes that it has them.
+    pub(super) fn members_changed(&mut self) {
+        self.roster.members.clone_from(&self.members);
+        self.note_roster();
+    }
+
+    fn note_roster(&mut self) {
+        self.rosters.push((self.scene.now_ns(), self.roster.clone()));
     }
 
     /// When something is to be done or looked at next.
     fn next_ns(&self) -> Option<u64> {
-        let (pace, now_ns) = (self.scene.pace(), self.scene.now_ns());
-        let look = |since_ns: u64| {
-            now_ns + pace.next_look(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
-        };
-        let begins = self.pending.iter().map(|&(due_ns, _)| match self.postponed_ns {
-            Some(since_ns) if due_ns <= now_ns => look(since_ns),
-            _ => due_ns,
+        let in_force = || self.strikes.in_force.iter();
+        let watched = in_force().filter(|_| self.scene.pace().is_real).flat_map(|given| {
+            given.awaits_successor().then(|| self.next_look_ns(given.began_ns)).into_iter().chain(given.probe_ns())
         });
-        let ends = self.in_force.iter().map(|given| given.end_ns);
-        let watched = self.in_force.iter().filter(|given| pace.is_real && given.awaits_successor());
-        begins.chain(ends).chain(watched.map(|given| look(given.began_ns))).min()
+        self.pending.iter().map(|one| one.next_ns).chain(in_force().map(|given| given.end_ns)).chain(watched).min()
+    }
+
+    fn next_look_ns(&self, since_ns: u64) -> u64 {
+        let now_ns = self.scene.now_ns();
+        now_ns + self.scene.pace().next_look(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
     }
 
     fn act_on_what_is_due(&mut self) -> Result<(), EventError> {
-        self.watch_successions()?;
-        while let Some(index) = self.in_force.iter().position(|given| given.end_ns <= self.scene.now_ns()) {
-            self.end(index)?;
+        if self.scene.pace().is_real {
+            self.strikes.watch(self.scene)?;
         }
-        let (now_ns, mut index, mut waits) = (self.scene.now_ns(), 0, false);
-        while let Some(&(_, event)) = self.pending.get(index).filter(|(due_ns, _)| *due_ns <= now_ns) {
-            if self.begin(event)? {
+        let (episode, now_ns) = (self.tolerance.episode, self.scene.now_ns());
+        let is_due = |one: &Pending| one.next_ns <= now_ns;
+        // In real time a fault begins a little late. It must not meet one that is planned for its end.
+        let planned_ns = self.pending.iter().filter(|one| is_due(one)).map(|one| episode.span_ns(&one.event).start).max();
+        let is_over = |given: &Given| {
+            given.end_ns <= now_ns || !given.was_postponed && Some(episode.span_ns(&given.event).end) <= planned_ns
+        };
+        while let Some(index) = self.strikes.in_force.iter().position(is_over) {
+            self.strikes.end(self.scene, index)?;
+            self.calm_ns = now_ns;
+        }
+        // Simultaneous faults mean the same leader.
+        let Some(mut index) = self.pending.iter().position(is_due) else { return Ok(()) };
+        let leader = self.leader(&self.scene.observe()?);
+        while let Some(found) = self.pending[index..].iter().position(is_due) {
+            index += found;
+            if self.begin(index, leader)? || self.gives_up(index, leader)? {
                 self.pending.remove(index);
             } else {
-                (index, waits) = (index + 1, true);
-            }
-        }
-        // Another fault may be in the way for as long as it lasts.
-        let since_ns = self.postponed_ns.filter(|_| self.in_force.is_empty()).unwrap_or(now_ns);
-        self.postponed_ns = waits.then_some(since_ns);
-        let limit = self.scene.pace().limit;
-        if waits && now_ns - since_ns >= limit.as_nanos() as u64 {
-            return Err(RunError::NoLeader(limit).into());
-        }
-        Ok(())
-    }
-
-    fn watch_successions(&mut self) -> Result<(), RunError> {
-        if !self.scene.pace().is_real || !self.in_force.iter().any(Given::awaits_successor) {
-            return Ok(());
-        }
-        let (now, now_ns) = (self.scene.observe()?, self.scene.now_ns());
-        for given in &mut self.in_force {
-            let (is_replaced, since_ns) = (given.is_replaced(&now), now_ns - given.began_ns);
-            let Some(seen) = &mut given.succession else { continue };
-            if view(&now) > given.view_before {
-                seen.new_term_ns.get_or_insert(since_ns);
-            }
-            if is_replaced {
-                seen.new_leader_ns.get_or_insert(since_ns);
+                self.pending[index].next_ns = self.next_look_ns(self.pending[index].due_ns);
+                index += 1;
             }
         }
         Ok(())
     }
 
-    /// The replicas that a fault hits now; none until all of them run and have no other fault.
-    fn targets(&mut self, event: &Event, now: &Observation) -> Option<Vec<ReplicaId>> {
-        let led =
-            if self.tolerance.leaderless { Some(ReplicaId(0)) } else { now.leader.filter(|_| is_led(now)) };
-        self.leader = led.or(self.leader);
-        let is_free = |id: &ReplicaId| now.replicas[id.index()].live && !self.is_hit(*id);
-        let others: Vec<ReplicaId> =
-            self.members.iter().copied().filter(|id| Some(*id) != self.leader && is_free(id)).collect();
-        let (leads, followers) = self.tolerance.hits(event.target.unwrap_or(FaultTarget::Leader));
-        let leader = if leads { Some(led.filter(is_free)?) } else { None };
-        let others =
-            others.get(..followers).map(|_| others.iter().cycle().skip(self.cycle).take(followers))?;
-        Some(leader.into_iter().chain(others.copied()).collect())
+    fn leader(&self, now: &Observation) -> Option<ReplicaId> {
+        if self.tolerance.leaderless { Some(ReplicaId(0)) } else { now.leader.filter(|_| is_led(now)) }
+    }
+
+    /// Whether a fault has waited in vain. Another fault may be in its way for as long as that lasts.
+    fn gives_up(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, RunError> {
+        let (Pending { event, due_ns, .. }, limit) = (&self.pending[index], self.scene.pace().limit);
+        let waited = Duration::from_nanos(self.scene.now_ns() - self.calm_ns.max(*due_ns));
+        if waited < limit || !self.strikes.in_force.is_empty() {
+            return Ok(false);
+        }
+        leader.ok_or(RunError::NoLeader(limit))?;
+        self.missed.push(*event);
+        Ok(true)
+    }
+
+    /// The replicas that a fault hits now; none until there are enough that it can hit.
+    ///
+    /// Followers that still take part are hit first. A fault that silences them pays no heed to milder faults, so that
+    /// those never change whom it hits.
+    fn targets(&self, event: &Event, leader: Option<ReplicaId>, now: &Observation) -> Option<Vec<ReplicaId>> {
+        let (seizes, is_live) = (event.seizes(), |id: ReplicaId| now.replicas[id.index()].live);
+        let is_seized = |id| seizes.is_some() && self.strikes.at(id).any(|other| other.seizes() == seizes);
+        let is_free = |id: &ReplicaId| !self.roster.down.contains(id) && !is_seized(*id);
+        let (leads, followers) = self.tolerance.hits(event.target.unwrap_or(FaultTarget::Leader), self.members.len());
+        let still_leads = |id: &ReplicaId| is_free(id) && (self.tolerance.leaderless || is_live(*id));
+        let mut hit = if leads { vec![leader.filter(still_leads)?] } else { Vec::new() };
+        let mut others = Vec::from_iter(self.members.iter().copied().filter(|id| Some(*id) != leader && is_free(id)));
+        let turn = self.cycle.checked_rem(others.len()).unwrap_or(0);
+        others.rotate_left(turn);
+        others.sort_by_cached_key(|&id| {
+            (!is_live(id), self.is_silenced(id), if event.silences() { 0 } else { self.strikes.at(id).count() })
+        });
+        hit.extend(others.get(..followers)?);
+        // Faults that were postponed must not add up to more Byzantine replicas than the protocol can bear.
+        let alike = self.strikes.in_force.iter().filter(|given| given.event.seizes() == seizes);
+        let too_many = seizes == Some(Seizure::Behaviour)
+            && hit.len() + alike.map(|given| given.hit.len()).sum::<usize>() > self.tolerance.tolerates(self.members.len());
+        (!hit.is_empty() && !too_many).then_some(hit)
     }
 
     /// Whether the fault found its replicas.
-    fn begin(&mut self, event: Event) -> Result<bool, EventError> {
-        let now = self.scene.observe()?;
-        let Some(hit) = self.targets(&event, &now) else { return Ok(false) };
-        let links = event.on_links(now.replicas.len(), now.leader, &hit);
-        let leader_before = self.leader.filter(|leader| !self.tolerance.leaderless && hit.contains(leader));
-        let began_ns = self.scene.now_ns();
-        let on_replicas = hit.iter().filter_map(|&id| event.on_replica(id).0);
-        let mut actions = links.iter().copied().map(Action::Fault).chain(on_replicas);
-        let given = actions.try_for_each(|action| self.scene.act(action));
-        drop(actions);
-        let (held_ns, (begin_s, end_s)) = (self.scene.now_ns(), self.tolerance.episode.span_s(&event));
-        self.in_force.push(Given {
-            event,
-            hit,
-            began_ns,
-            held_ns,
-            end_ns: held_ns + nanos(end_s - begin_s),
-            ended_ns: held_ns,
-            succession: leader_before
-                .filter(|_| self.tolerance.tolerated && !self.leader_rotates)
-                .map(|_| Succession::default()),
-            disks: Vec::new(),
-            view_before: view(&now),
-            during: now,
-            leader_before,
-            links,
-        });
-        given.map(|()| true)
+    fn begin(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, EventError> {
+        let (Pending { event, due_ns, next_ns }, now) = (&self.pending[index], self.scene.observe()?);
+        let Some(hit) = self.targets(event, leader, &now) else { return Ok(false) };
+        let mut given = Given::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);
+        let is_out = |&&id: &&ReplicaId| {
+            self.is_silenced(id) || self.roster.down.contains(&id) || event.silences() && given.hit.contains(&id)
+        };
+        let can_be_replaced = self.members.iter().filter(is_out).count() <= self.tolerance.tolerates(self.members.len());
+        given.succession = given.leader.filter(|_| can_be_replaced && !self.leader_rotates).map(|_| Succession::default());
+        given.was_postponed = next_ns > due_ns;
+        let span = self.tolerance.episode.span_ns(event);
+        self.strikes.begin(self.scene, given, span.end - span.start).map(|()| true)
     }
-
-    fn end(&mut self, index: usize) -> Result<(), EventError> {
-        let during = self.scene.observe()?;
-        let given = &self.in_force[index];
-        let disks = given.hit.iter().filter(|_| given.event.disk_trouble().is_some());
-        let answers = disks.map(|&id| Ok((id, self.scene.answers_reads(id)?)));
-        let answers = answers.collect::<Result<Vec<_>, RunError>>()?;
-        let mut given = self.in_force.remove(index);
-        given.end_ns = self.scene.now_ns();
-        self.take_back(&given, |id| during.replicas[id.index()].live)?;
-        given.ended_ns = self.scene.now_ns();
-        for (id, answers_reads) in answers {
-            let (seen, stopped) =
-                (self.scene.disk_seen(id)?, !self.scene.observe()?.replicas[id.index()].live);
-            if stopped {
-                self.inject(Fault::Restart(id))?;
-            }
-            let is_replaced = |seen: Succession| seen.new_leader_ns.is_some() || given.is_replaced(&during);
-            let replaced = given.succession.filter(|_| given.leader_before == Some(id)).map(is_replaced);
-            given
-                .disks
-                .push((id, DiskCycle { seen, replaced, stopped, answers_reads, restart_needed: false }));
-        }
-        self.over.push(Given { during, ..given });
-        Ok(())
-    }
-
-    /// Takes back all that it can, and returns the first error.
-    fn take_back(&mut self, given: &Given, is_live: impl Fn(ReplicaId) -> bool) -> Result<(), EventError> {
-        let mut actions: Vec<Action> =
-            given.hit.iter().filter_map(|&id| given.event.on_replica(id).1).collect();
-        // A replica that gave up meanwhile is reported as that, and not as one that can't be resumed.
-        actions.retain(|action| !matches!(action, Action::Fault(Fault::Resume(id) | Fault::Corrupt(id, _)) if !is_live(*id)));
-        if !given.links.is_empty() {
-            // Links only heal all at once.
-            let others = self.in_force.iter().flat_map(|other| other.links.iter().copied());
-            actions.extend([Fault::Heal].into_iter().chain(others).map(Action::Fault));
-        }
-        actions.into_iter().map(|action| self.scene.act(action)).fold(Ok(()), Result::and)
-    }
-}
-
-impl Given {
-    fn awaits_successor(&self) -> bool {
-        self.succession.is_some_and(|seen| seen.new_leader_ns.is_none())
-    }
-
-    fn is_replaced(&self, now: &Observation) -> bool {
-        is_led(now) && now.leader.is_some_and(|leader| !self.hit.contains(&leader))
-    }
-
-    /// Whether it is a fault of disks that met no flush.
-    pub(super) fn is_unseen(&self) -> bool {
-        let needs_witness = self.event.disk_trouble().is_some_and(|trouble| trouble.needs_witness());
-        needs_witness && self.disks.iter().all(|(_, disk)| disk.seen.held + disk.seen.failed == 0)
-    }
-}
-
-pub(super) fn nanos(seconds: f64) -> u64 {
-    (seconds * 1e9).round() as u64
 }

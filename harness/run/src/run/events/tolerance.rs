@@ -2,7 +2,6 @@
 //! episode says nothing about it.
 
 use consensus_bench_data::plan::{Clock, Episode, Event, EventKind};
-use consensus_bench_data::results::FaultCycle;
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
 use protocol_core::{Descriptor, FaultModel, Order, Settings};
 
@@ -13,12 +12,10 @@ pub(super) struct Tolerance<'a> {
     pub(super) episode: &'a Episode,
     /// Whether there is no leader. Then the first replica counts as the leader, as all coordinate a share of the commands.
     pub(super) leaderless: bool,
-    /// Whether the cluster is to go on during all of the events.
-    pub(super) tolerated: bool,
     /// Whether any request is a write.
     pub(super) writes: bool,
-    /// Replicas that may fail at once.
-    tolerates: usize,
+    /// Whether an acknowledgement promises that a write is on disks.
+    pub(super) waits_for_disks: bool,
     protocol: Descriptor,
     settings: Settings,
 }
@@ -36,57 +33,52 @@ pub fn bears_faults(protocol: &Descriptor, replicas: usize, settings: &Settings)
         || sizes.any(|size| protocol.fits(size) && (protocol.tolerates)(size, &usual) > 0)
 }
 
-/// Whether commands need so few replicas that some are acknowledged, as promised, without those that a fault of a majority
-/// hits. A leader is among these: it is on its own then, and so are the others without one.
-fn serves_without(protocol: &Descriptor, replicas: usize, settings: &Settings, hit: usize) -> bool {
-    let left = if protocol.has_leader(replicas, settings) { 0 } else { replicas.saturating_sub(hit) };
-    let Ok(quorums) = (protocol.quorums)(replicas, settings) else { return false };
-    let mut needed = ["commit", "write", "read"].iter().filter_map(|step| quorums.get(step));
-    needed.any(|&needed| needed <= left.max(1))
-}
-
 impl<'a> Tolerance<'a> {
-    pub(super) fn new(episode: &'a Episode, protocol: Descriptor, settings: Settings) -> Self {
-        let mut tolerance = Tolerance {
+    pub(super) fn new(episode: &'a Episode, protocol: Descriptor, settings: Settings, waits_for_disks: bool) -> Self {
+        Tolerance {
             episode,
             leaderless: !protocol.has_leader(episode.members, &settings),
-            tolerated: true,
             writes: !only_reads(&protocol, &settings),
-            tolerates: (protocol.tolerates)(episode.members, &settings),
+            waits_for_disks,
             protocol,
             settings,
-        };
-        tolerance.tolerated = tolerance.most_silent() <= tolerance.tolerates;
-        tolerance
-    }
-
-    /// Whether a target includes the leader, and how many followers.
-    pub(super) fn hits(&self, target: FaultTarget) -> (bool, usize) {
-        match target {
-            FaultTarget::Leader => (true, 0),
-            FaultTarget::Follower => (false, 1),
-            FaultTarget::Minority => (false, self.tolerates),
-            FaultTarget::Majority => (true, self.tolerates),
         }
     }
 
-    /// The most replicas that faults silence at one time, as they are planned.
-    fn most_silent(&self) -> usize {
-        let silencing = || self.episode.faults().filter(|event| event.silences());
-        let count = |event: &Event| {
-            event
-                .target
-                .map(|target| self.hits(target))
-                .map_or(0, |(leader, followers)| usize::from(leader) + followers)
-        };
-        let at = |moment_s: f64| {
-            let is_in_force = |event: &&Event| {
-                let (begin_s, end_s) = self.episode.span_s(event);
-                (begin_s..end_s).contains(&moment_s)
-            };
-            silencing().filter(is_in_force).map(count).sum()
-        };
-        silencing().map(|event| at(self.episode.span_s(event).0)).max().unwrap_or(0)
+    /// How many of so many members may fail at once.
+    pub(super) fn tolerates(&self, members: usize) -> usize {
+        (self.protocol.tolerates)(members, &self.settings)
+    }
+
+    /// Whether a target includes the leader, and how many followers of so many members.
+    pub(super) fn hits(&self, target: FaultTarget, members: usize) -> (bool, usize) {
+        match target {
+            FaultTarget::Leader => (true, 0),
+            FaultTarget::Follower => (false, 1),
+            FaultTarget::Minority => (false, self.tolerates(members)),
+            FaultTarget::Majority => (true, self.tolerates(members)),
+        }
+    }
+
+    /// Whether it tolerates each of the faults alone. That is all that is known of an episode that did not run.
+    pub(super) fn tolerates_each(&self) -> bool {
+        let members = self.episode.members;
+        let targets = self.episode.faults().filter(|event| event.silences()).filter_map(|event| event.target);
+        targets.map(|target| self.hits(target, members)).all(|(leads, more)| usize::from(leads) + more <= self.tolerates(members))
+    }
+
+    /// Whether it can't acknowledge anything while only so many of its members take part. If they need a new leader, they
+    /// have to be enough for every step. A replica that is on its own can still serve where one is enough.
+    pub(super) fn must_stop(&self, members: usize, left: usize, needs_leader: bool) -> bool {
+        // Gossip needs no quorum, and a leader may answer reads alone.
+        if self.protocol.order == Order::Set || !(self.writes || self.leaderless) {
+            return false;
+        }
+        let quorums = (self.protocol.quorums)(members, &self.settings).unwrap_or_default();
+        let serving = ["commit", "write", "read"].iter().filter_map(|step| quorums.get(step)).min().copied();
+        let serving = serving.unwrap_or(members.saturating_sub(self.tolerates(members)));
+        let electing = quorums.values().copied().max().filter(|_| needs_leader).unwrap_or(0);
+        serving > 1 && left < serving.max(electing)
     }
 
     /// Why the episode says nothing about the protocol; none when it does.
@@ -116,36 +108,19 @@ impl<'a> Tolerance<'a> {
             return Some("it tolerates no fault in a cluster of any size");
         }
         let hits_one = matches!(event.target, Some(FaultTarget::Leader | FaultTarget::Follower));
-        if protocol.order == Order::Set && !(hits_one && event.disk_trouble().is_none()) {
-            return Some("it has no log and needs no majority");
-        }
-        let hits_none = event.target == Some(FaultTarget::Minority) && self.tolerates == 0;
-        hits_none.then_some("it tolerates no fault in this cluster, so its minority has no replica")
-    }
-
-    /// The violation, when a cluster beyond its tolerance acknowledged writes that it can't have agreed on. Of several faults
-    /// it is not known when all were in force, so only the safety check judges a timeline.
-    pub(super) fn false_acknowledgements(&self, cycles: &[FaultCycle]) -> Option<String> {
-        let acknowledged: u64 = cycles.iter().map(|cycle| cycle.acknowledged_during).sum();
-        let may_serve =
-            serves_without(&self.protocol, self.episode.members, &self.settings, self.tolerates + 1);
-        let is_judged = self.episode.events.len() == 1 && (self.writes || self.leaderless);
-        let name = &self.episode.name;
-        (is_judged && !self.tolerated && !may_serve && acknowledged > 0).then(|| {
-            format!("{name}: {acknowledged} commands were acknowledged while a majority could not take part")
-        })
+        (protocol.order == Order::Set && !(hits_one && event.disk_trouble().is_none()))
+            .then_some("it has no log and needs no majority")
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use consensus_bench_data::plan::Plans;
     use protocol_core::{Family, LaunchError, Operation, Quorums};
 
     use super::*;
-    use crate::measure::{FaultMarks, fault_cycle};
 
-    fn episode(list: &str, events: &str) -> Episode {
+    pub(in super::super) fn episode(list: &str, events: &str) -> Episode {
         let text = format!(
             "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = {{ kind = 'fault_tolerance', {list} = [{events}] }}"
         );
@@ -153,7 +128,7 @@ mod tests {
         plan.work.episodes(&plan.scenario).remove(0)
     }
 
-    type ByQuorums = fn(usize, &Settings) -> Result<Quorums, LaunchError>;
+    pub(in super::super) type ByQuorums = fn(usize, &Settings) -> Result<Quorums, LaunchError>;
 
     /// Registers that tolerate one failure, with steps of these sizes.
     fn registers(quorums: ByQuorums) -> Descriptor {
@@ -166,28 +141,25 @@ mod tests {
         }
     }
 
-    const LED: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
-    const LED_BY_ONE: ByQuorums = |_, _| Ok(Quorums::from([("commit", 1), ("election", 2)]));
-    const ALIKE: ByQuorums = |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
-    const EAGER: ByQuorums = |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
+    pub(in super::super) const LED: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
+    pub(in super::super) const LED_BY_ONE: ByQuorums = |_, _| Ok(Quorums::from([("commit", 1), ("election", 2)]));
+    pub(in super::super) const ALIKE: ByQuorums = |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
+    pub(in super::super) const EAGER: ByQuorums = |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
 
-    fn tolerance(episode: &Episode, quorums: ByQuorums) -> Tolerance<'_> {
-        Tolerance::new(episode, registers(quorums), Settings::default())
+    pub(in super::super) fn tolerance(episode: &Episode, quorums: ByQuorums) -> Tolerance<'_> {
+        Tolerance::new(episode, registers(quorums), Settings::default(), true)
     }
 
     #[test]
     fn only_more_silent_replicas_than_tolerated_stop_a_cluster() {
-        let cut = "{ kind = 'cut', target = 'leader', for_s = 1 }";
         for (events, tolerated) in [
-            ("{ kind = 'crash', target = 'minority' }".into(), true),
-            ("{ kind = 'crash', target = 'majority' }".into(), false),
-            ("{ kind = 'slow', target = 'majority' }".into(), true),
-            ("{ kind = 'loss', target = 'majority' }".into(), true),
-            ("{ kind = 'loss', target = 'majority', loss = 1 }".into(), false),
-            (format!("{cut}, {{ kind = 'disk_stall', target = 'follower', at_s = 1 }}"), true),
-            (format!("{cut}, {{ kind = 'disk_stall', target = 'follower', at_s = 0.9 }}"), false),
+            ("{ kind = 'crash', target = 'minority' }", true),
+            ("{ kind = 'crash', target = 'majority' }", false),
+            ("{ kind = 'slow', target = 'majority' }", true),
+            ("{ kind = 'loss', target = 'majority' }", true),
+            ("{ kind = 'loss', target = 'majority', loss = 1 }", false),
         ] {
-            assert_eq!(tolerance(&episode("event", &events), LED).tolerated, tolerated, "{events}");
+            assert_eq!(tolerance(&episode("event", events), LED).tolerates_each(), tolerated, "{events}");
         }
     }
 
@@ -197,32 +169,5 @@ mod tests {
         for (quorums, leaderless) in [(LED, false), (LED_BY_ONE, false), (ALIKE, true), (EAGER, true)] {
             assert_eq!(tolerance(&crash, quorums).leaderless, leaderless);
         }
-    }
-
-    #[test]
-    fn an_acknowledgement_beyond_tolerance_is_a_violation_where_a_majority_is_needed() {
-        let marks = FaultMarks {
-            replicas: vec![1, 0],
-            calm_ns: 0,
-            fault_ns: 1,
-            held_ns: 1,
-            end_ns: 2,
-            ended_ns: 2,
-            watched_ns: 3,
-            tolerated: false,
-            views: 0,
-        };
-        let cycle = |acknowledged_during| FaultCycle { acknowledged_during, ..fault_cycle(&[], &marks) };
-        let majority = episode("fault", "{ kind = 'cut', target = 'majority' }");
-        assert_eq!(tolerance(&majority, LED).false_acknowledgements(&[cycle(0), cycle(0)]), None);
-        assert_eq!(
-            tolerance(&majority, LED).false_acknowledgements(&[cycle(3), cycle(4)]).unwrap(),
-            "cut_majority: 7 commands were acknowledged while a majority could not take part"
-        );
-        for (quorums, violates) in [(LED_BY_ONE, false), (ALIKE, true), (EAGER, false)] {
-            assert_eq!(tolerance(&majority, quorums).false_acknowledgements(&[cycle(7)]).is_some(), violates);
-        }
-        let leader = episode("fault", "{ kind = 'cut', target = 'leader' }");
-        assert_eq!(tolerance(&leader, LED).false_acknowledgements(&[cycle(7)]), None);
     }
 }

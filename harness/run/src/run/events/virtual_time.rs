@@ -16,6 +16,7 @@ use super::super::{Pair, RunError};
 use super::cycle::Cycle;
 use super::error::EventError;
 use super::judged::{ClusterRun, Judged};
+use super::links::Mending;
 use super::scene::{Pace, Scene};
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
@@ -30,6 +31,7 @@ const PACE: Pace = Pace {
     is_real: false,
     limit: Duration::from_secs(60),
     patience: Duration::from_secs(10),
+    mending: Mending::AllAtOnce,
 };
 /// After the first answer: what waited for the first leader is answered by then.
 const STARTED: Duration = Duration::from_millis(100);
@@ -73,7 +75,7 @@ impl<'a> Simulated<'a> {
 
     /// Why its simulation can't be given one of the faults; none when it takes all.
     pub(super) fn refusal(&self) -> Result<Option<String>, RunError> {
-        for action in self.tolerance.episode.faults().filter_map(|event| event.on_replica(ReplicaId(0)).0) {
+        for action in self.tolerance.episode.faults().filter_map(|event| event.on_replica(ReplicaId(0))) {
             if let Err(error) = simulate(&*self.pair.protocol, &self.spec)?.act(action) {
                 return Ok(Some(error.to_string()));
             }

@@ -1,0 +1,132 @@
+//! The record of what happened in a row's episodes: which event struck which replicas when, and who took part at each
+//! moment. Tolerance, bounds and availability follow from it, and not from the plan.
+
+use std::ops::Range;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::scenario::plan::Event;
+
+/// What happened to the clusters of a row.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Record {
+    /// The episodes that were measured.
+    #[serde(default)]
+    pub episodes: Vec<EpisodeRecord>,
+}
+
+/// What happened in one episode.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct EpisodeRecord {
+    /// The name of its entry in the result's `faults`.
+    pub name: String,
+    /// In the order of that entry's `cycles`.
+    pub cycles: Vec<CycleRecord>,
+}
+
+/// What happened in one cycle or under one seed. Times are nanoseconds after the undisturbed time.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct CycleRecord {
+    /// The events that took place, in the order in which they began.
+    pub strikes: Vec<Strike>,
+    /// The faults that never found a replica to hit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<Event>,
+    /// The states of the cluster, without gaps, until the last event is over.
+    pub moments: Vec<Moment>,
+}
+
+/// An event as it ran.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Strike {
+    /// The event as it was planned.
+    pub event: Event,
+    /// The replicas that a fault hit, or the one that joined, left or took the lead.
+    pub replicas: Vec<u32>,
+    /// Whether one of them led when a fault began.
+    pub hit_leader: bool,
+    /// Before it was given.
+    pub began_ns: u64,
+    /// It is in full force. In real time that may take a while.
+    pub held_ns: u64,
+    /// Before a fault was taken back, or when a procedure was complete.
+    pub lifted_ns: u64,
+    /// It is over.
+    pub ended_ns: u64,
+    /// Whether it is a fault of disks that met no flush, and so had no effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub met_no_flush: bool,
+}
+
+/// A time in which the same replicas took part.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Moment {
+    /// Its start.
+    pub from_ns: u64,
+    /// Its end.
+    pub until_ns: u64,
+    /// The members; during a change, the old ones and the new ones.
+    pub members: Vec<u32>,
+    /// The members that were down, paused, cut off or Byzantine, or had no working disk.
+    pub faulty: Vec<u32>,
+    /// What that means for the protocol.
+    pub demand: Demand,
+}
+
+/// What a protocol's promise demands of its cluster at one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Demand {
+    /// It tolerates so many faulty replicas.
+    GoOn,
+    /// More are faulty than it tolerates, but a quorum may still take part.
+    MayStop,
+    /// No quorum can take part, so an acknowledgement would be false.
+    MustStop,
+}
+
+impl Record {
+    /// Whether nothing is known.
+    pub fn is_empty(&self) -> bool {
+        self.episodes.is_empty()
+    }
+
+    /// The cycles of the episode with this name; none if it was not measured, and in older files.
+    pub fn cycles_of(&self, name: &str) -> &[CycleRecord] {
+        self.episodes.iter().find(|episode| episode.name == name).map_or(&[], |episode| &episode.cycles)
+    }
+}
+
+impl CycleRecord {
+    /// Whether the cluster had to go on all the time.
+    pub fn is_tolerated(&self) -> bool {
+        self.moments.iter().all(|moment| moment.demand == Demand::GoOn)
+    }
+
+    /// The times with this demand or a later one of [`Demand`], each as long as it lasted without a break.
+    pub fn stretches(&self, least: Demand) -> Vec<Range<u64>> {
+        joined(self.moments.iter().filter(|moment| moment.demand >= least).map(|one| one.from_ns..one.until_ns))
+    }
+}
+
+impl Strike {
+    /// Whether the others had to do without its replicas.
+    pub fn silenced(&self) -> bool {
+        self.event.silences() && !self.met_no_flush
+    }
+}
+
+/// The times that lie in any of these, ascending and apart.
+pub fn joined(times: impl IntoIterator<Item = Range<u64>>) -> Vec<Range<u64>> {
+    let mut times = Vec::from_iter(times);
+    times.sort_by_key(|time| time.start);
+    times.dedup_by(|next, last| {
+        let touches = next.start <= last.end;
+        if touches {
+            last.end = last.end.max(next.end);
+        }
+        touches
+    });
+    times
+}

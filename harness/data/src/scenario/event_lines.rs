@@ -1,0 +1,84 @@
+//! Where a scenario file has its events. Below a table with a `kind` the parser knows no lines, so they are looked up here.
+
+use serde::Deserialize;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Error, ValueDeserializer};
+
+use super::plan::{Event, Line, Work};
+use crate::text::line_at;
+
+/// The lists `fault` and `event` of all scenarios of a file.
+pub(super) struct EventLines<'a> {
+    text: &'a str,
+    scenarios: Vec<Spanned<DeValue<'a>>>,
+}
+
+impl<'a> EventLines<'a> {
+    /// A text that is no TOML has no events.
+    pub(super) fn of(text: &'a str) -> Self {
+        let file = DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default();
+        let scenarios = file.get("scenario").and_then(|all| all.get_ref().as_array());
+        EventLines { text, scenarios: scenarios.into_iter().flatten().cloned().collect() }
+    }
+
+    /// Why the first event that can't be read is none, with its place in the text.
+    pub(super) fn first_error(&self) -> Option<Error> {
+        let lists = (0..self.scenarios.len()).flat_map(|scenario| ["fault", "event"].map(|key| self.list(scenario, key)));
+        lists.flatten().find_map(|event| Event::deserialize(ValueDeserializer::from(event.clone())).err())
+    }
+
+    /// Tells the events on the timeline of the scenario with this index their lines.
+    pub(super) fn number(&self, scenario: usize, work: &mut Work) {
+        let Work::Events { timeline, .. } = work else { return };
+        for (event, written) in timeline.iter_mut().zip(self.list(scenario, "event")) {
+            event.line = Line(Some(line_at(self.text, written.span().start)));
+        }
+    }
+
+    fn list(&self, scenario: usize, key: &str) -> &[Spanned<DeValue<'a>>] {
+        let measure = self.scenarios.get(scenario).and_then(|scenario| scenario.get_ref().get("measure"));
+        measure.and_then(|measure| measure.get_ref().get(key)?.get_ref().as_array()).map_or(&[], |list| &list[..])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::Plans;
+
+    const HEAD: &str = "[[scenario]]\nname = 'a'\nstorage = 'wal'\n[scenario.measure]\nkind = 'fault_tolerance'\n";
+    const PAUSE: &str = "[[scenario.measure.event]]\nkind = 'pause'\ntarget = 'leader'\n";
+
+    fn error_of(text: &str) -> String {
+        Plans::parse("s.toml", text).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_slip_in_an_event_is_told_with_its_line_and_what_to_write() {
+        let second = |keys: &str| format!("{HEAD}{PAUSE}[[scenario.measure.event]]\n{keys}");
+        let slow = |key: &str| second(&format!("kind = 'disk_slow'\ntarget = 'leader'\n{key}"));
+        for (text, line, ending) in [
+            (slow("delay_ms = 5"), "line 12 (`delay_ms = 5`)", "; write `extra_delay_ms` instead"),
+            (slow("at_ms = 5"), "line 12 ", "; write `at_s` instead"),
+            (slow("jitter_ms = 5"), "line 12 ", "`jump_ms`"),
+            (slow("after_s = 5"), "line 12 ", "; it belongs in `[scenario.measure]`"),
+            (slow("for_s = '5'"), "line 12 ", "without a decimal point"),
+            (slow("for_s = 0"), "line 9: event 2 (disk_slow_leader): for_s = 0", "0.05 to 3600"),
+            (second("kind = 'nap'"), "line 10 (`kind = 'nap'`): kind: unknown variant", "`clock_jump`"),
+            (second("target = 'leader'"), "line 9 ", "missing field `kind`"),
+            (format!("{HEAD}fault = [\n{{ kind = 'cut', target = 'boss' }}]"), "line 7 ", "`majority`"),
+            (format!("{HEAD}target = 'leader'"), "line 6 ", "; it belongs in `[[scenario.measure.event]]`"),
+            (format!("{HEAD}event = [{{ kind = 'remove_leader', at_s = 1 }},\n{{ kind = 'remove_leader' }}]"), "line 6: ", "no quorum"),
+        ] {
+            let error = error_of(&text);
+            assert!(error.contains(line) && error.trim_end().ends_with(ending), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_advice_for_a_misplaced_event_is_accepted() {
+        let misplaced = format!("{HEAD}{}", PAUSE.replace("scenario.measure.event", "scenario.event"));
+        let error = error_of(&misplaced);
+        assert!(error.contains("line 6 ") && error.ends_with("; write `[[scenario.measure.event]]`"), "{error}");
+        Plans::parse("s.toml", &format!("{HEAD}{PAUSE}")).unwrap();
+    }
+}

@@ -1,0 +1,107 @@
+//! The faults of one replica, added up, and the actions that take a replica from one such condition to another.
+
+use consensus_bench_data::plan::Event;
+use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
+
+/// What faults do to one replica, apart from its links.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Condition {
+    /// What takes it down.
+    down: Option<Action>,
+    is_paused: bool,
+    behaviour: Option<Behaviour>,
+    pub(super) disk: Option<DiskFault>,
+}
+
+impl Condition {
+    /// Of the events that hit a replica. The delays of its disk add up, and a disk that stalls or fails is not slow as well.
+    pub(super) fn sum<'a>(id: ReplicaId, events: impl Iterator<Item = &'a Event>) -> Condition {
+        let mut sum = Condition::default();
+        for action in events.filter_map(|event| event.on_replica(id)) {
+            match (action, sum.disk) {
+                (Action::Fault(Fault::Crash(_)) | Action::Disk(_, DiskFault::PowerFailure), _) => sum.down = Some(action),
+                (Action::Fault(Fault::Pause(_)), _) => sum.is_paused = true,
+                (Action::Fault(Fault::Corrupt(_, behaviour)), _) => sum.behaviour = Some(behaviour),
+                (Action::Disk(_, DiskFault::Slow(more)), Some(DiskFault::Slow(by))) => sum.disk = Some(DiskFault::Slow(by + more)),
+                (Action::Disk(_, DiskFault::Slow(_)), Some(_)) => {}
+                (Action::Disk(_, fault), _) => sum.disk = Some(fault),
+                _ => {}
+            }
+        }
+        sum
+    }
+
+    /// Brings what a replica was given as near to what is wanted as it can be now, and returns the actions that do so.
+    ///
+    /// A replica that is down or paused can't be told anything. It gets the rest when it is back.
+    pub(super) fn approach(&mut self, mut wanted: Condition, id: ReplicaId, mut is_live: bool) -> Vec<Action> {
+        let mut actions = Vec::new();
+        if wanted.down.is_some() {
+            actions.extend(wanted.down.filter(|_| is_live));
+            is_live = false;
+        } else if self.down.is_some() {
+            actions.push(Action::Fault(Fault::Restart(id)));
+            is_live = true;
+        }
+        self.down = wanted.down;
+        if !is_live {
+            (self.is_paused, self.behaviour, wanted) = (false, None, Condition::default());
+        }
+        if self.is_paused && wanted.is_paused {
+            return actions;
+        }
+        actions.extend(self.is_paused.then_some(Action::Fault(Fault::Resume(id))));
+        if self.disk != wanted.disk {
+            actions.push(Action::Disk(id, wanted.disk.unwrap_or(DiskFault::Heal)));
+        }
+        if self.behaviour != wanted.behaviour {
+            actions.push(Action::Fault(Fault::Corrupt(id, wanted.behaviour.unwrap_or(Behaviour::Honest))));
+        }
+        actions.extend(wanted.is_paused.then_some(Action::Fault(Fault::Pause(id))));
+        *self = Condition { down: self.down, ..wanted };
+        actions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use consensus_bench_data::plan::EventKind;
+
+    use super::*;
+
+    const ID: ReplicaId = ReplicaId(1);
+
+    fn of(kinds: &[&str]) -> Condition {
+        let event = |name: &&str| Event::new(EventKind::all().find(|kind| kind.name() == *name).unwrap(), None);
+        Condition::sum(ID, Vec::from_iter(kinds.iter().map(event)).iter())
+    }
+
+    #[test]
+    fn the_end_of_one_fault_leaves_the_others_in_force() {
+        let (fault, disk) = (Action::Fault, |fault| Action::Disk(ID, fault));
+        let slow = |ms| disk(DiskFault::Slow(Duration::from_millis(ms)));
+        let (mut given, mut is_live) = (Condition::default(), true);
+        for (in_force, actions) in [
+            (&["disk_slow"][..], vec![slow(100)]),
+            (&["disk_slow", "control"], vec![]),
+            (&["disk_slow", "disk_slow"], vec![slow(200)]),
+            (&["disk_stall", "disk_slow"], vec![disk(DiskFault::Stall)]),
+            (&["disk_stall", "disk_slow", "pause"], vec![fault(Fault::Pause(ID))]),
+            (&["disk_slow", "pause"], vec![]),
+            (&["disk_slow", "pause", "crash"], vec![fault(Fault::Crash(ID)), disk(DiskFault::Heal)]),
+            (&["disk_slow", "pause", "crash", "silent"], vec![]),
+            (&["disk_slow", "pause"], vec![fault(Fault::Restart(ID)), slow(100), fault(Fault::Pause(ID))]),
+            (&[], vec![fault(Fault::Resume(ID)), disk(DiskFault::Heal)]),
+        ] {
+            assert_eq!(given.approach(of(in_force), ID, is_live), actions, "{in_force:?}");
+            is_live = !in_force.contains(&"crash");
+        }
+    }
+
+    #[test]
+    fn a_replica_that_gave_up_is_not_resumed() {
+        assert_eq!(of(&["pause", "silent"]).approach(of(&[]), ID, false), []);
+    }
+}

@@ -1,0 +1,78 @@
+//! Faults that can't run as they are written in the clusters of one protocol.
+
+use consensus_bench_data::plan::{Episode, Event, Seizure};
+use consensus_bench_data::scenario::{FaultTarget, Procedure};
+
+use super::tolerance::Tolerance;
+
+/// Why one of the faults would not find its replicas at its time, with its line and key; none if all would.
+pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
+    let episode = tolerance.episode;
+    let faults = Vec::from_iter(episode.faults());
+    faults.iter().enumerate().find_map(|(index, event)| {
+        let why = why_not(tolerance, event, &faults[..=index])?;
+        if !episode.is_timeline() {
+            return Some(why);
+        }
+        let (name, target) = (event.name(), event.target.map_or("none", FaultTarget::name));
+        Some(event.line.before(format!("{name} at {} s: target = {target}: {why}", event.at_s.unwrap_or(0.0))))
+    })
+}
+
+/// `so_far` are the faults that begin no later than this one, itself included.
+fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<String> {
+    let episode = tolerance.episode;
+    let at_ns = episode.span_ns(event).start;
+    let (members, down) = members_at(episode, at_ns);
+    let tolerates = tolerance.tolerates(members);
+    if event.target == Some(FaultTarget::Minority) && tolerates == 0 {
+        return Some(match members == episode.members {
+            true => "it tolerates no fault in this cluster, so its minority has no replica".into(),
+            false => format!(
+                "the {members} members that are left by then tolerate no fault, so their minority has no replica; hit a \
+                 `follower`, or remove fewer members"
+            ),
+        });
+    }
+    let seizes = event.seizes()?;
+    let alike = so_far.iter().filter(|other| other.seizes() == Some(seizes) && episode.span_ns(other).end > at_ns);
+    let (mut leaders, mut followers) = (0, 0);
+    for other in alike {
+        let (leads, count) = tolerance.hits(other.target?, members_at(episode, episode.span_ns(other).start).0);
+        (leaders, followers) = (leaders + usize::from(leads), followers + count);
+    }
+    let (hit, running) = (leaders + followers, members - down);
+    let what = match seizes {
+        Seizure::Disk => "have a disk that stalls or fails",
+        Seizure::Behaviour => "be Byzantine",
+        Seizure::Pause => "be paused",
+        Seizure::Down => "be down",
+    };
+    let why = if seizes == Seizure::Behaviour && hit > tolerates {
+        format!("{hit} of {members} replicas would {what} at once, but it promises nothing with more than {tolerates}")
+    } else if hit > running {
+        format!("{hit} replicas would {what} at once, but only {running} members run")
+    } else if followers >= running {
+        format!("{followers} followers would {what} at once, but there are only {}", running - 1)
+    } else if tolerance.leaderless && leaders > 1 {
+        return Some(format!("replica 0 always counts as its leader, and would {what} already; hit a `follower`, or change `at_s`"));
+    } else {
+        return None;
+    };
+    Some(format!("{why}; change `at_s`, or use more replicas"))
+}
+
+/// The planned number of members at a time, and how many of them are down until they return or are replaced. Faults begin
+/// before the procedures of the same time.
+fn members_at(episode: &Episode, at_ns: u64) -> (usize, usize) {
+    let (mut members, mut down) = (episode.members, 0);
+    for event in &episode.events {
+        match (event.procedure(), episode.span_ns(event).start < at_ns) {
+            (Some(Procedure::Return(_) | Procedure::ReplaceDead), is_done) => down += usize::from(!is_done),
+            (Some(Procedure::RemoveFollower | Procedure::RemoveLeader), true) => members -= 1,
+            (Some(procedure), true) => members += usize::from(procedure.needs_spare()),
+            _ => {}
+        }
+    }
+    (members, down)
+}

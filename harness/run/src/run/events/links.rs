@@ -1,0 +1,151 @@
+//! The faults of links, added up. A cluster keeps one condition for each link, which the next fault replaces, and it ends
+//! cuts only all at once. So it is always given the sum of the faults in force.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use protocol_core::{Fault, ReplicaId};
+
+/// A sender and a receiver.
+type Link = (ReplicaId, ReplicaId);
+
+/// What faults do to one link.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Condition {
+    is_cut: bool,
+    extra_delay: Duration,
+    loss: f64,
+}
+
+/// How a cluster brings back a link that carried nothing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mending {
+    /// By healing all links, which makes new connections.
+    AllAtOnce,
+    /// By itself, once it loses less than everything. That holds for the TCP connections of servers, which get all that was
+    /// held back as soon as a link heals, however briefly. Their cuts are therefore given as total losses.
+    OneByOne,
+}
+
+/// What some events do to links.
+#[derive(Default)]
+pub(super) struct Links(BTreeMap<Link, Condition>);
+
+impl Links {
+    /// Of events that each have a list of faults. Delays add up, and each loss takes its share of what the others leave.
+    pub(super) fn sum<'a>(events: impl IntoIterator<Item = &'a [Fault]>) -> Links {
+        let mut sum = Links::default();
+        for faults in events {
+            // An event names a link twice if it hits both of its ends.
+            for (link, own) in BTreeMap::from_iter(faults.iter().filter_map(|&fault| Condition::of(fault))) {
+                let all = sum.0.entry(link).or_default();
+                all.is_cut |= own.is_cut;
+                all.extra_delay += own.extra_delay;
+                all.loss += (1.0 - all.loss) * own.loss;
+            }
+        }
+        sum
+    }
+
+    /// What begins an event that is part of this sum.
+    pub(super) fn begin(&self, own: &[Fault]) -> Vec<Fault> {
+        let with_others = |&fault| match fault {
+            Fault::Degrade { from, to, .. } => self.on((from, to)).degrade((from, to)),
+            other => other,
+        };
+        own.iter().map(with_others).collect()
+    }
+
+    /// What ends an event, so that this sum of the others is left.
+    pub(super) fn end(&self, own: &[Fault], mending: Mending) -> Vec<Fault> {
+        let own = Links::sum([own]).0;
+        let comes_back = |(&link, own): (&Link, &Condition)| {
+            let left = self.on(link);
+            !left.is_cut && (own.is_cut || own.loss >= 1.0 && left.loss < 1.0)
+        };
+        if !own.is_empty() && (self.0.is_empty() || mending == Mending::AllAtOnce && own.iter().any(comes_back)) {
+            let cuts = self.0.iter().filter(|(_, left)| left.is_cut).map(|(&(from, to), _)| Fault::Cut { from, to });
+            let degraded = self.0.iter().filter(|(_, left)| left.is_degraded());
+            return [Fault::Heal].into_iter().chain(cuts).chain(degraded.map(|(&link, left)| left.degrade(link))).collect();
+        }
+        own.iter().filter(|(_, own)| own.is_degraded()).map(|(&link, _)| self.on(link).degrade(link)).collect()
+    }
+
+    fn on(&self, link: Link) -> Condition {
+        self.0.get(&link).copied().unwrap_or_default()
+    }
+}
+
+impl Mending {
+    /// A fault in the form that can be ended this way.
+    pub(super) fn form_of(self, fault: Fault) -> Fault {
+        match (self, fault) {
+            (Mending::OneByOne, Fault::Cut { from, to }) => Condition { loss: 1.0, ..Condition::default() }.degrade((from, to)),
+            _ => fault,
+        }
+    }
+}
+
+impl Condition {
+    fn of(fault: Fault) -> Option<(Link, Condition)> {
+        match fault {
+            Fault::Cut { from, to } => Some(((from, to), Condition { is_cut: true, ..Condition::default() })),
+            Fault::Degrade { from, to, extra_delay, loss } => Some(((from, to), Condition { is_cut: false, extra_delay, loss })),
+            _ => None,
+        }
+    }
+
+    fn is_degraded(&self) -> bool {
+        self.loss > 0.0 || !self.extra_delay.is_zero()
+    }
+
+    fn degrade(self, (from, to): Link) -> Fault {
+        Fault::Degrade { from, to, extra_delay: self.extra_delay, loss: self.loss }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CUT: Fault = Fault::Cut { from: ReplicaId(0), to: ReplicaId(1) };
+    const OTHER_CUT: Fault = Fault::Cut { from: ReplicaId(2), to: ReplicaId(1) };
+
+    fn degrade(ms: u64, loss: f64) -> Fault {
+        Fault::Degrade { from: ReplicaId(0), to: ReplicaId(1), extra_delay: Duration::from_millis(ms), loss }
+    }
+
+    fn sum(events: &[Fault]) -> Links {
+        Links::sum(events.chunks(1))
+    }
+
+    #[test]
+    fn delays_and_losses_add_up_once_for_each_event() {
+        let events = [degrade(5, 0.0), degrade(0, 0.5), degrade(2, 0.0), degrade(0, 0.5)];
+        assert_eq!(sum(&events).begin(&events[3..]), [degrade(7, 0.75)]);
+        assert_eq!(sum(&[degrade(0, 0.1), degrade(0, 1.0), degrade(0, 0.3)]).begin(&events[..1]), [degrade(0, 1.0)]);
+        let twice = [degrade(5, 0.1); 2];
+        assert_eq!(Links::sum([&twice[..]]).begin(&twice), twice);
+    }
+
+    #[test]
+    fn links_heal_only_if_one_has_to_come_back() {
+        let (slow, dead) = (degrade(5, 0.0), degrade(0, 1.0));
+        for (ends, others, given) in [
+            (slow, vec![], vec![Fault::Heal]),
+            (slow, vec![dead, OTHER_CUT], vec![dead]),
+            (slow, vec![CUT], vec![degrade(0, 0.0)]),
+            (CUT, vec![CUT], vec![]),
+            (CUT, vec![slow, OTHER_CUT], vec![Fault::Heal, OTHER_CUT, slow]),
+            (dead, vec![slow], vec![Fault::Heal, slow]),
+        ] {
+            assert_eq!(sum(&others).end(&[ends], Mending::AllAtOnce), given, "{ends:?} beside {others:?}");
+        }
+    }
+
+    #[test]
+    fn a_cut_between_servers_is_never_lifted_to_end_another() {
+        let [ends, stays] = [CUT, OTHER_CUT].map(|cut| Mending::OneByOne.form_of(cut));
+        assert_eq!(sum(&[stays]).end(&[ends], Mending::OneByOne), [degrade(0, 0.0)]);
+    }
+}

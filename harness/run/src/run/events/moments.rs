@@ -1,0 +1,171 @@
+//! From the events as they ran to the state of the cluster at each moment, and to what the protocol's promise demands then.
+
+use consensus_bench_data::plan::EventKind;
+use consensus_bench_data::row::{Demand, Moment, Strike};
+use consensus_bench_data::scenario::{DiskTrouble, FaultKind, FaultTarget};
+use protocol_core::{Members, ReplicaId};
+
+use super::tolerance::Tolerance;
+
+/// Who belongs to a cluster, as far as its operator has seen to it.
+#[derive(Clone)]
+pub(super) struct Roster {
+    pub(super) members: Members,
+    /// The members that it was asked for. During a change, either may be in force.
+    pub(super) next: Members,
+    /// The replicas that the operator has taken down.
+    pub(super) down: Members,
+}
+
+/// What a replica certainly can't do. With one of these abilities missing it may still help with the others, so only
+/// replicas that lack the same one are counted together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ability {
+    Hear,
+    Speak,
+    Save,
+}
+
+impl Roster {
+    pub(super) fn of(members: Members) -> Roster {
+        Roster { next: members.clone(), members, down: Members::new() }
+    }
+}
+
+/// The moments from zero until the last event is over. Each roster comes with its start, and the first starts at zero.
+pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64, Roster)]) -> Vec<Moment> {
+    let last_ns = strikes.iter().map(|strike| strike.ended_ns).max().unwrap_or(0);
+    let of_strikes = strikes.iter().flat_map(|one| [one.began_ns, one.held_ns, one.lifted_ns, one.ended_ns]);
+    let mut times = Vec::from_iter(of_strikes.chain(rosters.iter().map(|(from_ns, _)| *from_ns)));
+    times.retain(|&time| time <= last_ns);
+    times.sort_unstable();
+    times.dedup();
+    let moment = |pair: &[u64]| {
+        let (_, roster) = rosters.iter().rfind(|(from_ns, _)| *from_ns <= pair[0])?;
+        Some(moment(tolerance, strikes, roster, (pair[0], pair[1])))
+    };
+    let mut moments = Vec::from_iter(times.windows(2).filter_map(moment));
+    moments.dedup_by(|next, last| {
+        let is_same = (&next.members, &next.faulty, next.demand) == (&last.members, &last.faulty, last.demand);
+        if is_same {
+            last.until_ns = next.until_ns;
+        }
+        is_same
+    });
+    moments
+}
+
+fn moment(tolerance: &Tolerance, strikes: &[Strike], roster: &Roster, (from_ns, until_ns): (u64, u64)) -> Moment {
+    let is_in_force = |strike: &Strike| strike.silenced() && (strike.held_ns..strike.lifted_ns).contains(&from_ns);
+    let out = |counts: &dyn Fn(&Strike) -> bool| -> Members {
+        let hit = strikes.iter().filter(|strike| is_in_force(strike) && counts(strike)).flat_map(|one| &one.replicas);
+        hit.map(|&id| ReplicaId(id)).chain(roster.down.iter().copied()).collect()
+    };
+    let (faulty, all, both) = (out(&|_| true), &roster.members | &roster.next, [&roster.members, &roster.next]);
+    let is_tolerated = both.iter().all(|members| (*members & &faulty).len() <= tolerance.tolerates(members.len()));
+    // Nobody was about to be elected when the first fault took the leader.
+    let first = strikes.iter().find(|strike| strike.silenced());
+    let beheading = first.filter(|one| one.hit_leader && one.event.target == Some(FaultTarget::Majority) && is_in_force(one));
+    let lacks_quorum = |ability| {
+        let left = all.difference(&out(&|strike| takes(tolerance, strike, ability))).count();
+        let needs_leader = beheading.is_some_and(|strike| takes(tolerance, strike, ability));
+        both.iter().all(|members| tolerance.must_stop(members.len(), left, needs_leader))
+    };
+    // While one fault is given or taken back in real time, others may be lifted for an instant.
+    let is_in_flux = strikes.iter().any(|one| {
+        (one.began_ns..one.held_ns).contains(&from_ns) || (one.lifted_ns..one.ended_ns).contains(&from_ns)
+    });
+    let demand = match is_tolerated {
+        true => Demand::GoOn,
+        false if !is_in_flux && [Ability::Hear, Ability::Speak, Ability::Save].into_iter().any(lacks_quorum) => Demand::MustStop,
+        false => Demand::MayStop,
+    };
+    let ids = |members: &Members| members.iter().map(|id| id.0).collect();
+    Moment { from_ns, until_ns, members: ids(&all), faulty: ids(&(&all & &faulty)), demand }
+}
+
+/// Whether a fault that silences its replicas certainly takes this ability from them. A Byzantine replica may still vote,
+/// a flush that failed once may be repeated, and with partial connectivity everybody reaches the hub.
+fn takes(tolerance: &Tolerance, strike: &Strike, ability: Ability) -> bool {
+    match strike.event.kind {
+        EventKind::Fault(FaultKind::Crash | FaultKind::Pause | FaultKind::Cut | FaultKind::Loss)
+        | EventKind::Disk(DiskTrouble::PowerFailure) => true,
+        EventKind::Fault(FaultKind::CutIncoming) => ability == Ability::Hear,
+        EventKind::Fault(FaultKind::CutOutgoing) => ability == Ability::Speak,
+        EventKind::Disk(DiskTrouble::Stall | DiskTrouble::Fail | DiskTrouble::Full) => {
+            ability == Ability::Save && tolerance.waits_for_disks
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::Episode;
+    use protocol_core::Quorums;
+
+    use super::super::tolerance::tests::{ALIKE, ByQuorums, EAGER, LED, LED_BY_ONE, episode, tolerance};
+    use super::*;
+
+    /// The demands while events hit these replicas as planned. Replica 0 leads.
+    fn demands(episode: &Episode, quorums: ByQuorums, hit: &[&[u32]], rosters: &[(u64, Roster)]) -> Vec<Demand> {
+        let strike = |(&event, replicas): (_, &&[u32])| {
+            let span = episode.span_ns(&event);
+            Strike {
+                event,
+                replicas: replicas.to_vec(),
+                hit_leader: replicas.contains(&0),
+                began_ns: span.start,
+                held_ns: span.start,
+                lifted_ns: span.end,
+                ended_ns: span.end,
+                met_no_flush: false,
+            }
+        };
+        let strikes = Vec::from_iter(episode.events.iter().zip(hit).map(strike));
+        moments(&tolerance(episode, quorums), &strikes, rosters).iter().map(|moment| moment.demand).collect()
+    }
+
+    fn three() -> Roster {
+        Roster::of(ReplicaId::all(3).collect())
+    }
+
+    #[test]
+    fn each_moment_is_judged_by_the_replicas_that_are_out_then() {
+        use Demand::*;
+        for (first, second, other, expected) in [
+            ("crash", "crash", 1, &[GoOn, MustStop, GoOn][..]),
+            ("cut", "pause", 0, &[GoOn]),
+            ("cut", "slow", 1, &[GoOn]),
+            ("cut", "disk_stall", 1, &[GoOn, MustStop, GoOn]),
+            ("cut_incoming", "cut_outgoing", 1, &[GoOn, MayStop, GoOn]),
+            ("crash", "replay", 1, &[GoOn, MayStop, GoOn]),
+            ("partial_connectivity", "crash", 2, &[GoOn, MayStop, GoOn]),
+        ] {
+            let events = format!(
+                "{{ kind = '{first}', target = 'leader', for_s = 3 }}, {{ kind = '{second}', target = 'follower', at_s = 1, for_s = 1 }}"
+            );
+            assert_eq!(demands(&episode("event", &events), LED, &[&[0], &[other]], &[(0, three())]), expected, "{events}");
+        }
+    }
+
+    #[test]
+    fn a_cluster_must_stop_only_where_its_quorum_is_missing() {
+        const FLEXIBLE: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 4)]));
+        let majority = episode("fault", "{ kind = 'cut', target = 'majority' }");
+        for (quorums, demand) in [(LED, Demand::MustStop), (LED_BY_ONE, Demand::MayStop), (ALIKE, Demand::MustStop), (EAGER, Demand::MayStop)] {
+            assert_eq!(demands(&majority, quorums, &[&[0, 1]], &[(0, three())]), [demand]);
+        }
+        // Three of five can commit, but they can't elect.
+        let five = [(0, Roster::of(ReplicaId::all(5).collect()))];
+        assert_eq!(demands(&majority, FLEXIBLE, &[&[0, 1]], &five), [Demand::MustStop]);
+        assert_eq!(demands(&majority, FLEXIBLE, &[&[1, 2]], &five), [Demand::MayStop]);
+    }
+
+    #[test]
+    fn a_member_that_has_yet_to_return_is_out_too() {
+        let crash = episode("event", "{ kind = 'crash', target = 'leader', for_s = 2 }");
+        let rosters = [(0, Roster { down: Members::from([ReplicaId(2)]), ..three() }), (1_000_000_000, three())];
+        assert_eq!(demands(&crash, LED, &[&[0]], &rosters), [Demand::MustStop, Demand::GoOn]);
+    }
+}

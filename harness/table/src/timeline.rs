@@ -1,0 +1,78 @@
+//! A timeline as it ran, from its row's record.
+
+use consensus_bench_data::plan::{TIMELINE, nanos};
+use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
+
+/// Events that are listed, at most.
+const MOST_LISTED: usize = 12;
+/// An event that begins less late than this counts as punctual.
+const PUNCTUAL_NS: u64 = 20_000_000;
+
+/// The events of the cycle with the median outage, a line each; nothing for a row without the record of a timeline.
+pub fn timeline_as_it_ran(row: &Row) -> Vec<String> {
+    let cycles = row.faults.iter().filter(|fault| fault.fault == TIMELINE).flat_map(|fault| &fault.cycles);
+    let mut cycles = cycles.zip(row.record.cycles_of(TIMELINE)).enumerate();
+    let Some((index, (cycle, record))) = cycles.find(|(_, (cycle, _))| cycle.timeline.is_some()) else {
+        return Vec::new();
+    };
+    let which = cycle.seed.map_or(format!("in cycle {}", index + 1), |seed| format!("under seed {seed}"));
+    let mut lines = vec![format!("{TIMELINE}, {}, as it ran {which}:", row.protocol)];
+    lines.extend(listed(events(record).collect()).into_iter().map(|line| format!("  {line}")));
+    let beyond = record.stretches(Demand::MayStop).into_iter();
+    let beyond = beyond.map(|time| format!("{}: more than is tolerated", span(time.start, time.end)));
+    lines.extend(listed(beyond.collect()).into_iter().map(|line| format!("  {line}")));
+    lines
+}
+
+/// Where a timeline did not run as it was planned, in any cycle: a line for each event, with its worst cycle.
+pub fn timeline_departures(row: &Row) -> Vec<String> {
+    let cycles = row.record.cycles_of(TIMELINE);
+    let mut strikes = Vec::from_iter(cycles.iter().flat_map(|cycle| &cycle.strikes).filter(|one| remark(one).is_some()));
+    strikes.sort_by(|one, other| one.event.order(&other.event).then(other.began_ns.cmp(&one.began_ns)));
+    strikes.dedup_by_key(|strike| strike.event);
+    let mut lines = Vec::from_iter(strikes.into_iter().map(ran));
+    let worst = cycles.iter().max_by_key(|cycle| cycle.missed.len());
+    lines.extend(worst.into_iter().flat_map(missed));
+    listed(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
+}
+
+fn events(record: &CycleRecord) -> impl Iterator<Item = String> {
+    record.strikes.iter().map(ran).chain(missed(record))
+}
+
+fn ran(strike: &Strike) -> String {
+    let replicas = Vec::from_iter(strike.replicas.iter().map(u32::to_string));
+    let whom = match &replicas[..] {
+        [one] => format!("replica {one}"),
+        several if several.len() > MOST_LISTED => format!("{} replicas", several.len()),
+        several => format!("replicas {}", several.join(", ")),
+    };
+    let (when, remark) = (span(strike.began_ns, strike.lifted_ns), remark(strike).unwrap_or_default());
+    format!("{when}: {}, {whom}{remark}", strike.event.name())
+}
+
+fn missed(record: &CycleRecord) -> impl Iterator<Item = String> {
+    record.missed.iter().map(|event| format!("{}, due at {} s, found no replica to hit", event.name(), event.at_s.unwrap_or(0.0)))
+}
+
+/// What was not as planned.
+fn remark(strike: &Strike) -> Option<String> {
+    let due_s = strike.event.at_s.unwrap_or(0.0);
+    let late = (strike.began_ns >= nanos(due_s) + PUNCTUAL_NS).then(|| format!("due at {due_s} s"));
+    let idle = strike.met_no_flush.then(|| "no effect, as nothing was flushed".to_string());
+    let remarks = Vec::from_iter(late.into_iter().chain(idle));
+    (!remarks.is_empty()).then(|| format!(" ({})", remarks.join("; ")))
+}
+
+fn span(from_ns: u64, until_ns: u64) -> String {
+    let [from, until] = [from_ns, until_ns].map(|ns| (ns as f64 / 1e6).round() / 1e3);
+    format!("{from} s to {until} s")
+}
+
+fn listed(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MOST_LISTED {
+        let more = lines.split_off(MOST_LISTED).len();
+        lines.push(format!("and {more} more, in results.json"));
+    }
+    lines
+}
