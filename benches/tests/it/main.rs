@@ -32,6 +32,7 @@ mod report;
 mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
+mod timelines;
 mod trial;
 mod tune;
 mod tune_command;

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// Between the name of a protocol and its place.
-pub(super) const AT: char = '@';
+pub(crate) const AT: char = '@';
 
 /// Where replicas run, when not all in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, JsonSchema)]
@@ -25,7 +25,7 @@ impl Place {
     /// All places.
     pub const ALL: [Place; 4] = [Place::Processes, Place::Ssh, Place::Slurm, Place::Kubernetes];
 
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Place::Processes => "processes",
             Place::Ssh => "ssh",
