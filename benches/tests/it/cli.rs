@@ -162,11 +162,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
             2,
             "nowhere.toml: scenario `faults`: measure.topology: no topology `mars`; available: lan, metro",
         ),
-        (
-            "run --file stranger.toml",
-            2,
-            "(`target = \"replica 7\"`): target: unknown",
-        ),
+        ("run --file stranger.toml", 2, "(`target = \"replica 7\"`): target: unknown"),
         (
             "run --file lonely.toml",
             2,

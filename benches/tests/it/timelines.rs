@@ -79,7 +79,9 @@ fn delays_on_one_link_add_up() {
 #[test]
 fn all_sorts_of_faults_overlap_on_one_replica_in_either_clock() {
     let kinds = ["slow", "disk_slow", "disk_stall", "pause", "crash"];
-    let events = Vec::from_iter(kinds.iter().zip([0.9, 0.8, 0.7, 0.6, 0.2]).map(|(kind, for_s)| fault(kind, "leader", 0.0, for_s)));
+    let events = Vec::from_iter(
+        kinds.iter().zip([0.9, 0.8, 0.7, 0.6, 0.2]).map(|(kind, for_s)| fault(kind, "leader", 0.0, for_s)),
+    );
     for clock in [VIRTUAL, REAL] {
         let row = run("raft-rs", clock, &events);
         let all = &record(&row).strikes;
@@ -99,7 +101,9 @@ fn faults_that_follow_each_other_never_meet() {
 fn a_fault_that_had_to_wait_is_recorded_and_shown_as_it_ran() {
     let events = [fault("crash", "leader", 0.0, 0.1), fault("pause", "leader", 0.05, 0.5)];
     let row = run("raft-rs", VIRTUAL, &events);
-    let [(_, _, 0, 100), (_, paused, began, ended)] = &strikes(&row)[..] else { panic!("{:?}", strikes(&row)) };
+    let [(_, _, 0, 100), (_, paused, began, ended)] = &strikes(&row)[..] else {
+        panic!("{:?}", strikes(&row))
+    };
     assert!(*began > 100 && ended - began == 500 && row.faults[0].tolerated, "{:?}", strikes(&row));
     let place = Place::with("s.toml", file(VIRTUAL, "", &events));
     for flag in ["", "--verbose"] {
@@ -110,16 +114,24 @@ fn a_fault_that_had_to_wait_is_recorded_and_shown_as_it_ran() {
 
 #[test]
 fn only_the_overlap_of_two_faults_is_beyond_tolerance() {
-    let row = run("raft-rs", VIRTUAL, &[fault("pause", "leader", 0.0, 3.0), fault("crash", "follower", 1.5, 0.8)]);
+    let row =
+        run("raft-rs", VIRTUAL, &[fault("pause", "leader", 0.0, 3.0), fault("crash", "follower", 1.5, 0.8)]);
     let [stop] = &record(&row).stretches(Demand::MustStop)[..] else { panic!("{:?}", record(&row)) };
-    assert_eq!((stop.start, stop.end, row.faults[0].cycles[0].acknowledged_during), (1_500 * MS, 2_300 * MS, 0));
+    assert_eq!(
+        (stop.start, stop.end, row.faults[0].cycles[0].acknowledged_during),
+        (1_500 * MS, 2_300 * MS, 0)
+    );
     let (kind, bound) = outage(&row);
     assert!(kind == NumberKind::AtLeast && (bound / 800e6 - 1.0).abs() < 0.02, "{kind:?} {bound}");
 }
 
 #[test]
 fn a_disk_that_flushes_nothing_takes_no_numbers_from_the_other_events() {
-    let row = run("raft-rs", VIRTUAL, &[fault("pause", "majority", 0.0, 0.6), fault("disk_stall", "follower", 0.1, 0.1)]);
+    let row = run(
+        "raft-rs",
+        VIRTUAL,
+        &[fault("pause", "majority", 0.0, 0.6), fault("disk_stall", "follower", 0.1, 0.1)],
+    );
     assert!(record(&row).strikes[1].met_no_flush && outage(&row).0 == NumberKind::AtLeast);
 }
 
@@ -127,12 +139,25 @@ fn a_disk_that_flushes_nothing_takes_no_numbers_from_the_other_events() {
 fn what_cannot_run_as_written_is_refused_with_its_line() {
     let removal = || "kind = 'remove_follower'".to_string();
     for (protocol, events, why) in [
-        ("pbft", vec![fault("silent", "leader", 0.0, 1.0), fault("replay", "follower", 0.9, 1.0)], "2 of 4 replicas would be Byzantine"),
+        (
+            "pbft",
+            vec![fault("silent", "leader", 0.0, 1.0), fault("replay", "follower", 0.9, 1.0)],
+            "2 of 4 replicas would be Byzantine",
+        ),
         ("raft-rs", vec![removal(), fault("cut", "minority", 1.0, 1.0)], "their minority has no replica"),
-        ("raft-rs", vec![fault("pause", "majority", 0.0, 2.0), fault("pause", "majority", 1.0, 1.0)], "only 3 members run"),
-        ("abd", vec![fault("crash", "leader", 0.0, 2.0), fault("crash", "leader", 1.0, 1.0)], "would be down already"),
+        (
+            "raft-rs",
+            vec![fault("pause", "majority", 0.0, 2.0), fault("pause", "majority", 1.0, 1.0)],
+            "only 3 members run",
+        ),
+        (
+            "abd",
+            vec![fault("crash", "leader", 0.0, 2.0), fault("crash", "leader", 1.0, 1.0)],
+            "would be down already",
+        ),
     ] {
-        let said = Place::with("s.toml", file(VIRTUAL, "", &events)).refuses(&format!("run --file s.toml --protocol {protocol}"), 2);
+        let said = Place::with("s.toml", file(VIRTUAL, "", &events))
+            .refuses(&format!("run --file s.toml --protocol {protocol}"), 2);
         assert!(said.contains("line 8: ") && said.contains(why), "{said}");
     }
 }
@@ -148,7 +173,8 @@ struct Drawn {
 
 impl Drawn {
     fn with_seed(seed: u64) -> Drawn {
-        let (protocol, mut random) = (PROTOCOLS[seed as usize % PROTOCOLS.len()], ChaCha8Rng::seed_from_u64(seed));
+        let (protocol, mut random) =
+            (PROTOCOLS[seed as usize % PROTOCOLS.len()], ChaCha8Rng::seed_from_u64(seed));
         let sizes = if ["pbft", "tendermint-mac"].contains(&protocol) { [4, 7] } else { [3, 5] };
         for _ in 0..1_000 {
             let keys = format!("replicas = {}\nseed = {seed}", sizes.choose(&mut random).unwrap());
@@ -175,7 +201,8 @@ fn event(random: &mut ChaCha8Rng) -> String {
         EventKind::Join | EventKind::Return => format!("kind = '{name}', at_s = {at_s}, state_mb = 1"),
         EventKind::Change(_) => format!("kind = '{name}', at_s = {at_s}"),
         _ => {
-            let target = ["leader", "leader", "follower", "follower", "minority", "majority"].choose(random).unwrap();
+            let target =
+                ["leader", "leader", "follower", "follower", "minority", "majority"].choose(random).unwrap();
             let more = if name == "loss" && random.random() { ", loss = 1" } else { "" };
             fault(&name, target, at_s, *[0.1, 0.2, 0.6, 1.2].choose(random).unwrap()) + more
         }
@@ -213,7 +240,8 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
         let mut drawn = Drawn::with_seed(seed);
         let (before, random) = (&drawn.row, &mut drawn.random);
         let target = ["leader", "follower"].choose(random).unwrap();
-        let (at_s, for_s) = (*[0.0, 0.05, 0.3, 1.0].choose(random).unwrap(), *[0.05, 0.4, 3.0].choose(random).unwrap());
+        let (at_s, for_s) =
+            (*[0.0, 0.05, 0.3, 1.0].choose(random).unwrap(), *[0.05, 0.4, 3.0].choose(random).unwrap());
         let last_s = record(before).moments.last().map_or(0.0, |last| last.until_ns as f64 / 1e9);
         // One that does anything at all could decide an election, so it comes when all is over.
         let harmless = match random.random_range(0..4) {
@@ -224,9 +252,15 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
         };
         let (after, case) = drawn.run(&[drawn.events.clone(), vec![harmless]].concat());
         let before = &drawn.row;
-        let verdict = |row: &Row| (row.outcome.clone(), row.faults[0].tolerated, record(row).stretches(Demand::MustStop));
+        let verdict = |row: &Row| {
+            (row.outcome.clone(), row.faults[0].tolerated, record(row).stretches(Demand::MustStop))
+        };
         assert_eq!(verdict(&after), verdict(before), "{case}");
-        assert!(strikes(before).iter().all(|strike| strikes(&after).contains(strike)), "{case}{:?}", strikes(&after));
+        assert!(
+            strikes(before).iter().all(|strike| strikes(&after).contains(strike)),
+            "{case}{:?}",
+            strikes(&after)
+        );
         if outage(before).0 == NumberKind::AtLeast {
             assert_eq!(outage(&after).0, NumberKind::AtLeast, "{case}");
             bounds += 1;

@@ -124,7 +124,9 @@ pub(super) fn note(result: &ScenarioResult, fault: &FaultResult) -> Option<Strin
     let acknowledged: u64 = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).sum();
     let became = match acknowledged {
         0 => "it stopped, and acknowledged nothing until the fault ended",
-        _ if result.safety.violations.is_empty() => "it kept committing, because its quorum could still take part",
+        _ if result.safety.violations.is_empty() => {
+            "it kept committing, because its quorum could still take part"
+        }
         _ => "SAFETY: acknowledged commands with too many replicas faulty",
     };
     Some(format!("! {about}: more than is tolerated: {became}"))

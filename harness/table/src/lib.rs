@@ -23,6 +23,7 @@ mod scalability;
 mod series;
 mod sheet;
 mod throughput;
+mod timeline;
 mod virtual_faults;
 mod virtual_load;
 mod width;
@@ -36,6 +37,7 @@ pub use scalability::scalability_table;
 pub use series::{sheet_of, sheet_of_rows, sheet_table, sheets_of_rows};
 pub use sheet::{Sheet, SheetLine};
 pub use throughput::search_ended_by;
+pub use timeline::{timeline_as_it_ran, timeline_departures};
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
 mod resources;
 

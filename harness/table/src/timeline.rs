@@ -27,7 +27,8 @@ pub fn timeline_as_it_ran(row: &Row) -> Vec<String> {
 /// Where a timeline did not run as it was planned, in any cycle: a line for each event, with its worst cycle.
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
-    let mut strikes = Vec::from_iter(cycles.iter().flat_map(|cycle| &cycle.strikes).filter(|one| remark(one).is_some()));
+    let mut strikes =
+        Vec::from_iter(cycles.iter().flat_map(|cycle| &cycle.strikes).filter(|one| remark(one).is_some()));
     strikes.sort_by(|one, other| one.event.order(&other.event).then(other.began_ns.cmp(&one.began_ns)));
     strikes.dedup_by_key(|strike| strike.event);
     let mut lines = Vec::from_iter(strikes.into_iter().map(ran));
@@ -52,7 +53,9 @@ fn ran(strike: &Strike) -> String {
 }
 
 fn missed(record: &CycleRecord) -> impl Iterator<Item = String> {
-    record.missed.iter().map(|event| format!("{}, due at {} s, found no replica to hit", event.name(), event.at_s.unwrap_or(0.0)))
+    record.missed.iter().map(|event| {
+        format!("{}, due at {} s, found no replica to hit", event.name(), event.at_s.unwrap_or(0.0))
+    })
 }
 
 /// What was not as planned.

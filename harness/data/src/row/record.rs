@@ -106,7 +106,9 @@ impl CycleRecord {
 
     /// The times with this demand or a later one of [`Demand`], each as long as it lasted without a break.
     pub fn stretches(&self, least: Demand) -> Vec<Range<u64>> {
-        joined(self.moments.iter().filter(|moment| moment.demand >= least).map(|one| one.from_ns..one.until_ns))
+        joined(
+            self.moments.iter().filter(|moment| moment.demand >= least).map(|one| one.from_ns..one.until_ns),
+        )
     }
 }
 

@@ -23,7 +23,8 @@ impl<'a> EventLines<'a> {
 
     /// Why the first event that can't be read is none, with its place in the text.
     pub(super) fn first_error(&self) -> Option<Error> {
-        let lists = (0..self.scenarios.len()).flat_map(|scenario| ["fault", "event"].map(|key| self.list(scenario, key)));
+        let lists = (0..self.scenarios.len())
+            .flat_map(|scenario| ["fault", "event"].map(|key| self.list(scenario, key)));
         lists.flatten().find_map(|event| Event::deserialize(ValueDeserializer::from(event.clone())).err())
     }
 
@@ -37,7 +38,9 @@ impl<'a> EventLines<'a> {
 
     fn list(&self, scenario: usize, key: &str) -> &[Spanned<DeValue<'a>>] {
         let measure = self.scenarios.get(scenario).and_then(|scenario| scenario.get_ref().get("measure"));
-        measure.and_then(|measure| measure.get_ref().get(key)?.get_ref().as_array()).map_or(&[], |list| &list[..])
+        measure
+            .and_then(|measure| measure.get_ref().get(key)?.get_ref().as_array())
+            .map_or(&[], |list| &list[..])
     }
 }
 
@@ -45,7 +48,8 @@ impl<'a> EventLines<'a> {
 mod tests {
     use crate::plan::Plans;
 
-    const HEAD: &str = "[[scenario]]\nname = 'a'\nstorage = 'wal'\n[scenario.measure]\nkind = 'fault_tolerance'\n";
+    const HEAD: &str =
+        "[[scenario]]\nname = 'a'\nstorage = 'wal'\n[scenario.measure]\nkind = 'fault_tolerance'\n";
     const PAUSE: &str = "[[scenario.measure.event]]\nkind = 'pause'\ntarget = 'leader'\n";
 
     fn error_of(text: &str) -> String {
@@ -67,7 +71,13 @@ mod tests {
             (second("target = 'leader'"), "line 9 ", "missing field `kind`"),
             (format!("{HEAD}fault = [\n{{ kind = 'cut', target = 'boss' }}]"), "line 7 ", "`majority`"),
             (format!("{HEAD}target = 'leader'"), "line 6 ", "; it belongs in `[[scenario.measure.event]]`"),
-            (format!("{HEAD}event = [{{ kind = 'remove_leader', at_s = 1 }},\n{{ kind = 'remove_leader' }}]"), "line 6: ", "no quorum"),
+            (
+                format!(
+                    "{HEAD}event = [{{ kind = 'remove_leader', at_s = 1 }},\n{{ kind = 'remove_leader' }}]"
+                ),
+                "line 6: ",
+                "no quorum",
+            ),
         ] {
             let error = error_of(&text);
             assert!(error.contains(line) && error.trim_end().ends_with(ending), "{error}");
@@ -78,7 +88,10 @@ mod tests {
     fn the_advice_for_a_misplaced_event_is_accepted() {
         let misplaced = format!("{HEAD}{}", PAUSE.replace("scenario.measure.event", "scenario.event"));
         let error = error_of(&misplaced);
-        assert!(error.contains("line 6 ") && error.ends_with("; write `[[scenario.measure.event]]`"), "{error}");
+        assert!(
+            error.contains("line 6 ") && error.ends_with("; write `[[scenario.measure.event]]`"),
+            "{error}"
+        );
         Plans::parse("s.toml", &format!("{HEAD}{PAUSE}")).unwrap();
     }
 }

@@ -152,9 +152,10 @@ pub fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
 fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {
     let refused = |reason| ScenarioError::Syntax { file: file.into(), reason };
     let lines = EventLines::of(text);
-    let ScenarioFile { scenario: tables, place, hosts, generators } = text::parse(text).map_err(|reason| {
- refused(lines.first_error().map_or(reason, |error| text::explained::<ScenarioFile>(&error, text)))
-})?;
+    let ScenarioFile { scenario: tables, place, hosts, generators } =
+        text::parse(text).map_err(|reason| {
+            refused(lines.first_error().map_or(reason, |error| text::explained::<ScenarioFile>(&error, text)))
+        })?;
     if let Some(count) = generators.filter(|count| !(1..=MOST_GENERATORS).contains(count)) {
         return Err(refused(format!("generators = {count}; expected 1 to {MOST_GENERATORS}")));
     }

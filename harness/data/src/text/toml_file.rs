@@ -173,17 +173,21 @@ impl<'a> Tables<'a> {
     fn place_of(&self, key: &str, written: Option<&Written>, file: &[Written]) -> Option<String> {
         let fits = |table: &&Table| {
             written.is_none_or(|written| {
-                let shared = table.path.iter().zip(&written.path).take_while(|(one, other)| *one == other).count();
+                let shared =
+                    table.path.iter().zip(&written.path).take_while(|(one, other)| *one == other).count();
                 let is_near = shared == table.path.len() || shared + 1 >= written.path.len();
                 is_near && (written.is_table || self.below(table, key).is_none())
             })
         };
-        let places = || self.keys.iter().filter(|(name, _)| *name == key).map(|(_, table)| table).filter(fits);
+        let places =
+            || self.keys.iter().filter(|(name, _)| *name == key).map(|(_, table)| table).filter(fits);
         let place = places().min_by_key(|table| (table.path.len(), &table.path))?;
-        let kinds = Vec::from_iter(places().filter(|table| table.path == place.path).filter_map(|table| table.kind));
-        let has_kind = file.iter().filter(|key| key.name == "kind" && key.path == place.path).any(|key| {
-            key.text.as_deref().is_some_and(|kind| kinds.contains(&kind))
-        });
+        let kinds =
+            Vec::from_iter(places().filter(|table| table.path == place.path).filter_map(|table| table.kind));
+        let has_kind = file
+            .iter()
+            .filter(|key| key.name == "kind" && key.path == place.path)
+            .any(|key| key.text.as_deref().is_some_and(|kind| kinds.contains(&kind)));
         let kind = match &kinds[..] {
             [kind] if !has_kind => format!(" with `kind = \"{kind}\"`"),
             [_, _, ..] if !has_kind => format!(" with one of the kinds `{}`", kinds.join("`, `")),
@@ -199,7 +203,9 @@ impl<'a> Tables<'a> {
     /// The table that a key of this table holds, if it holds one.
     fn below(&self, table: &Table, key: &str) -> Option<&Table<'a>> {
         let mut tables = self.keys.iter().map(|(_, table)| table);
-        tables.find(|one| one.path.split_last().is_some_and(|(last, above)| *last == key && above == table.path))
+        tables.find(|one| {
+            one.path.split_last().is_some_and(|(last, above)| *last == key && above == table.path)
+        })
     }
 
     /// The one expected key that has all words of this one, or another unit, or is its singular.
@@ -212,7 +218,8 @@ impl<'a> Tables<'a> {
                 || key.strip_suffix('s') == Some(name)
         };
         let (_, expected) = error.message().split_once(", expected ")?;
-        let names = self.keys.iter().map(|(name, _)| *name).filter(|name| expected.contains(&format!("`{name}`")));
+        let names =
+            self.keys.iter().map(|(name, _)| *name).filter(|name| expected.contains(&format!("`{name}`")));
         let similar = BTreeSet::from_iter(names.filter(is_similar));
         similar.first().filter(|_| similar.len() == 1).map(|name| format!("write `{name}` instead"))
     }

@@ -26,11 +26,13 @@ pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metri
 pub(crate) use exact::{closed_loop_metrics, shares_of_variants};
 pub(crate) use generators::{GeneratorRecord, names as names_of_generators};
 pub use latency::latency_metrics;
+pub(crate) use outage::{
+    Course, acknowledged_in, cycle_of_course, gap_before, longest_outage, restart_metric,
+};
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
     read_metrics, succession_metrics,
 };
-pub(crate) use outage::{Course, acknowledged_in, cycle_of_course, gap_before, longest_outage, restart_metric};
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{reads_apart, without_floors};
 pub use target::{Steadiness, derived_metrics, generator_kept_up};

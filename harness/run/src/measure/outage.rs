@@ -57,7 +57,8 @@ pub(crate) struct Course {
 pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
     // A cluster that can't go on during the fault is watched from its end on.
     let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
-    let [during, in_force] = [marks.fault_ns, marks.held_ns].map(|from| Vec::from_iter(Some(from..marks.end_ns)));
+    let [during, in_force] =
+        [marks.fault_ns, marks.held_ns].map(|from| Vec::from_iter(Some(from..marks.end_ns)));
     cycle_of_course(trace, marks, &Course { since_ns, during, in_force })
 }
 
@@ -80,7 +81,11 @@ pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Cour
         p99_before_ns: p99_of(cycle.due(marks.calm_ns, marks.fault_ns)),
         p99_during_ns: p99_of(course.during.iter().flat_map(|time| cycle.due(time.start, time.end))),
         failed: cycle.due(marks.fault_ns, marks.watched_ns).filter(|one| !one.acknowledged).count() as u64,
-        acknowledged_during: course.in_force.iter().map(|time| acknowledged_in(cycle.due(time.start, time.end), time)).sum(),
+        acknowledged_during: course
+            .in_force
+            .iter()
+            .map(|time| acknowledged_in(cycle.due(time.start, time.end), time))
+            .sum(),
         views: marks.views,
         seed: None,
         caught_up_ns: None,
@@ -350,7 +355,7 @@ mod tests {
 
     /// A request each millisecond, answered after one; those due in the outage are answered one after
     /// the other, two per millisecond, when it is over.
-    fn trace(outage: std::ops::Range<u64>) -> Vec<Ended> {
+    fn trace(outage: Range<u64>) -> Vec<Ended> {
         let mut ended: Vec<Ended> = (500..4_500u64)
             .map(|due| {
                 let at = if outage.contains(&due) {

@@ -217,7 +217,9 @@ impl Event {
     /// What it takes for itself on the replicas that it hits; none where several such faults add up.
     pub fn seizes(&self) -> Option<Seizure> {
         match self.kind {
-            EventKind::Fault(FaultKind::Crash) | EventKind::Disk(DiskTrouble::PowerFailure) => Some(Seizure::Down),
+            EventKind::Fault(FaultKind::Crash) | EventKind::Disk(DiskTrouble::PowerFailure) => {
+                Some(Seizure::Down)
+            }
             EventKind::Fault(FaultKind::Pause) => Some(Seizure::Pause),
             EventKind::Disk(_) if self.silences() => Some(Seizure::Disk),
             _ => self.behaviour().map(|_| Seizure::Behaviour),
@@ -237,10 +239,12 @@ impl Event {
                 _ => 1,
             });
             // Who has no choice of replicas chooses first.
-            let targets = [FaultTarget::Majority, FaultTarget::Leader, FaultTarget::Minority, FaultTarget::Follower];
+            let targets =
+                [FaultTarget::Majority, FaultTarget::Leader, FaultTarget::Minority, FaultTarget::Follower];
             let target = targets.iter().position(|&target| event.target == Some(target));
             // The bits of numbers that are not negative are in the order of the numbers.
-            let values = [event.for_s, event.loss, event.extra_delay_ms, event.jump_ms].map(|one| one.map(f64::to_bits));
+            let values = [event.for_s, event.loss, event.extra_delay_ms, event.jump_ms]
+                .map(|one| one.map(f64::to_bits));
             (nanos(event.at_s.unwrap_or(0.0)), procedure, event.seizes(), target, event.name(), values)
         };
         key(self).cmp(&key(other))
@@ -252,9 +256,10 @@ impl Event {
             (_, Some(behaviour)) => Action::Fault(Fault::Corrupt(id, behaviour)),
             (EventKind::Fault(FaultKind::Crash), _) => Action::Fault(Fault::Crash(id)),
             (EventKind::Fault(FaultKind::Pause), _) => Action::Fault(Fault::Pause(id)),
-            (EventKind::Disk(trouble), _) => {
-                Action::Disk(id, self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms))))
-            }
+            (EventKind::Disk(trouble), _) => Action::Disk(
+                id,
+                self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms))),
+            ),
             (EventKind::ClockJump, _) => Action::JumpClock(id, millis(self.jump_ms.unwrap_or(JUMP_MS))),
             _ => return None,
         })
@@ -339,7 +344,10 @@ mod tests {
         ] {
             assert_eq!(event(EventKind::Fault(kind)).on_links(3, Some(one), &[one]), links, "{kind:?}");
         }
-        assert_eq!(event(EventKind::Fault(FaultKind::Crash)).on_replica(one), Some(Action::Fault(Fault::Crash(one))));
+        assert_eq!(
+            event(EventKind::Fault(FaultKind::Crash)).on_replica(one),
+            Some(Action::Fault(Fault::Crash(one)))
+        );
         let slow = Event { extra_delay_ms: Some(7.0), ..event(EventKind::Disk(DiskTrouble::Slow)) };
         assert_eq!(slow.on_replica(one), Some(Action::Disk(one, DiskFault::Slow(Duration::from_millis(7)))));
     }

@@ -63,7 +63,8 @@ impl Lists<'_> {
             self.check_event(&key, event)?;
         }
         for (index, event) in timeline.iter().enumerate() {
-            let key = |name: &str| event.line.before(format!("event {} ({}): {name}", index + 1, event.name()));
+            let key =
+                |name: &str| event.line.before(format!("event {} ({}): {name}", index + 1, event.name()));
             for (name, value) in [("replicas", event.replicas), ("cycles", event.cycles)] {
                 let allowed = "none: all events of a timeline use the scenario's value";
                 checker.require(value.is_none(), &key(name), value.unwrap_or_default(), allowed)?;
@@ -149,11 +150,17 @@ impl Lists<'_> {
         let checker = self.checker;
         let is_down = |one: &Procedure| matches!(one, Procedure::Return(_) | Procedure::ReplaceDead);
         let (mut members, mut down) = (episode.members, episode.procedures().filter(is_down).count());
-        for (event, procedure) in episode.events.iter().filter_map(|event| Some((event, event.procedure()?))) {
+        for (event, procedure) in episode.events.iter().filter_map(|event| Some((event, event.procedure()?)))
+        {
             let key = |name: &str| event.line.before(format!("{}: {name}", event.name()));
             if let Some(bytes) = procedure.state_bytes() {
                 let allowed = "one size for all events: a cluster has one state";
-                checker.require(Some(bytes) == episode.state_bytes(), &key("state_mb"), bytes / 1_000_000, allowed)?;
+                checker.require(
+                    Some(bytes) == episode.state_bytes(),
+                    &key("state_mb"),
+                    bytes / 1_000_000,
+                    allowed,
+                )?;
             }
             let mut has_quorum = members > 2 * down;
             match procedure {

@@ -24,7 +24,8 @@ const TIMES_THE_SPREAD: u64 = 2;
 /// neither the gaps of a sparse load nor a long but steady response time count against the cluster.
 pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<u64>]) -> Option<f64> {
     let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *marks;
-    let length_ns = Some(during.iter().map(|time| time.end - time.start).sum::<u64>()).filter(|&ns| ns > 0)?;
+    let length_ns =
+        Some(during.iter().map(|time| time.end - time.start).sum::<u64>()).filter(|&ns| ns > 0)?;
     let requests = || trace.iter().filter(|one| one.ended_ns >= calm_ns && one.intended_ns < watched_ns);
     let mut due = Vec::from_iter(requests().map(|one| one.intended_ns));
     due.sort_unstable();

@@ -15,15 +15,27 @@ const WAITING: usize = 10;
 
 /// How long the outage had lasted when the fault behind it was taken back; none if the cluster recovered while that was in
 /// force. The record's times count from `zero_ns`, the others from the load's start.
-pub(super) fn unrecovered_ns(trace: &[Ended], outage: Range<u64>, record: &CycleRecord, zero_ns: u64) -> Option<u64> {
+pub(super) fn unrecovered_ns(
+    trace: &[Ended],
+    outage: Range<u64>,
+    record: &CycleRecord,
+    zero_ns: u64,
+) -> Option<u64> {
     let outage = outage.start.saturating_sub(zero_ns)..outage.end.saturating_sub(zero_ns);
-    let due_in = |time: Range<u64>| trace.iter().filter(move |one| (zero_ns + time.start..zero_ns + time.end).contains(&one.intended_ns));
+    let due_in = |time: Range<u64>| {
+        trace.iter().filter(move |one| (zero_ns + time.start..zero_ns + time.end).contains(&one.intended_ns))
+    };
     let stood_still = |fault: &Range<u64>| {
-        let covered = || (fault.end - fault.start.max(outage.start)) as f64 >= THROUGHOUT * (fault.end - fault.start) as f64;
-        let served = || due_in(fault.clone()).any(|one| one.acknowledged && one.ended_ns < zero_ns + fault.end);
+        let covered = || {
+            (fault.end - fault.start.max(outage.start)) as f64
+                >= THROUGHOUT * (fault.end - fault.start) as f64
+        };
+        let served =
+            || due_in(fault.clone()).any(|one| one.acknowledged && one.ended_ns < zero_ns + fault.end);
         outage.start < fault.end && fault.end <= outage.end && (covered() || !served())
     };
-    let beyond_tolerance = record.stretches(Demand::MayStop).into_iter().filter(stood_still).map(|time| time.end).max();
+    let beyond_tolerance =
+        record.stretches(Demand::MayStop).into_iter().filter(stood_still).map(|time| time.end).max();
     let may_be_cause = |strike: &&Strike| {
         // Nothing is taken back at the end of these.
         let has_end = strike.event.procedure().is_none()
@@ -34,14 +46,16 @@ pub(super) fn unrecovered_ns(trace: &[Ended], outage: Range<u64>, record: &Cycle
             && (strike.silenced() || due_in(outage.start..strike.began_ns).count() < WAITING)
             && !record.strikes.iter().any(|other| explains_better(other, strike, &outage))
     };
-    let gravest = || record.strikes.iter().filter(may_be_cause).map(|one| (gravity(one), one.lifted_ns)).max();
+    let gravest =
+        || record.strikes.iter().filter(may_be_cause).map(|one| (gravity(one), one.lifted_ns)).max();
     let lifted_ns = beyond_tolerance.or_else(|| gravest().map(|(_, lifted_ns)| lifted_ns))?;
     Some(lifted_ns - outage.start)
 }
 
 /// Whether another event came with the outage, and is the likelier cause although its end was not needed for the recovery.
 fn explains_better(other: &Strike, strike: &Strike, outage: &Range<u64>) -> bool {
-    let came_with_it = other.began_ns < outage.end && other.began_ns + (outage.end - outage.start) >= outage.start;
+    let came_with_it =
+        other.began_ns < outage.end && other.began_ns + (outage.end - outage.start) >= outage.start;
     if other.event.procedure().is_some() {
         return came_with_it && !strike.silenced();
     }
@@ -82,7 +96,13 @@ mod tests {
             let ended = if outage.contains(&ms) { outage.end } else { ms };
             Ended { intended_ns: ms * MS, ended_ns: ended * MS, acknowledged: true }
         };
-        unrecovered_ns(&Vec::from_iter((0..3_000).map(request)), outage.start * MS..outage.end * MS, record, 0).map(|ns| ns / MS)
+        unrecovered_ns(
+            &Vec::from_iter((0..3_000).map(request)),
+            outage.start * MS..outage.end * MS,
+            record,
+            0,
+        )
+        .map(|ns| ns / MS)
     }
 
     #[test]
@@ -116,7 +136,13 @@ mod tests {
         let (members, faulty) = (vec![0, 1, 2], vec![0, 1]);
         let record = CycleRecord {
             strikes: vec![strike("crash", 0, 0..2_000), strike("crash", 1, 1_000..1_500)],
-            moments: vec![Moment { from_ns: 1_000 * MS, until_ns: 1_500 * MS, members, faulty, demand: Demand::MustStop }],
+            moments: vec![Moment {
+                from_ns: 1_000 * MS,
+                until_ns: 1_500 * MS,
+                members,
+                faulty,
+                demand: Demand::MustStop,
+            }],
             missed: Vec::new(),
         };
         assert_eq!((bound_ms(&record, 1_000..1_800), bound_ms(&record, 0..600)), (Some(500), None));

@@ -19,10 +19,14 @@ impl Condition {
         let mut sum = Condition::default();
         for action in events.filter_map(|event| event.on_replica(id)) {
             match (action, sum.disk) {
-                (Action::Fault(Fault::Crash(_)) | Action::Disk(_, DiskFault::PowerFailure), _) => sum.down = Some(action),
+                (Action::Fault(Fault::Crash(_)) | Action::Disk(_, DiskFault::PowerFailure), _) => {
+                    sum.down = Some(action)
+                }
                 (Action::Fault(Fault::Pause(_)), _) => sum.is_paused = true,
                 (Action::Fault(Fault::Corrupt(_, behaviour)), _) => sum.behaviour = Some(behaviour),
-                (Action::Disk(_, DiskFault::Slow(more)), Some(DiskFault::Slow(by))) => sum.disk = Some(DiskFault::Slow(by + more)),
+                (Action::Disk(_, DiskFault::Slow(more)), Some(DiskFault::Slow(by))) => {
+                    sum.disk = Some(DiskFault::Slow(by + more))
+                }
                 (Action::Disk(_, DiskFault::Slow(_)), Some(_)) => {}
                 (Action::Disk(_, fault), _) => sum.disk = Some(fault),
                 _ => {}
@@ -34,7 +38,12 @@ impl Condition {
     /// Brings what a replica was given as near to what is wanted as it can be now, and returns the actions that do so.
     ///
     /// A replica that is down or paused can't be told anything. It gets the rest when it is back.
-    pub(super) fn approach(&mut self, mut wanted: Condition, id: ReplicaId, mut is_live: bool) -> Vec<Action> {
+    pub(super) fn approach(
+        &mut self,
+        mut wanted: Condition,
+        id: ReplicaId,
+        mut is_live: bool,
+    ) -> Vec<Action> {
         let mut actions = Vec::new();
         if wanted.down.is_some() {
             actions.extend(wanted.down.filter(|_| is_live));
@@ -74,7 +83,8 @@ mod tests {
     const ID: ReplicaId = ReplicaId(1);
 
     fn of(kinds: &[&str]) -> Condition {
-        let event = |name: &&str| Event::new(EventKind::all().find(|kind| kind.name() == *name).unwrap(), None);
+        let event =
+            |name: &&str| Event::new(EventKind::all().find(|kind| kind.name() == *name).unwrap(), None);
         Condition::sum(ID, Vec::from_iter(kinds.iter().map(event)).iter())
     }
 

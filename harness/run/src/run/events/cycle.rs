@@ -96,7 +96,8 @@ impl Cycle {
         if !episode.is_timeline() && over.iter().any(Given::is_unseen) {
             return Err(EventError::Unseen);
         }
-        let of_all = |time: fn(&Strike) -> u64| record.strikes.iter().map(move |strike| zero_ns + time(strike));
+        let of_all =
+            |time: fn(&Strike) -> u64| record.strikes.iter().map(move |strike| zero_ns + time(strike));
         let marks = FaultMarks {
             replicas: record.strikes.iter().flat_map(|strike| strike.replicas.iter().copied()).collect(),
             calm_ns,
@@ -150,9 +151,12 @@ fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
         ended_ns: step.done_ns - zero_ns,
         met_no_flush: false,
     };
-    let mut strikes = Vec::from_iter(timeline.strikes.over.iter().map(of_fault).chain(steps.iter().map(of_step)));
-    strikes.sort_by(|one, other| one.began_ns.cmp(&other.began_ns).then_with(|| one.event.order(&other.event)));
-    let rosters = timeline.rosters.iter().map(|(from_ns, roster)| (from_ns.saturating_sub(zero_ns), roster.clone()));
+    let mut strikes =
+        Vec::from_iter(timeline.strikes.over.iter().map(of_fault).chain(steps.iter().map(of_step)));
+    strikes
+        .sort_by(|one, other| one.began_ns.cmp(&other.began_ns).then_with(|| one.event.order(&other.event)));
+    let rosters =
+        timeline.rosters.iter().map(|(from_ns, roster)| (from_ns.saturating_sub(zero_ns), roster.clone()));
     let moments = moments(timeline.tolerance, &strikes, &Vec::from_iter(rosters));
     CycleRecord { strikes, missed: timeline.missed.clone(), moments }
 }
@@ -164,13 +168,14 @@ fn counts_until_ns(strike: &Strike) -> u64 {
 
 /// The times of a record that the numbers of its cycle refer to.
 fn course_of(record: &CycleRecord, zero_ns: u64) -> Course {
-    let with_events = |from: fn(&Strike) -> u64| joined(record.strikes.iter().map(|one| from(one)..counts_until_ns(one)));
+    let with_events =
+        |from: fn(&Strike) -> u64| joined(record.strikes.iter().map(|one| from(one)..counts_until_ns(one)));
     let (during, beyond) = (with_events(|strike| strike.began_ns), record.stretches(Demand::MayStop));
     let first = record.strikes.iter().find(|strike| strike.silenced()).or(record.strikes.first());
     let since_ns = beyond.last().map(|last| last.end).or(first.map(|strike| strike.began_ns)).unwrap_or(0);
     let in_force = if beyond.is_empty() { with_events(|strike| strike.held_ns) } else { beyond };
-    let [during, in_force] =
-        [during, in_force].map(|times| times.iter().map(|time| zero_ns + time.start..zero_ns + time.end).collect());
+    let [during, in_force] = [during, in_force]
+        .map(|times| times.iter().map(|time| zero_ns + time.start..zero_ns + time.end).collect());
     Course { since_ns: zero_ns + since_ns, during, in_force }
 }
 
@@ -262,7 +267,9 @@ fn wait_or_restart(
         if let Some(now) = wait(timeline, look, pace.patience, &state)? {
             return Ok(Some(now));
         }
-        timeline.strikes.over
+        timeline
+            .strikes
+            .over
             .iter_mut()
             .flat_map(|given| &mut given.disks)
             .for_each(|(_, disk)| disk.restart_needed = true);

@@ -15,7 +15,9 @@ pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
             return Some(why);
         }
         let (name, target) = (event.name(), event.target.map_or("none", FaultTarget::name));
-        Some(event.line.before(format!("{name} at {} s: target = {target}: {why}", event.at_s.unwrap_or(0.0))))
+        Some(
+            event.line.before(format!("{name} at {} s: target = {target}: {why}", event.at_s.unwrap_or(0.0))),
+        )
     })
 }
 
@@ -35,10 +37,12 @@ fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<St
         });
     }
     let seizes = event.seizes()?;
-    let alike = so_far.iter().filter(|other| other.seizes() == Some(seizes) && episode.span_ns(other).end > at_ns);
+    let alike =
+        so_far.iter().filter(|other| other.seizes() == Some(seizes) && episode.span_ns(other).end > at_ns);
     let (mut leaders, mut followers) = (0, 0);
     for other in alike {
-        let (leads, count) = tolerance.hits(other.target?, members_at(episode, episode.span_ns(other).start).0);
+        let (leads, count) =
+            tolerance.hits(other.target?, members_at(episode, episode.span_ns(other).start).0);
         (leaders, followers) = (leaders + usize::from(leads), followers + count);
     }
     let (hit, running) = (leaders + followers, members - down);
@@ -49,13 +53,17 @@ fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<St
         Seizure::Down => "be down",
     };
     let why = if seizes == Seizure::Behaviour && hit > tolerates {
-        format!("{hit} of {members} replicas would {what} at once, but it promises nothing with more than {tolerates}")
+        format!(
+            "{hit} of {members} replicas would {what} at once, but it promises nothing with more than {tolerates}"
+        )
     } else if hit > running {
         format!("{hit} replicas would {what} at once, but only {running} members run")
     } else if followers >= running {
         format!("{followers} followers would {what} at once, but there are only {}", running - 1)
     } else if tolerance.leaderless && leaders > 1 {
-        return Some(format!("replica 0 always counts as its leader, and would {what} already; hit a `follower`, or change `at_s`"));
+        return Some(format!(
+            "replica 0 always counts as its leader, and would {what} already; hit a `follower`, or change `at_s`"
+        ));
     } else {
         return None;
     };

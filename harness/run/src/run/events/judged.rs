@@ -13,8 +13,9 @@ use super::cause::unrecovered_ns;
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
 use crate::measure::{
-    FaultMarks, acknowledged_in, change_metrics, cycle_of_course, disk_metrics, fault_metrics, gap_before, longest_outage, read_metrics,
-    restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
+    FaultMarks, acknowledged_in, change_metrics, cycle_of_course, disk_metrics, fault_metrics, gap_before,
+    longest_outage, read_metrics, restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics,
+    virtual_fault_metrics,
 };
 
 /// The cycles of one cluster, or of all clusters of an episode.
@@ -64,12 +65,19 @@ impl Judged {
         let gaps_before_ns = seen.iter().map(|one| gap_before(&judged, &one.marks)).collect();
         let p99_after_ns = seen.iter().filter_map(|one| p99_after(&judged, &one.marks)).collect();
         let with_faults = seen.iter().filter(|_| tolerance.episode.faults().next().is_some());
-        let availability = with_faults.filter_map(|one| availability(&judged, &one.marks, &one.course.during)).collect();
-        let unrecovered = |one: &Seen| unrecovered_ns(&judged, longest_outage(&judged, &one.marks), &one.record, one.zero_ns);
+        let availability =
+            with_faults.filter_map(|one| availability(&judged, &one.marks, &one.course.during)).collect();
+        let unrecovered = |one: &Seen| {
+            unrecovered_ns(&judged, longest_outage(&judged, &one.marks), &one.record, one.zero_ns)
+        };
         // The numbers of a single fault show this by themselves.
-        let unrecovered_ns = seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
+        let unrecovered_ns =
+            seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
         let without_quorum = seen.iter().flat_map(|one| {
-            one.record.stretches(Demand::MustStop).into_iter().map(|time| one.zero_ns + time.start..one.zero_ns + time.end)
+            one.record
+                .stretches(Demand::MustStop)
+                .into_iter()
+                .map(|time| one.zero_ns + time.start..one.zero_ns + time.end)
         });
         let false_acknowledgements = without_quorum.map(|time| acknowledged_in(&judged, &time)).sum();
         Judged {
@@ -115,7 +123,9 @@ impl Judged {
         let mut others = change_metrics(episode.state_bytes().is_some(), &changes);
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
         let unrecovered = self.unrecovered_ns.iter().min();
-        others.extend(unrecovered.map(|&ns| Metric::measured("unrecovered_ns", ns as f64, None, self.unrecovered_ns.len() as u64)));
+        others.extend(unrecovered.map(|&ns| {
+            Metric::measured("unrecovered_ns", ns as f64, None, self.unrecovered_ns.len() as u64)
+        }));
         let rotating = seen.iter().filter(|one| one.leader_rotates).count();
         others.extend((rotating > 0).then(|| {
             Metric::measured(

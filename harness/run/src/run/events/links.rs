@@ -63,12 +63,22 @@ impl Links {
             let left = self.on(link);
             !left.is_cut && (own.is_cut || own.loss >= 1.0 && left.loss < 1.0)
         };
-        if !own.is_empty() && (self.0.is_empty() || mending == Mending::AllAtOnce && own.iter().any(comes_back)) {
-            let cuts = self.0.iter().filter(|(_, left)| left.is_cut).map(|(&(from, to), _)| Fault::Cut { from, to });
+        if !own.is_empty()
+            && (self.0.is_empty() || mending == Mending::AllAtOnce && own.iter().any(comes_back))
+        {
+            let cuts =
+                self.0.iter().filter(|(_, left)| left.is_cut).map(|(&(from, to), _)| Fault::Cut { from, to });
             let degraded = self.0.iter().filter(|(_, left)| left.is_degraded());
-            return [Fault::Heal].into_iter().chain(cuts).chain(degraded.map(|(&link, left)| left.degrade(link))).collect();
+            return [Fault::Heal]
+                .into_iter()
+                .chain(cuts)
+                .chain(degraded.map(|(&link, left)| left.degrade(link)))
+                .collect();
         }
-        own.iter().filter(|(_, own)| own.is_degraded()).map(|(&link, _)| self.on(link).degrade(link)).collect()
+        own.iter()
+            .filter(|(_, own)| own.is_degraded())
+            .map(|(&link, _)| self.on(link).degrade(link))
+            .collect()
     }
 
     fn on(&self, link: Link) -> Condition {
@@ -80,7 +90,9 @@ impl Mending {
     /// A fault in the form that can be ended this way.
     pub(super) fn form_of(self, fault: Fault) -> Fault {
         match (self, fault) {
-            (Mending::OneByOne, Fault::Cut { from, to }) => Condition { loss: 1.0, ..Condition::default() }.degrade((from, to)),
+            (Mending::OneByOne, Fault::Cut { from, to }) => {
+                Condition { loss: 1.0, ..Condition::default() }.degrade((from, to))
+            }
             _ => fault,
         }
     }
@@ -90,7 +102,9 @@ impl Condition {
     fn of(fault: Fault) -> Option<(Link, Condition)> {
         match fault {
             Fault::Cut { from, to } => Some(((from, to), Condition { is_cut: true, ..Condition::default() })),
-            Fault::Degrade { from, to, extra_delay, loss } => Some(((from, to), Condition { is_cut: false, extra_delay, loss })),
+            Fault::Degrade { from, to, extra_delay, loss } => {
+                Some(((from, to), Condition { is_cut: false, extra_delay, loss }))
+            }
             _ => None,
         }
     }
@@ -123,7 +137,10 @@ mod tests {
     fn delays_and_losses_add_up_once_for_each_event() {
         let events = [degrade(5, 0.0), degrade(0, 0.5), degrade(2, 0.0), degrade(0, 0.5)];
         assert_eq!(sum(&events).begin(&events[3..]), [degrade(7, 0.75)]);
-        assert_eq!(sum(&[degrade(0, 0.1), degrade(0, 1.0), degrade(0, 0.3)]).begin(&events[..1]), [degrade(0, 1.0)]);
+        assert_eq!(
+            sum(&[degrade(0, 0.1), degrade(0, 1.0), degrade(0, 0.3)]).begin(&events[..1]),
+            [degrade(0, 1.0)]
+        );
         let twice = [degrade(5, 0.1); 2];
         assert_eq!(Links::sum([&twice[..]]).begin(&twice), twice);
     }

@@ -46,7 +46,8 @@ pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64
     };
     let mut moments = Vec::from_iter(times.windows(2).filter_map(moment));
     moments.dedup_by(|next, last| {
-        let is_same = (&next.members, &next.faulty, next.demand) == (&last.members, &last.faulty, last.demand);
+        let is_same =
+            (&next.members, &next.faulty, next.demand) == (&last.members, &last.faulty, last.demand);
         if is_same {
             last.until_ns = next.until_ns;
         }
@@ -55,17 +56,29 @@ pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64
     moments
 }
 
-fn moment(tolerance: &Tolerance, strikes: &[Strike], roster: &Roster, (from_ns, until_ns): (u64, u64)) -> Moment {
-    let is_in_force = |strike: &Strike| strike.silenced() && (strike.held_ns..strike.lifted_ns).contains(&from_ns);
+fn moment(
+    tolerance: &Tolerance,
+    strikes: &[Strike],
+    roster: &Roster,
+    (from_ns, until_ns): (u64, u64),
+) -> Moment {
+    let is_in_force =
+        |strike: &Strike| strike.silenced() && (strike.held_ns..strike.lifted_ns).contains(&from_ns);
     let out = |counts: &dyn Fn(&Strike) -> bool| -> Members {
-        let hit = strikes.iter().filter(|strike| is_in_force(strike) && counts(strike)).flat_map(|one| &one.replicas);
+        let hit = strikes
+            .iter()
+            .filter(|strike| is_in_force(strike) && counts(strike))
+            .flat_map(|one| &one.replicas);
         hit.map(|&id| ReplicaId(id)).chain(roster.down.iter().copied()).collect()
     };
-    let (faulty, all, both) = (out(&|_| true), &roster.members | &roster.next, [&roster.members, &roster.next]);
-    let is_tolerated = both.iter().all(|members| (*members & &faulty).len() <= tolerance.tolerates(members.len()));
+    let (faulty, all, both) =
+        (out(&|_| true), &roster.members | &roster.next, [&roster.members, &roster.next]);
+    let is_tolerated =
+        both.iter().all(|members| (*members & &faulty).len() <= tolerance.tolerates(members.len()));
     // Nobody was about to be elected when the first fault took the leader.
     let first = strikes.iter().find(|strike| strike.silenced());
-    let beheading = first.filter(|one| one.hit_leader && one.event.target == Some(FaultTarget::Majority) && is_in_force(one));
+    let beheading = first
+        .filter(|one| one.hit_leader && one.event.target == Some(FaultTarget::Majority) && is_in_force(one));
     let lacks_quorum = |ability| {
         let left = all.difference(&out(&|strike| takes(tolerance, strike, ability))).count();
         let needs_leader = beheading.is_some_and(|strike| takes(tolerance, strike, ability));
@@ -77,7 +90,12 @@ fn moment(tolerance: &Tolerance, strikes: &[Strike], roster: &Roster, (from_ns, 
     });
     let demand = match is_tolerated {
         true => Demand::GoOn,
-        false if !is_in_flux && [Ability::Hear, Ability::Speak, Ability::Save].into_iter().any(lacks_quorum) => Demand::MustStop,
+        false
+            if !is_in_flux
+                && [Ability::Hear, Ability::Speak, Ability::Save].into_iter().any(lacks_quorum) =>
+        {
+            Demand::MustStop
+        }
         false => Demand::MayStop,
     };
     let ids = |members: &Members| members.iter().map(|id| id.0).collect();
@@ -108,7 +126,12 @@ mod tests {
     use super::*;
 
     /// The demands while events hit these replicas as planned. Replica 0 leads.
-    fn demands(episode: &Episode, quorums: ByQuorums, hit: &[&[u32]], rosters: &[(u64, Roster)]) -> Vec<Demand> {
+    fn demands(
+        episode: &Episode,
+        quorums: ByQuorums,
+        hit: &[&[u32]],
+        rosters: &[(u64, Roster)],
+    ) -> Vec<Demand> {
         let strike = |(&event, replicas): (_, &&[u32])| {
             let span = episode.span_ns(&event);
             Strike {
@@ -145,7 +168,11 @@ mod tests {
             let events = format!(
                 "{{ kind = '{first}', target = 'leader', for_s = 3 }}, {{ kind = '{second}', target = 'follower', at_s = 1, for_s = 1 }}"
             );
-            assert_eq!(demands(&episode("event", &events), LED, &[&[0], &[other]], &[(0, three())]), expected, "{events}");
+            assert_eq!(
+                demands(&episode("event", &events), LED, &[&[0], &[other]], &[(0, three())]),
+                expected,
+                "{events}"
+            );
         }
     }
 
@@ -153,7 +180,12 @@ mod tests {
     fn a_cluster_must_stop_only_where_its_quorum_is_missing() {
         const FLEXIBLE: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 4)]));
         let majority = episode("fault", "{ kind = 'cut', target = 'majority' }");
-        for (quorums, demand) in [(LED, Demand::MustStop), (LED_BY_ONE, Demand::MayStop), (ALIKE, Demand::MustStop), (EAGER, Demand::MayStop)] {
+        for (quorums, demand) in [
+            (LED, Demand::MustStop),
+            (LED_BY_ONE, Demand::MayStop),
+            (ALIKE, Demand::MustStop),
+            (EAGER, Demand::MayStop),
+        ] {
             assert_eq!(demands(&majority, quorums, &[&[0, 1]], &[(0, three())]), [demand]);
         }
         // Three of five can commit, but they can't elect.
@@ -165,7 +197,8 @@ mod tests {
     #[test]
     fn a_member_that_has_yet_to_return_is_out_too() {
         let crash = episode("event", "{ kind = 'crash', target = 'leader', for_s = 2 }");
-        let rosters = [(0, Roster { down: Members::from([ReplicaId(2)]), ..three() }), (1_000_000_000, three())];
+        let rosters =
+            [(0, Roster { down: Members::from([ReplicaId(2)]), ..three() }), (1_000_000_000, three())];
         assert_eq!(demands(&crash, LED, &[&[0]], &rosters), [Demand::MustStop, Demand::GoOn]);
     }
 }

@@ -73,7 +73,8 @@ impl Operator {
     /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
     pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<Planned>, EventError> {
         let episode = timeline.tolerance.episode;
-        let plan = |&event: &Event| Some(Planned { event, procedure: event.procedure()?, away: None, dead: None });
+        let plan =
+            |&event: &Event| Some(Planned { event, procedure: event.procedure()?, away: None, dead: None });
         let mut planned: Vec<Planned> = episode.events.iter().filter_map(plan).collect();
         if !planned.is_empty() {
             self.catch_up(timeline)?;
@@ -257,7 +258,9 @@ impl Operator {
     fn catch_up(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (most, members) = (most_delivered(&timeline.scene.observe()?), running_members(timeline)?);
         let all_have = |timeline: &mut Timeline, now: &Observation| {
-            Ok(members.iter().all(|&id| now.replicas[id.index()].delivered >= most || timeline.is_silenced(id)))
+            Ok(members
+                .iter()
+                .all(|&id| now.replicas[id.index()].delivered >= most || timeline.is_silenced(id)))
         };
         self.wait(timeline, "members did not catch up", all_have).map(drop)
     }

@@ -177,7 +177,10 @@ pub(super) fn write_failover(
         return Ok(());
     };
     // The failover begins with the fault that took the leader.
-    let marks = &FaultMarks { fault_ns: if marks.tolerated { course.since_ns } else { marks.fault_ns }, ..marks.clone() };
+    let marks = &FaultMarks {
+        fault_ns: if marks.tolerated { course.since_ns } else { marks.fault_ns },
+        ..marks.clone()
+    };
     let trace =
         Failover { title: format!("{}: {name}", pair.name), marks, succession, cycle, sights, requests }
             .trace();

@@ -3,7 +3,9 @@
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
-use protocol_core::{Action, AppliedLog, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing};
+use protocol_core::{
+    Action, AppliedLog, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing,
+};
 use tokio::task::AbortHandle;
 
 use super::super::RunError;

@@ -53,8 +53,14 @@ pub(super) struct Strikes {
 
 impl Given {
     /// A fault that is about to hit these replicas of a cluster.
-    pub(super) fn new(event: Event, hit: Vec<ReplicaId>, leader: Option<ReplicaId>, now: Observation) -> Given {
-        let disks = hit.iter().filter(|_| event.disk_trouble().is_some()).map(|&id| (id, DiskCycle::default()));
+    pub(super) fn new(
+        event: Event,
+        hit: Vec<ReplicaId>,
+        leader: Option<ReplicaId>,
+        now: Observation,
+    ) -> Given {
+        let disks =
+            hit.iter().filter(|_| event.disk_trouble().is_some()).map(|&id| (id, DiskCycle::default()));
         Given {
             event,
             leader: leader.filter(|leader| hit.contains(leader)),
@@ -96,7 +102,12 @@ impl Given {
 
 impl Strikes {
     pub(super) fn new(replicas: usize, mending: Mending) -> Strikes {
-        Strikes { in_force: Vec::new(), over: Vec::new(), replicas: vec![Default::default(); replicas], mending }
+        Strikes {
+            in_force: Vec::new(),
+            over: Vec::new(),
+            replicas: vec![Default::default(); replicas],
+            mending,
+        }
     }
 
     /// The faults in force at a replica.
@@ -106,7 +117,12 @@ impl Strikes {
     }
 
     /// Gives a fault that is to last so long. It is in force even after an error, as a part of it may be.
-    pub(super) fn begin(&mut self, scene: &mut dyn Scene, mut given: Given, length_ns: u64) -> Result<(), EventError> {
+    pub(super) fn begin(
+        &mut self,
+        scene: &mut dyn Scene,
+        mut given: Given,
+        length_ns: u64,
+    ) -> Result<(), EventError> {
         // What disks have seen so far is not its doing.
         given.hit.iter().try_for_each(|&id| self.enter_flushes(scene, id))?;
         given.links.iter_mut().for_each(|fault| *fault = self.mending.form_of(*fault));
@@ -115,7 +131,9 @@ impl Strikes {
         self.in_force.push(given);
         let given = &self.in_force[index];
         let running = given.hit.iter().filter(|id| given.during.replicas[id.index()].live);
-        let jumps = running.filter(|_| given.event.kind == EventKind::ClockJump).filter_map(|&id| given.event.on_replica(id));
+        let jumps = running
+            .filter(|_| given.event.kind == EventKind::ClockJump)
+            .filter_map(|&id| given.event.on_replica(id));
         let mut actions = self.links().begin(&given.links).into_iter().map(Action::Fault).chain(jumps);
         let acted = actions.try_for_each(|action| scene.act(action));
         drop(actions);
@@ -190,7 +208,8 @@ impl Strikes {
         let acted = actions.into_iter().map(|action| scene.act(action)).fold(Ok(()), Result::and);
         // A disk counts anew for each fault, and has counted all only when it has healed.
         let healed = if after.disk.is_none() { self.enter_flushes(scene, id) } else { Ok(()) };
-        let counted = if after.disk == before.disk { self.replicas[id.index()].1 } else { DiskSeen::default() };
+        let counted =
+            if after.disk == before.disk { self.replicas[id.index()].1 } else { DiskSeen::default() };
         self.replicas[id.index()] = (after, counted);
         acted.and(entered.and(healed).map_err(EventError::from))
     }
@@ -202,7 +221,8 @@ impl Strikes {
             return Ok(());
         }
         let seen = scene.disk_seen(id)?;
-        let (held, failed) = (seen.held.saturating_sub(counted.held), seen.failed.saturating_sub(counted.failed));
+        let (held, failed) =
+            (seen.held.saturating_sub(counted.held), seen.failed.saturating_sub(counted.failed));
         let disks = self.in_force.iter_mut().flat_map(|given| &mut given.disks).filter(|(own, _)| *own == id);
         for sum in disks.map(|(_, disk)| &mut disk.seen).chain([counted]) {
             *sum = DiskSeen { held: sum.held + held, failed: sum.failed + failed };
@@ -216,7 +236,8 @@ impl Strikes {
         let replaced = given.succession.map(is_replaced);
         for (id, disk) in &mut given.disks {
             disk.replaced = replaced.filter(|_| given.leader == Some(*id));
-            let has_other_cause = self.at(*id).any(|other| matches!(other.seizes(), Some(Seizure::Down | Seizure::Disk)));
+            let has_other_cause =
+                self.at(*id).any(|other| matches!(other.seizes(), Some(Seizure::Down | Seizure::Disk)));
             let stopped = !has_other_cause && !scene.observe()?.replicas[id.index()].live;
             disk.stopped = stopped || given.event.seizes() == Some(Seizure::Down);
             if stopped {

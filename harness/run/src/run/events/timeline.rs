@@ -154,9 +154,18 @@ impl<'a> Timeline<'a> {
     fn next_ns(&self) -> Option<u64> {
         let in_force = || self.strikes.in_force.iter();
         let watched = in_force().filter(|_| self.scene.pace().is_real).flat_map(|given| {
-            given.awaits_successor().then(|| self.next_look_ns(given.began_ns)).into_iter().chain(given.probe_ns())
+            given
+                .awaits_successor()
+                .then(|| self.next_look_ns(given.began_ns))
+                .into_iter()
+                .chain(given.probe_ns())
         });
-        self.pending.iter().map(|one| one.next_ns).chain(in_force().map(|given| given.end_ns)).chain(watched).min()
+        self.pending
+            .iter()
+            .map(|one| one.next_ns)
+            .chain(in_force().map(|given| given.end_ns))
+            .chain(watched)
+            .min()
     }
 
     fn next_look_ns(&self, since_ns: u64) -> u64 {
@@ -171,9 +180,11 @@ impl<'a> Timeline<'a> {
         let (episode, now_ns) = (self.tolerance.episode, self.scene.now_ns());
         let is_due = |one: &Pending| one.next_ns <= now_ns;
         // In real time a fault begins a little late. It must not meet one that is planned for its end.
-        let planned_ns = self.pending.iter().filter(|one| is_due(one)).map(|one| episode.span_ns(&one.event).start).max();
+        let planned_ns =
+            self.pending.iter().filter(|one| is_due(one)).map(|one| episode.span_ns(&one.event).start).max();
         let is_over = |given: &Given| {
-            given.end_ns <= now_ns || !given.was_postponed && Some(episode.span_ns(&given.event).end) <= planned_ns
+            given.end_ns <= now_ns
+                || !given.was_postponed && Some(episode.span_ns(&given.event).end) <= planned_ns
         };
         while let Some(index) = self.strikes.in_force.iter().position(is_over) {
             self.strikes.end(self.scene, index)?;
@@ -218,20 +229,27 @@ impl<'a> Timeline<'a> {
         let (seizes, is_live) = (event.seizes(), |id: ReplicaId| now.replicas[id.index()].live);
         let is_seized = |id| seizes.is_some() && self.strikes.at(id).any(|other| other.seizes() == seizes);
         let is_free = |id: &ReplicaId| !self.roster.down.contains(id) && !is_seized(*id);
-        let (leads, followers) = self.tolerance.hits(event.target.unwrap_or(FaultTarget::Leader), self.members.len());
+        let (leads, followers) =
+            self.tolerance.hits(event.target.unwrap_or(FaultTarget::Leader), self.members.len());
         let still_leads = |id: &ReplicaId| is_free(id) && (self.tolerance.leaderless || is_live(*id));
         let mut hit = if leads { vec![leader.filter(still_leads)?] } else { Vec::new() };
-        let mut others = Vec::from_iter(self.members.iter().copied().filter(|id| Some(*id) != leader && is_free(id)));
+        let mut others =
+            Vec::from_iter(self.members.iter().copied().filter(|id| Some(*id) != leader && is_free(id)));
         let turn = self.cycle.checked_rem(others.len()).unwrap_or(0);
         others.rotate_left(turn);
         others.sort_by_cached_key(|&id| {
-            (!is_live(id), self.is_silenced(id), if event.silences() { 0 } else { self.strikes.at(id).count() })
+            (
+                !is_live(id),
+                self.is_silenced(id),
+                if event.silences() { 0 } else { self.strikes.at(id).count() },
+            )
         });
         hit.extend(others.get(..followers)?);
         // Faults that were postponed must not add up to more Byzantine replicas than the protocol can bear.
         let alike = self.strikes.in_force.iter().filter(|given| given.event.seizes() == seizes);
         let too_many = seizes == Some(Seizure::Behaviour)
-            && hit.len() + alike.map(|given| given.hit.len()).sum::<usize>() > self.tolerance.tolerates(self.members.len());
+            && hit.len() + alike.map(|given| given.hit.len()).sum::<usize>()
+                > self.tolerance.tolerates(self.members.len());
         (!hit.is_empty() && !too_many).then_some(hit)
     }
 
@@ -241,10 +259,14 @@ impl<'a> Timeline<'a> {
         let Some(hit) = self.targets(event, leader, &now) else { return Ok(false) };
         let mut given = Given::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);
         let is_out = |&&id: &&ReplicaId| {
-            self.is_silenced(id) || self.roster.down.contains(&id) || event.silences() && given.hit.contains(&id)
+            self.is_silenced(id)
+                || self.roster.down.contains(&id)
+                || event.silences() && given.hit.contains(&id)
         };
-        let can_be_replaced = self.members.iter().filter(is_out).count() <= self.tolerance.tolerates(self.members.len());
-        given.succession = given.leader.filter(|_| can_be_replaced && !self.leader_rotates).map(|_| Succession::default());
+        let can_be_replaced =
+            self.members.iter().filter(is_out).count() <= self.tolerance.tolerates(self.members.len());
+        given.succession =
+            given.leader.filter(|_| can_be_replaced && !self.leader_rotates).map(|_| Succession::default());
         given.was_postponed = next_ns > due_ns;
         let span = self.tolerance.episode.span_ns(event);
         self.strikes.begin(self.scene, given, span.end - span.start).map(|()| true)

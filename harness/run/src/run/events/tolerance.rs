@@ -34,7 +34,12 @@ pub fn bears_faults(protocol: &Descriptor, replicas: usize, settings: &Settings)
 }
 
 impl<'a> Tolerance<'a> {
-    pub(super) fn new(episode: &'a Episode, protocol: Descriptor, settings: Settings, waits_for_disks: bool) -> Self {
+    pub(super) fn new(
+        episode: &'a Episode,
+        protocol: Descriptor,
+        settings: Settings,
+        waits_for_disks: bool,
+    ) -> Self {
         Tolerance {
             episode,
             leaderless: !protocol.has_leader(episode.members, &settings),
@@ -64,7 +69,9 @@ impl<'a> Tolerance<'a> {
     pub(super) fn tolerates_each(&self) -> bool {
         let members = self.episode.members;
         let targets = self.episode.faults().filter(|event| event.silences()).filter_map(|event| event.target);
-        targets.map(|target| self.hits(target, members)).all(|(leads, more)| usize::from(leads) + more <= self.tolerates(members))
+        targets
+            .map(|target| self.hits(target, members))
+            .all(|(leads, more)| usize::from(leads) + more <= self.tolerates(members))
     }
 
     /// Whether it can't acknowledge anything while only so many of its members take part. If they need a new leader, they
@@ -142,7 +149,8 @@ pub(super) mod tests {
     }
 
     pub(in super::super) const LED: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
-    pub(in super::super) const LED_BY_ONE: ByQuorums = |_, _| Ok(Quorums::from([("commit", 1), ("election", 2)]));
+    pub(in super::super) const LED_BY_ONE: ByQuorums =
+        |_, _| Ok(Quorums::from([("commit", 1), ("election", 2)]));
     pub(in super::super) const ALIKE: ByQuorums = |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
     pub(in super::super) const EAGER: ByQuorums = |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
 
