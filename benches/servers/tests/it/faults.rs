@@ -7,6 +7,8 @@ use consensus_bench::results::{Outcome, ScenarioResult};
 use consensus_bench::run::Limits;
 use consensus_bench::scenario;
 use consensus_bench::suite::Suite;
+use consensus_bench_data::plan::Plans;
+use consensus_bench_run::suite::job_of;
 use protocol_core::Protocol;
 use protocol_live::Server;
 
@@ -117,12 +119,29 @@ fn a_leader_whose_disk_fails_is_replaced_and_one_whose_disk_stands_still_is_not(
     let stalled = "disk_stall_leader";
     assert!(metric(stalled, "unavailability_ns") > 1.5e9 && metric(stalled, "flushes_held") >= 1.0);
     assert_eq!((metric(stalled, "replaced_share"), metric(stalled, "stopped_share")), (0.0, 0.0));
+    assert_eq!([stalled, "control_leader"].map(|of| metric(of, "reads_answered_share")), [0.0, 1.0]);
     for failed in ["flush_error_once_leader", "flush_error_leader"] {
         assert_eq!((metric(failed, "replaced_share"), metric(failed, "stopped_share")), (1.0, 1.0));
     }
     let why = |name: &str| fault(name).not_measured.clone().unwrap();
     assert!(why("flush_error_follower").contains("nothing was flushed"), "its followers have no disk");
     assert!(why("power_failure_leader").contains("page cache"));
+}
+
+#[test]
+fn a_leader_that_acknowledges_alone_is_found_wherever_two_faults_take_its_quorum() {
+    let outcome = |second_at_s: f64| {
+        let pause = "kind = 'pause', target = 'follower', for_s = 1";
+        let text = format!(
+            "[[scenario]]\nname = 's'\nstorage = 'wal'\nnetwork.kind = 'tcp'\n[scenario.measure]\nkind = 'fault_tolerance'\n\
+             rate_per_s = 100\nbefore_s = 0.2\nafter_s = 0.2\ncycles = 1\nevent = [{{ {pause} }}, {{ {pause}, at_s = {second_at_s} }}]"
+        );
+        // Its nodes share one log, and so the leader waits for nobody.
+        let suite = Suite::of([Arc::new(Mock::ordering(Slip::None)) as Arc<_>]).unwrap();
+        let job = job_of(&suite.all()[0], &Plans::parse("test", &text).unwrap().all[0], Limits::default());
+        job.run(tempfile::tempdir().unwrap().path(), &Progress::default()).result.outcome
+    };
+    assert_eq!([outcome(0.3), outcome(1.0)], [Outcome::Unsafe, Outcome::Completed]);
 }
 
 #[test]

@@ -91,6 +91,8 @@ impl Node {
             return format!("{leader} {}", self.held());
         }
         if request == "all" {
+            // A read waits behind a flush.
+            drop(self.leads.lock());
             let log = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
             return log
                 .lines()
