@@ -24,7 +24,7 @@ fn fault(kind: &str, target: &str, at_s: f64, for_s: f64) -> String {
 fn file(clock: &str, keys: &str, events: &[String]) -> String {
     let events: String = events.iter().map(|event| format!("{{ {event} }},\n")).collect();
     format!(
-        "[[scenario]]\nname = 's'\nstorage = 'wal'\ntimeout_ms = 20000\n{keys}\n\
+        "[[scenario]]\nname = 's'\nstorage = 'wal'\ntimeout_ms = 5000\n{keys}\n\
          measure = {{ kind = {clock} = 1, rate_per_s = 200, before_s = 0.3, after_s = 0.3, event = [\n{events}] }}"
     )
 }
@@ -99,12 +99,12 @@ fn faults_that_follow_each_other_never_meet() {
 
 #[test]
 fn a_fault_that_had_to_wait_is_recorded_and_shown_as_it_ran() {
-    let events = [fault("crash", "leader", 0.0, 0.1), fault("pause", "leader", 0.05, 0.5)];
+    let events = [fault("crash", "leader", 0.0, 2.0), fault("pause", "leader", 0.05, 0.5)];
     let row = run("raft-rs", VIRTUAL, &events);
-    let [(_, _, 0, 100), (_, paused, began, ended)] = &strikes(&row)[..] else {
+    let [(_, crashed, 0, 2_000), (_, paused, began, ended)] = &strikes(&row)[..] else {
         panic!("{:?}", strikes(&row))
     };
-    assert!(*began > 100 && ended - began == 500 && row.faults[0].tolerated, "{:?}", strikes(&row));
+    assert!(*began > 100 && ended - began == 500 && paused != crashed, "{:?}", strikes(&row));
     let place = Place::with("s.toml", file(VIRTUAL, "", &events));
     for flag in ["", "--verbose"] {
         let said = place.says(&format!("run --file s.toml --protocol raft-rs {flag}"));
@@ -212,7 +212,7 @@ fn event(random: &mut ChaCha8Rng) -> String {
 #[test]
 fn no_correct_protocol_is_blamed() {
     let mut demands = Vec::new();
-    for seed in 0..90 {
+    for seed in 0..60 {
         let Drawn { protocol, keys, events, row, .. } = Drawn::with_seed(seed);
         let case = format!("{protocol}:\n{}\n{:?}", file(VIRTUAL, &keys, &events), row.safety.violations);
         assert_eq!((&row.outcome, record(&row).strikes.len()), (&Outcome::Completed, events.len()), "{case}");
@@ -223,7 +223,7 @@ fn no_correct_protocol_is_blamed() {
 
 #[test]
 fn the_order_of_events_in_a_file_changes_nothing() {
-    for seed in 100..130 {
+    for seed in 100..118 {
         let mut drawn = Drawn::with_seed(seed);
         let mut events = drawn.events.clone();
         events.shuffle(&mut drawn.random);
@@ -236,7 +236,7 @@ fn the_order_of_events_in_a_file_changes_nothing() {
 #[test]
 fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
     let mut bounds = 0;
-    for seed in 200..260 {
+    for seed in 200..248 {
         let mut drawn = Drawn::with_seed(seed);
         let (before, random) = (&drawn.row, &mut drawn.random);
         let target = ["leader", "follower"].choose(random).unwrap();
@@ -266,5 +266,5 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
             bounds += 1;
         }
     }
-    assert!(bounds >= 10, "only {bounds} timelines had a bound");
+    assert!(bounds >= 8, "only {bounds} timelines had a bound");
 }

@@ -1,6 +1,8 @@
 //! From what was seen on the clusters of an episode to its cycles and metrics.
 
-use consensus_bench_data::plan::{Clock, EventKind};
+use std::ops::Range;
+
+use consensus_bench_data::plan::{Clock, EventKind, Seizure};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
@@ -57,6 +59,7 @@ impl Judged {
             };
             seen.iter().map(cycle).collect()
         };
+        let false_acknowledgements = seen.iter().map(|one| false_acknowledgements(tolerance, one, &trace)).sum();
         let (judged, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
             (trace.writes, cycles_of(&trace.reads))
         } else {
@@ -73,13 +76,6 @@ impl Judged {
         // The numbers of a single fault show this by themselves.
         let unrecovered_ns =
             seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
-        let without_quorum = seen.iter().flat_map(|one| {
-            one.record
-                .stretches(Demand::MustStop)
-                .into_iter()
-                .map(|time| one.zero_ns + time.start..one.zero_ns + time.end)
-        });
-        let false_acknowledgements = without_quorum.map(|time| acknowledged_in(&judged, &time)).sum();
         Judged {
             cycles: cycles_of(&judged),
             seen,
@@ -179,6 +175,17 @@ impl Judged {
         ];
         worst.into_iter().filter_map(|(name, value)| Some(Metric::exact(name, value? as f64)))
     }
+}
+
+/// Commands that were due and acknowledged while no quorum could take part. Reads need no disk, and a leader may answer
+/// them alone.
+fn false_acknowledgements(tolerance: &Tolerance, seen: &Seen, trace: &Trace) -> u64 {
+    let lacks_disks = tolerance.episode.faults().any(|event| event.seizes() == Some(Seizure::Disk));
+    let reads = if tolerance.leaderless && !lacks_disks { &trace.reads[..] } else { &[] };
+    let count = |time: Range<u64>| {
+        acknowledged_in(trace.writes.iter().chain(reads), &(seen.zero_ns + time.start..seen.zero_ns + time.end))
+    };
+    seen.record.stretches(Demand::MustStop).into_iter().map(count).sum()
 }
 
 /// The 99th percentile of requests that began and ended before the first event. Those that were still under way met the

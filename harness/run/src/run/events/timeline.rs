@@ -223,8 +223,8 @@ impl<'a> Timeline<'a> {
 
     /// The replicas that a fault hits now; none until there are enough that it can hit.
     ///
-    /// Followers that still take part are hit first. A fault that silences them pays no heed to milder faults, so that
-    /// those never change whom it hits.
+    /// Followers that still take part are hit first, and the same fault twice means two of them. Other faults are not
+    /// avoided, so that a harmless one never changes whom the others hit.
     fn targets(&self, event: &Event, leader: Option<ReplicaId>, now: &Observation) -> Option<Vec<ReplicaId>> {
         let (seizes, is_live) = (event.seizes(), |id: ReplicaId| now.replicas[id.index()].live);
         let is_seized = |id| seizes.is_some() && self.strikes.at(id).any(|other| other.seizes() == seizes);
@@ -237,13 +237,9 @@ impl<'a> Timeline<'a> {
             Vec::from_iter(self.members.iter().copied().filter(|id| Some(*id) != leader && is_free(id)));
         let turn = self.cycle.checked_rem(others.len()).unwrap_or(0);
         others.rotate_left(turn);
-        others.sort_by_cached_key(|&id| {
-            (
-                !is_live(id),
-                self.is_silenced(id),
-                if event.silences() { 0 } else { self.strikes.at(id).count() },
-            )
-        });
+        let effect = |event: &Event| (event.kind, event.loss, event.extra_delay_ms, event.jump_ms);
+        let same_at = |id| self.strikes.at(id).filter(|other| effect(other) == effect(event)).count();
+        others.sort_by_cached_key(|&id| (!is_live(id), self.is_silenced(id), same_at(id)));
         hit.extend(others.get(..followers)?);
         // Faults that were postponed must not add up to more Byzantine replicas than the protocol can bear.
         let alike = self.strikes.in_force.iter().filter(|given| given.event.seizes() == seizes);

@@ -77,8 +77,7 @@ impl<'a> Tolerance<'a> {
     /// Whether it can't acknowledge anything while only so many of its members take part. If they need a new leader, they
     /// have to be enough for every step. A replica that is on its own can still serve where one is enough.
     pub(super) fn must_stop(&self, members: usize, left: usize, needs_leader: bool) -> bool {
-        // Gossip needs no quorum, and a leader may answer reads alone.
-        if self.protocol.order == Order::Set || !(self.writes || self.leaderless) {
+        if self.protocol.order == Order::Set {
             return false;
         }
         let quorums = (self.protocol.quorums)(members, &self.settings).unwrap_or_default();
