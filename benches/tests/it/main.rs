@@ -33,6 +33,7 @@ mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
 mod timeline_readers;
+mod timelines;
 mod trial;
 mod tune;
 mod tune_command;

@@ -1,5 +1,6 @@
 //! The fault-tolerance measurement: a row per fault and protocol.
 
+use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
 
 use super::Table;
@@ -57,7 +58,8 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
 /// How long these faults lasted, which is what their availability is a share of; none where no row has one.
 pub fn fault_lengths(rows: &[&ScenarioResult], names: &[&str]) -> Option<String> {
     let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
-    for &name in names {
+    // The faults of a timeline each have their own length.
+    for &name in names.iter().filter(|&&name| name != TIMELINE) {
         let given = rows.iter().flat_map(|row| &row.faults).filter(|fault| fault.fault == name);
         let cycles = given
             .filter(|fault| fault.number("availability_ratio").is_some())
@@ -123,7 +125,7 @@ pub(super) fn note(result: &ScenarioResult, fault: &FaultResult) -> Option<Strin
     let became = match acknowledged {
         0 => "it stopped, and acknowledged nothing until the fault ended",
         _ if result.safety.violations.is_empty() => {
-            "it kept committing, because its guarantee needs no majority"
+            "it kept committing, because its quorum could still take part"
         }
         _ => "SAFETY: acknowledged commands with too many replicas faulty",
     };

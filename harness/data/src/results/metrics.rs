@@ -132,6 +132,7 @@ pub(super) const FAULTS: &[Quantity] = &[
     lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000)),
     higher("availability_ratio", "1").form(Share).head("available"),
     describes("gap_before_ns", "ns"),
+    describes("unrecovered_ns", "ns"),
     lower("first_commit_ns", "ns").kind(Recovery),
     lower("recovered_ns", "ns").kind(Recovery),
     lower("restart_ns", "ns"),

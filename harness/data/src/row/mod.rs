@@ -5,7 +5,7 @@ mod record;
 
 use std::ops::{Deref, DerefMut};
 
-pub use record::Record;
+pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
 
 use crate::results::ScenarioResult;
 use crate::scenario::plan::{Episode, Where, Work};

@@ -122,7 +122,8 @@ fn of_episode(scenario: &Scenario, episode: &Episode) -> Needs {
         },
         Clock::Virtual { .. } => {
             let requests = under_way(scenario, (1.0, rate_per_s * episode.load.before_s));
-            Needs::of(rate_per_s * seconds * replicas * SIMULATED_S, copies + requests)
+            let traced = rate_per_s * episode.cycle_s() * BYTES_PER_TRACED;
+            Needs::of(rate_per_s * seconds * replicas * SIMULATED_S, copies + requests + traced)
         }
     }
 }

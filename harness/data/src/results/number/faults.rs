@@ -86,6 +86,11 @@ impl FaultResult {
 
     /// The shortest fault of those from which the cluster did not recover while they lasted.
     fn unrecovered_ns(&self) -> Option<f64> {
+        // Of a timeline, only its record tells which fault was behind the outage.
+        let longest_ns = self.cycles.iter().map(|cycle| cycle.unavailability_ns).max()? as f64;
+        if let Some(recorded) = self.metric("unrecovered_ns").filter(|_| longest_ns >= self.resolution_ns()) {
+            return Some(recorded.value);
+        }
         let lasted_throughout = |cycle: &&FaultCycle| match self.tolerated {
             true => {
                 let longest_ns = cycle.first_commit_ns.unwrap_or(u64::MAX).max(cycle.unavailability_ns);

@@ -7,7 +7,7 @@ mod ranges;
 mod work;
 
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
-pub use event::{Event, EventKind};
+pub use event::{Event, EventKind, Line, Seizure, nanos};
 pub use work::{Work, disk_faults, joinings, member_changes};
 
 use super::{Place, Scenario, ScenarioError};

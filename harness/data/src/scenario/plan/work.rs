@@ -151,7 +151,7 @@ impl Work {
             load: load.clone(),
         };
         let mut timeline = timeline.to_vec();
-        timeline.sort_by(|a, b| a.at_s.unwrap_or(0.0).total_cmp(&b.at_s.unwrap_or(0.0)));
+        timeline.sort_by(Event::order);
         let together = (!timeline.is_empty()).then(|| episode(TIMELINE.into(), timeline));
         faults.iter().map(|event| episode(event.name(), vec![*event])).chain(together).collect()
     }
