@@ -3,4 +3,5 @@
 
 pub mod export;
 pub mod kept_advice;
+pub mod released;
 pub mod report;

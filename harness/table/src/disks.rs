@@ -1,7 +1,8 @@
 //! Faults of disks: a row per fault and protocol, in real and in virtual time.
 
 use consensus_bench_data::plan::Topic;
-use consensus_bench_data::results::{FaultResult, Metric, Number, ScenarioResult};
+use consensus_bench_data::results::{FaultResult, Metric, Number};
+use consensus_bench_data::row::Row;
 
 use super::numbers::{of_cycles, of_fault};
 use super::quantity;
@@ -34,8 +35,8 @@ pub(super) const DISKS: Sheet = Sheet {
     lines: |result| by_fault(result, (&[Topic::Disks], "stopped_share"), cells),
 };
 
-fn cells(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
-    let seen = DiskSights::in_row(result, fault);
+fn cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
+    let seen = DiskSights::of_row(result, fault);
     let available = of_fault(result, fault, "availability_ratio").map(|number| number.value_text());
     vec![
         seen.unavailable,
@@ -69,7 +70,7 @@ impl DiskSights {
     }
 
     /// The same with all that its row knows about its numbers.
-    pub fn in_row(result: &ScenarioResult, fault: &FaultResult) -> Self {
+    pub(crate) fn of_row(result: &Row, fault: &FaultResult) -> Self {
         DiskSights::with(fault, |name| of_fault(result, fault, name))
     }
 
@@ -127,9 +128,6 @@ fn survivor(fault: &FaultResult, flushes_failed: Option<&Metric>) -> &'static st
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
 
     use super::*;
     use crate::series::series_table;
@@ -155,7 +153,7 @@ mod tests {
 
     #[test]
     fn what_never_happened_is_said() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         let fault = |name: &str, metrics: &[(&str, f64)]| FaultResult {
             metrics: metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 10)).collect(),
             ..FaultResult::empty(name.into(), true)

@@ -1,7 +1,8 @@
 //! How updates spread in virtual time: a row per protocol, topology, size and number of clients, of
 //! protocols that give every update to every replica.
 
-use consensus_bench_data::results::{ExactCell, ScenarioResult};
+use consensus_bench_data::results::{ExactCell};
+use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
@@ -23,7 +24,7 @@ const HEADS: [&str; 13] = [
 ];
 
 /// All combinations in which updates spread; nothing when there is none.
-pub fn dissemination_table(rows: &[&ScenarioResult]) -> String {
+pub fn dissemination_table(rows: &[&Row]) -> String {
     let mut table = Table::new(&HEADS);
     for result in shown_rows(rows) {
         let cells = result.exact.iter().flat_map(|exact| &exact.cells);

@@ -2,7 +2,8 @@
 //! and checks, and how costs grow with the cluster, below.
 
 use consensus_bench_data::metric::{Key, Variant};
-use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit, ScenarioResult};
+use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit};
+use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::quantity::{self, NOTHING};
@@ -38,8 +39,8 @@ Rounds: median number of one-way delays from when the leader receives a command 
 all links are equal, without the client's hops. Floor: the theoretical minimum for this kind of protocol.";
 
 /// All combinations of rows that have some; nothing when none has.
-pub fn exact_table(rows: &[&ScenarioResult]) -> String {
-    let rows: Vec<(&ScenarioResult, &ExactResult)> =
+pub fn exact_table(rows: &[&Row]) -> String {
+    let rows: Vec<(&Row, &ExactResult)> =
         rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?))).collect();
     let cells =
         || rows.iter().flat_map(|(result, found)| found.cells.iter().map(move |cell| (*result, cell)));
@@ -74,7 +75,7 @@ pub fn exact_table(rows: &[&ScenarioResult]) -> String {
 }
 
 /// The columns that at least one row has.
-fn shown<'a>(cells: impl Iterator<Item = (&'a ScenarioResult, &'a ExactCell)>, columns: &[Column]) -> String {
+fn shown<'a>(cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>, columns: &[Column]) -> String {
     let cells: Vec<_> = cells.collect();
     let columns: Vec<&Column> =
         columns.iter().filter(|(_, show)| cells.iter().any(|(_, cell)| show(cell).is_some())).collect();
@@ -136,9 +137,6 @@ fn over_floor(cell: &ExactCell, name: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::{Better, Class, Metric};
 
     use super::*;
@@ -179,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_load_at_a_rate_says_its_rate() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         let open = ExactCell { clients: 0, offered_per_s: Some(2_500.0), ..cell(3, &[]) };
         results[0].exact = Some(ExactResult { cells: vec![cell(3, &[]), open], ..ExactResult::default() });
         let shown = exact_table(&[&results[0]]);
@@ -190,7 +188,7 @@ mod tests {
 
     #[test]
     fn what_no_row_has_takes_no_column_and_cryptography_has_its_own_table() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         let growth = GrowthFit {
             topology: "planet13".into(),
             clients: 64,

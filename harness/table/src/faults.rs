@@ -1,6 +1,7 @@
 //! The fault-tolerance measurement: a row per fault and protocol.
 
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
+use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::numbers::{of_cycles, of_fault, two_lines, value_only};
@@ -21,7 +22,7 @@ const HEADS: [&str; 11] = [
 ];
 
 /// All faults of rows that have some; nothing when none has.
-pub fn faults_table(rows: &[&ScenarioResult]) -> String {
+pub fn faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
@@ -39,7 +40,7 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
     }
     notes.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
     let cycles = first.faults.iter().map(|fault| fault.cycles.len()).max().unwrap_or(0);
-    let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
+    let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
     let lost: Vec<String> = rows.iter().filter(measured).map(|result| verdict(result)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
@@ -55,7 +56,7 @@ pub fn faults_table(rows: &[&ScenarioResult]) -> String {
 }
 
 /// How long these faults lasted, which is what their availability is a share of; none where no row has one.
-pub fn fault_lengths(rows: &[&ScenarioResult], names: &[&str]) -> Option<String> {
+pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
     let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
     for &name in names {
         let given = rows.iter().flat_map(|row| &row.faults).filter(|fault| fault.fault == name);
@@ -81,7 +82,7 @@ pub fn fault_lengths(rows: &[&ScenarioResult], names: &[&str]) -> Option<String>
 }
 
 /// Names of all faults, in the order in which they first appear.
-pub(super) fn names_of<'a>(rows: &[&'a ScenarioResult]) -> Vec<&'a str> {
+pub(super) fn names_of<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
     let mut names: Vec<&str> = Vec::new();
     for fault in rows.iter().flat_map(|result| &result.faults) {
         if !names.contains(&fault.fault.as_str()) {
@@ -91,7 +92,7 @@ pub(super) fn names_of<'a>(rows: &[&'a ScenarioResult]) -> Vec<&'a str> {
     names
 }
 
-fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
+fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
     let number = |name: &str| of_fault(result, fault, name);
     let time = |name: &str| match number(name) {
         Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
@@ -114,7 +115,7 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
 }
 
 /// What a reader must know about one fault, if anything.
-pub(super) fn note(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
+pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
     let about = format!("{}, {}", fault.fault, result.protocol);
     if fault.tolerated || fault.not_measured.is_some() {
         return None;
@@ -131,7 +132,7 @@ pub(super) fn note(result: &ScenarioResult, fault: &FaultResult) -> Option<Strin
 }
 
 /// How long it took to recover from the log.
-fn restart(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
+fn restart(result: &Row, fault: &FaultResult) -> Option<String> {
     let took = fault.metrics.iter().find(|metric| metric.name == "restart_ns")?;
     Some(format!(
         "{}, {}: the restart took {}",
@@ -142,7 +143,7 @@ fn restart(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
 }
 
 /// How bad it can get, where a fault was given often.
-fn worst(result: &ScenarioResult, fault: &FaultResult) -> Option<String> {
+fn worst(result: &Row, fault: &FaultResult) -> Option<String> {
     let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(|name| fault.number(name));
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
     let count = fault.cycles.len();
@@ -171,7 +172,7 @@ pub fn faults_not_measured(result: &ScenarioResult) -> Vec<String> {
 }
 
 /// What became of a row's acknowledged commands in all its faults.
-pub(super) fn verdict(result: &ScenarioResult) -> String {
+pub(super) fn verdict(result: &Row) -> String {
     let sum = |of: fn(&FaultResult) -> u64| result.faults.iter().map(of).sum::<u64>();
     let cycles: usize = result.faults.iter().map(|fault| fault.cycles.len()).sum();
     if result.commands_lost().is_none() && result.reads_missed_writes() {
@@ -188,9 +189,6 @@ pub(super) fn verdict(result: &ScenarioResult) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::{FaultCycle, Metric};
     use consensus_bench_run::measure::fault_metrics;
 
@@ -238,7 +236,7 @@ mod tests {
 
     #[test]
     fn many_cycles_show_how_bad_it_can_get() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         let cycles = (1..=20).map(|outage| cycle(50 * outage, true)).collect();
         results[0].faults = vec![fault("crash_leader", true, cycles, None)];
         let shown = faults_table(&[&results[0]]);
@@ -248,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_fault_is_one_line_for_each_protocol_with_what_it_missed() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         for (result, median) in results.iter_mut().zip([430, 560]) {
             result.faults = vec![
                 fault("crash_leader", true, [0, 20, 90].map(|more| cycle(median + more, true)).into(), None),

@@ -1,6 +1,7 @@
 //! The latency measurement: every percentile, and the parts that a request's time is made of.
 
-use consensus_bench_data::results::{ScenarioResult, head_of};
+use consensus_bench_data::results::{ head_of};
+use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
 
 use super::numbers::{in_halves, two_lines};
@@ -30,8 +31,8 @@ const PART_HEADS: [&str; 8] = [
 ];
 
 /// Percentiles and parts of the rows that have them; nothing when none has.
-pub fn latency_table(rows: &[&ScenarioResult]) -> String {
-    let rows: Vec<&ScenarioResult> =
+pub fn latency_table(rows: &[&Row]) -> String {
+    let rows: Vec<&Row> =
         shown_rows(rows).filter(|result| result.metric("response_ns_mean").is_some()).collect();
     if rows.is_empty() {
         return String::new();
@@ -57,7 +58,7 @@ pub fn latency_table(rows: &[&ScenarioResult]) -> String {
     )
 }
 
-fn part_row(result: &ScenarioResult) -> Vec<String> {
+fn part_row(result: &Row) -> Vec<String> {
     let mean = |name: &str| {
         let metric = result.metric(&format!("{name}_ns_mean"));
         metric.map_or_else(|| NOTHING.into(), |metric| quantity::in_unit(metric.value, "ns"))
@@ -74,16 +75,13 @@ fn part_row(result: &ScenarioResult) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::{FsyncCalibration, Metric};
 
     use super::*;
 
     #[test]
     fn percentiles_and_parts_stand_in_two_tables() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         results[1].fsync = Some(FsyncCalibration { p50_ns: 110_000, p99_ns: 300_000, n: 40 });
         for result in &mut results {
             let like = result.metric("response_ns_p99").unwrap().clone();

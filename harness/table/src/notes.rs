@@ -4,17 +4,18 @@ use consensus_bench_data::results::{
     ELECTION_WINDOW, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE, guarantee_in_words,
     quorums_in_words, verdict_of,
 };
+use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
-use super::{legend, missing_numbers, no_numbers, response_notes, shown_rows};
+use super::{legend, missing_numbers, no_numbers, response_notes, results_of, shown_rows};
 
 const CPU_PER_COMMIT: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
 /// What a reader must know about the rows above.
-pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
+pub(super) fn notes(rows: &[&Row]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
-    let loads = rows[0].scenario.measure.needs_phases() && !rows[0].scenario.phases.is_empty();
+    let loads = rows[0].work.needs_phases() && !rows[0].scenario.phases.is_empty();
     let shown = Vec::from_iter(shown_rows(rows));
     let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
     legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
@@ -23,7 +24,7 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
         if shown.iter().any(|row| row.metric("cpu_ns_per_commit").is_some()) {
             note(CPU_PER_COMMIT.into());
         }
-        response_notes(&shown).into_iter().for_each(&mut note);
+        response_notes(&results_of(&shown)).into_iter().for_each(&mut note);
         let batches: Vec<String> = rows.iter().filter_map(|result| batches(result)).collect();
         if !batches.is_empty() {
             note(format!("Commands per proposal, messages per wake-up: {}", batches.join("; ")));
@@ -32,7 +33,7 @@ pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     if loads || rows.iter().any(|result| !result.faults.is_empty()) {
         timing_notes(rows).into_iter().for_each(&mut note);
     }
-    read_notes(&shown).into_iter().for_each(&mut note);
+    read_notes(&results_of(&shown)).into_iter().for_each(&mut note);
     for result in rows {
         let name = result.row_name();
         if !result.disturbed.is_empty() {
@@ -120,20 +121,20 @@ pub fn held_back(share: f64) -> String {
 }
 
 /// How many replicas each step takes: one line for all protocols of which the same is to be said.
-pub(super) fn quorum_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+pub(super) fn quorum_notes(rows: &[&Row]) -> Vec<String> {
     let words =
         |result: &ScenarioResult| (!result.quorums.is_empty()).then(|| quorums_in_words(&result.quorums));
-    let said = said_of_each(rows, words).into_iter();
+    let said = said_of_each(&results_of(rows), words).into_iter();
     said.map(|(words, names)| format!("Quorums of {names}, in replicas: {words}")).collect()
 }
 
 /// When a leader is missed. Servers have times of their own.
-fn timing_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+fn timing_notes(rows: &[&Row]) -> Vec<String> {
     let words = |result: &ScenarioResult| {
         let elections = election_time_out(result).map(|span| format!(", elections after {span} of silence"));
         Some(format!("heartbeats every {} ms{}", result.timing.heartbeat_ms, elections.unwrap_or_default()))
     };
-    let said = said_of_each(rows, words);
+    let said = said_of_each(&results_of(rows), words);
     if let [(words, _)] = &said[..] {
         return vec![format!("Failure detection: {words}")];
     }
@@ -178,7 +179,7 @@ fn linearizability(found: &RegisterCheck) -> String {
 }
 
 /// How large the batches of a row came out; a library that owns its runtime reports only the first.
-fn batches(result: &ScenarioResult) -> Option<String> {
+fn batches(result: &Row) -> Option<String> {
     let shown = |name: &str| result.metric(name).map(|metric| quantity::count(metric.value));
     let commands = shown("commands_per_proposal").filter(|_| no_numbers(result).is_none())?;
     let messages = shown("messages_per_wake_up").unwrap_or_else(|| NOTHING.into());
@@ -187,9 +188,6 @@ fn batches(result: &ScenarioResult) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::TimingUsed;
 
     use super::*;
@@ -209,8 +207,9 @@ mod tests {
 
     #[test]
     fn rows_that_read_say_how_much() {
-        let log = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
-        let mut abd = ScenarioResult { protocol: "abd".into(), family: "quorum".into(), ..log.clone() };
+        let log = crate::samples::rows().remove(0);
+        let mut abd = log.clone();
+        (abd.protocol, abd.family) = ("abd".into(), "quorum".into());
         abd.safety.registers = Some(RegisterCheck {
             linearizable: true,
             operations: 90,
@@ -218,9 +217,10 @@ mod tests {
             violated_keys: 0,
             stale_reads: 0,
         });
-        let with = |row: &ScenarioResult, percent| ScenarioResult {
-            settings: [("read_percent".to_string(), percent)].into(),
-            ..row.clone()
+        let with = |row: &Row, percent| {
+            let mut row = row.clone();
+            row.settings = [("read_percent".to_string(), percent)].into();
+            row
         };
         let said = read_notes(&[&abd, &with(&log, 95.0)]);
         assert!(said[0].starts_with("abd: 50 % ") && said[1].starts_with("raft-rs: 95 % "), "{said:?}");
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn times_of_their_own_stand_with_the_names() {
-        let results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let results = crate::samples::rows();
         let one = results[0].clone();
         let mut other = one.clone();
         other.protocol = "etcd".into();

@@ -2,6 +2,7 @@
 
 use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
+use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::quantity::{self, NOTHING};
@@ -101,7 +102,7 @@ pub(super) fn value_only(number: Option<Number>) -> String {
 }
 
 /// A metric of one fault of a row; none where the fault was not measured.
-pub(super) fn of_fault(result: &ScenarioResult, fault: &FaultResult, name: &str) -> Option<Number> {
+pub(super) fn of_fault(result: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
     let in_row = result.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
     in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
 }

@@ -1,7 +1,8 @@
 //! The phases of a scenario that goes through stress and back, with the breaking point and the time of
 //! recovery.
 
-use consensus_bench_data::results::{Interval, PhaseResult, ScenarioResult};
+use consensus_bench_data::results::{Interval, PhaseResult};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_run::measure::generator_kept_up;
 
@@ -12,9 +13,9 @@ use super::{Table, shown_rows};
 const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/s", "p50", "p99", "success"];
 
 /// One row per phase; nothing for rows without stress or recovery beside a steady phase.
-pub fn phases_table(rows: &[&ScenarioResult]) -> String {
-    let has = |result: &ScenarioResult, kind| result.phases.iter().any(|phase| phase.phase == kind);
-    let rows: Vec<&ScenarioResult> = shown_rows(rows)
+pub fn phases_table(rows: &[&Row]) -> String {
+    let has = |result: &Row, kind| result.phases.iter().any(|phase| phase.phase == kind);
+    let rows: Vec<&Row> = shown_rows(rows)
         .filter(|result| has(result, PhaseKind::Stress) || has(result, PhaseKind::Recovery))
         .filter(|result| has(result, PhaseKind::Steady))
         .collect();
@@ -29,7 +30,7 @@ pub fn phases_table(rows: &[&ScenarioResult]) -> String {
     format!("Phases\n{}\n{}", table.terminal(), findings.join("\n"))
 }
 
-fn row(result: &ScenarioResult, phase: &PhaseResult) -> Vec<String> {
+fn row(result: &Row, phase: &PhaseResult) -> Vec<String> {
     let metric = |name: &str| phase.metrics.iter().find(|metric| metric.name == name);
     let count = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
     let time = |name: &str| value_only(phase.headline(name).map(|metric| result.number_of(metric)));
@@ -53,7 +54,7 @@ fn row(result: &ScenarioResult, phase: &PhaseResult) -> Vec<String> {
     ]
 }
 
-fn findings(result: &ScenarioResult) -> String {
+fn findings(result: &Row) -> String {
     let target = &result.scenario.target;
     let broke = match result.metric("breaking_point_per_s") {
         Some(point) => format!(
@@ -91,16 +92,13 @@ fn findings(result: &ScenarioResult) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::Metric;
 
     use super::*;
 
     #[test]
     fn phases_stand_in_order_with_where_it_broke_and_how_it_came_back() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         for result in &mut results {
             let steady = result.phases[1].clone();
             for kind in [PhaseKind::Stress, PhaseKind::Recovery] {

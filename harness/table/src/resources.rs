@@ -4,7 +4,7 @@ use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 
 use super::numbers::{in_halves, two_lines};
-use super::{NoNumbers, no_numbers, quantity};
+use super::{no_numbers, quantity};
 
 /// Heads of the first table: what is taken while time passes.
 const PER_SECOND: [&str; 10] = [
@@ -56,9 +56,7 @@ fn table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) ->
         let mut row = vec![result.row_name()];
         match no_numbers(result) {
             None => row.extend(cells(result)),
-            Some(NoNumbers::Withheld(_)) => row.push("withheld".into()),
-            Some(NoNumbers::Failed(_)) => row.push("failed".into()),
-            Some(NoNumbers::NotMeasured(_)) => row.push("not measured".into()),
+            Some(why) => row.push(why.word().into()),
         }
         row.resize(heads.len(), quantity::NOTHING.into());
         table.push(row);

@@ -1,16 +1,16 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
 use consensus_bench_data::metric::Part;
-use consensus_bench_data::plan::{Topic, groups_in, work_of};
-use consensus_bench_data::results::{FaultResult, OF_GROUPS, ScenarioResult};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::{Topic, groups_in};
+use consensus_bench_data::results::{FaultResult, OF_GROUPS};
+use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::disks::DISKS;
 use super::faults::{faults_not_measured, verdict};
 use super::numbers::of_fault;
 use super::quantity::in_unit;
-use super::sheet::{Line, Sheet, by_fault, violation};
+use super::sheet::{Line, Sheet, by_fault, filled, violation};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",
@@ -43,7 +43,7 @@ const JOINING: Sheet = Sheet {
     ..MEMBERS
 };
 
-const GROUPS: Sheet = Sheet {
+pub(crate) const GROUPS: Sheet = Sheet {
     title: "Many groups in one process",
     legend: "Reserved heap, resident memory and CPU time per second are given per idle group.\n\
              Busy: commands sent to the one group under load. Idle: single commands sent to the other groups meanwhile.",
@@ -54,25 +54,16 @@ const GROUPS: Sheet = Sheet {
     lines: groups,
 };
 
-/// The sheet of a scenario that runs a series.
-pub fn sheet_of(scenario: &Scenario) -> Option<&'static Sheet> {
-    sheet_about(Topic::of_work(&work_of(scenario)))
-}
-
-/// The sheet that shows all of these rows; none where their table is another one.
-pub fn sheet_of_rows(rows: &[&ScenarioResult]) -> Option<&'static Sheet> {
-    sheet_about(Topic::of_rows(rows))
-}
-
-/// All sheets that may have lines of these rows: for events of several topics, one for disks and one for members.
-pub fn sheets_of_rows(rows: &[&ScenarioResult]) -> Vec<&'static Sheet> {
-    match Topic::of_rows(rows) {
+/// All sheets that may have lines of rows with this topic: for events of several topics, one for disks and one for members.
+pub fn sheets_about(topic: Topic) -> Vec<&'static Sheet> {
+    match topic {
         Topic::Events => vec![&DISKS, &MEMBERS],
         topic => Vec::from_iter(sheet_about(topic)),
     }
 }
 
-fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
+/// The sheet that shows all of a topic; none where its table is another one.
+pub(crate) fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
     match topic {
         Topic::Disks => Some(&DISKS),
         Topic::Members => Some(&MEMBERS),
@@ -83,26 +74,32 @@ fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
 }
 
 /// A sheet's lines as a table; none without any.
-pub fn sheet_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
-    let (heads, lines) = sheet.fill(rows);
+pub fn in_terminal(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
+    let (heads, lines) = filled(sheet, rows);
     let mut table = Table::new(&heads);
     for line in lines {
-        table.add_row([line.name, line.result.protocol.clone()].into_iter().chain(line.cells));
+        table.add_row([line.name, rows[line.row].protocol.clone()].into_iter().chain(line.cells));
     }
     (!table.is_empty()).then(|| table.terminal())
 }
 
 /// The same with its legend, what was not measured, and what the safety check found.
-pub(super) fn series_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> String {
+pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
     let mut parts =
-        Vec::from_iter(sheet_table(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
+        Vec::from_iter(in_terminal(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
     parts.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
-    let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
+    let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
     parts.extend(rows.iter().filter(measured).map(|result| verdict(result)));
     parts.join("\n")
 }
 
-fn procedure(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
+/// The sheets that stand beside the table of faults, where some events are about disks or members.
+pub(crate) fn sheets_beside(rows: &[&Row]) -> String {
+    let shown = |sheet: &Sheet| Some(format!("{}\n{}", in_terminal(sheet, rows)?, sheet.legend));
+    Vec::from_iter(sheets_about(Topic::Events).into_iter().filter_map(shown)).join("\n\n")
+}
+
+fn procedure(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
     let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
     let number = |name: &str| of_fault(result, fault, name);
     let shown = |name: &str| number(name).map(|number| number.value_text());
@@ -120,7 +117,7 @@ fn procedure(result: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>
         .collect()
 }
 
-fn groups(result: &ScenarioResult) -> Vec<Line> {
+fn groups(result: &Row) -> Vec<Line> {
     let line = |count: u64| {
         let metric = |name: &str| result.metric(&Part::Groups(count).name_of(name));
         let of_all = |name: &str| metric(name).map(|each| each.value * count as f64);

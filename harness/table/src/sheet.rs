@@ -1,7 +1,8 @@
 //! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
 
-use consensus_bench_data::plan::Topic;
-use consensus_bench_data::results::{FaultResult, ScenarioResult};
+use consensus_bench_data::plan::{TIMELINE, Topic};
+use consensus_bench_data::results::{FaultResult};
+use consensus_bench_data::row::Row;
 
 use super::quantity::NOTHING;
 
@@ -16,46 +17,45 @@ pub struct Sheet {
     pub legend: &'static str,
     /// Of what was done, of the protocol, and of each cell.
     pub(super) heads: &'static [&'static str],
-    pub(super) lines: fn(&ScenarioResult) -> Vec<Line>,
+    pub(super) lines: fn(&Row) -> Vec<Line>,
 }
 
-/// One line of a sheet.
-pub struct SheetLine<'a> {
+/// One line of a sheet, filled in.
+pub struct Filled {
     /// What was done.
     pub name: String,
-    /// To whom.
-    pub result: &'a ScenarioResult,
+    /// To whom: the index of its row.
+    pub row: usize,
     /// What came of it.
     pub cells: Vec<String>,
 }
 
-impl Sheet {
-    /// The heads, and the lines of all results by what was done. Columns without any value are left out.
-    pub fn fill<'a>(&self, results: &[&'a ScenarioResult]) -> (Vec<&'static str>, Vec<SheetLine<'a>>) {
-        let of_result =
-            |&result: &&'a ScenarioResult| (self.lines)(result).into_iter().map(move |line| (line, result));
-        let mut lines: Vec<(Line, &ScenarioResult)> = results.iter().flat_map(of_result).collect();
-        let names: Vec<String> = lines.iter().map(|((name, _), _)| name.clone()).collect();
-        lines.sort_by_cached_key(|((name, _), _)| names.iter().position(|first| first == name));
-        let (first, others) = self.heads.split_at(2);
-        let used: Vec<usize> =
-            (0..others.len()).filter(|&at| lines.iter().any(|((_, cells), _)| cells[at].is_some())).collect();
-        let shown = lines.into_iter().map(|((name, cells), result)| {
-            let cells = used.iter().map(|&at| cells[at].as_deref().unwrap_or(NOTHING).into()).collect();
-            SheetLine { name, result, cells }
-        });
-        (first.iter().copied().chain(used.iter().map(|&at| others[at])).collect(), shown.collect())
-    }
+/// The heads of a sheet, and the lines of all rows by what was done. Columns without any value are left out.
+pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<Filled>) {
+    let of_row = |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
+    let mut lines: Vec<(Line, usize)> = rows.iter().enumerate().flat_map(of_row).collect();
+    let names: Vec<String> = lines.iter().map(|((name, _), _)| name.clone()).collect();
+    lines.sort_by_cached_key(|((name, _), _)| names.iter().position(|first| first == name));
+    let (first, others) = sheet.heads.split_at(2);
+    let used: Vec<usize> =
+        (0..others.len()).filter(|&at| lines.iter().any(|((_, cells), _)| cells[at].is_some())).collect();
+    let shown = lines.into_iter().map(|((name, cells), row)| {
+        let cells = used.iter().map(|&at| cells[at].as_deref().unwrap_or(NOTHING).into()).collect();
+        Filled { name, row, cells }
+    });
+    (first.iter().copied().chain(used.iter().map(|&at| others[at])).collect(), shown.collect())
 }
 
 /// A line for each episode that was measured and is about one of these topics, or that has their metric among others.
 pub(super) fn by_fault(
-    result: &ScenarioResult,
+    result: &Row,
     (topics, metric): (&[Topic], &str),
-    cells: fn(&ScenarioResult, &FaultResult) -> Vec<Option<String>>,
+    cells: fn(&Row, &FaultResult) -> Vec<Option<String>>,
 ) -> Vec<Line> {
+    let episodes = result.episodes();
     let belongs = |fault: &FaultResult| {
-        topics.contains(&Topic::of_episode(&fault.fault))
+        let episode = episodes.iter().find(|episode| episode.name == fault.fault && episode.name != TIMELINE);
+        episode.is_some_and(|episode| topics.contains(&Topic::of_events(&episode.events)))
             || fault.metrics.iter().any(|one| one.name == metric)
     };
     let measured = result.faults.iter().filter(|fault| fault.not_measured.is_none() && belongs(fault));

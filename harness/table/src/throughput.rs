@@ -1,7 +1,8 @@
 //! The throughput measurement: how fast at most, and how fast sustainably; then latency against rate.
 
-use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ScenarioResult, ThroughputSummary};
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::summary::cpu_at;
 
 use super::quantity::{self, NOTHING};
@@ -13,11 +14,11 @@ const CURVE_HEADS: [&str; 8] =
     ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
 /// What ended the search for the highest rate, if not the system; none where it was the system.
-pub fn search_ended_by(result: &ScenarioResult) -> Option<&'static str> {
+pub fn limit_of_search(result: &Row) -> Option<&'static str> {
     let knee = result.throughput.as_ref()?.knee;
     // A cluster that others run may be asked less than the scenario would try.
-    let is_limited = match &result.scenario.measure {
-        Measure::Throughput(search) => knee.sustainable_per_s < Some(search.highest_per_s),
+    let is_limited = match &result.work {
+        Work::Throughput(search) => knee.sustainable_per_s < Some(search.highest_per_s),
         _ => false,
     };
     match knee.limit {
@@ -29,8 +30,8 @@ pub fn search_ended_by(result: &ScenarioResult) -> Option<&'static str> {
 }
 
 /// The summaries of rows that have one, and their curves; nothing when none has.
-pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
-    let rows: Vec<(&ScenarioResult, &ThroughputSummary)> =
+pub fn throughput_table(rows: &[&Row]) -> String {
+    let rows: Vec<(&Row, &ThroughputSummary)> =
         shown_rows(rows).filter_map(|result| Some((result, result.throughput.as_ref()?))).collect();
     let Some((_, first)) = rows.first() else { return String::new() };
     let mut summary = Table::new(&SUMMARY_HEADS);
@@ -50,7 +51,7 @@ pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
     )
 }
 
-fn summary_row(result: &ScenarioResult, found: &ThroughputSummary) -> Vec<String> {
+fn summary_row(result: &Row, found: &ThroughputSummary) -> Vec<String> {
     let knee = &found.knee;
     let rate = |name: &str, value: Option<f64>| {
         let metric =
@@ -58,7 +59,7 @@ fn summary_row(result: &ScenarioResult, found: &ThroughputSummary) -> Vec<String
         metric.map_or_else(|| NOTHING.into(), |metric| result.number_of(&metric).to_string())
     };
     let broke = |rate| format!("{}: not sustained", quantity::count(rate));
-    let why_not = match search_ended_by(result) {
+    let why_not = match limit_of_search(result) {
         Some(why) => why.into(),
         None => knee.broke_at_per_s.map_or_else(|| NOTHING.into(), broke),
     };
@@ -94,9 +95,6 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::Knee;
 
     use super::*;
@@ -116,7 +114,7 @@ mod tests {
 
     #[test]
     fn the_knee_stands_with_its_bracket_or_with_what_ended_the_search() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         for (result, limit) in results.iter_mut().zip([KneeLimit::Target, KneeLimit::Generator]) {
             let at_target = limit == KneeLimit::Target;
             result.throughput = Some(ThroughputSummary {

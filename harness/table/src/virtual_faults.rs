@@ -1,7 +1,7 @@
 //! Fault tolerance in virtual time: a row per fault and protocol, over all seeds.
 
-use consensus_bench_data::results::{FaultResult, ScenarioResult};
-use consensus_bench_data::scenario::{Measure, Scenario};
+use consensus_bench_data::results::{FaultResult};
+use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::faults::{fault_lengths, faults_not_measured, names_of, note, verdict};
@@ -22,7 +22,7 @@ const HEADS: [&str; 10] = [
 ];
 
 /// All faults of rows that have some; nothing when none has.
-pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
+pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
@@ -39,11 +39,11 @@ pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
     notes.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
     let seeds =
         rows.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).max().unwrap_or(0);
-    let measured = |result: &&&ScenarioResult| result.faults.iter().any(|fault| fault.not_measured.is_none());
+    let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
     let verdicts = rows.iter().filter(measured).map(|result| verdict(result));
     let mut parts = vec![table.terminal(), legend(seeds, first.scenario.timeout_ms)];
     parts.extend(fault_lengths(rows, &names_of(rows)));
-    parts.extend(other_sizes(&first.scenario));
+    parts.extend(other_sizes(first));
     parts.extend(notes);
     parts.extend(verdicts);
     parts.join("\n")
@@ -61,17 +61,13 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
 }
 
 /// The faults that have a cluster of their own size.
-fn other_sizes(scenario: &Scenario) -> Option<String> {
-    let Measure::VirtualFaultTolerance(plan) = &scenario.measure else { return None };
-    let sizes = plan.faults.iter().filter_map(|fault| Some((fault.name(), fault.replicas?)));
-    let others: Vec<String> = sizes
-        .filter(|(_, replicas)| *replicas != scenario.replicas)
-        .map(|(name, replicas)| format!("{name} of {replicas}"))
-        .collect();
+fn other_sizes(row: &Row) -> Option<String> {
+    let episodes = row.episodes().into_iter().filter(|episode| episode.members != row.scenario.replicas);
+    let others = Vec::from_iter(episodes.map(|episode| format!("{} of {}", episode.name, episode.members)));
     (!others.is_empty()).then(|| format!("In clusters of another size: {}", others.join(", ")))
 }
 
-fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
+fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
     let measured = fault.not_measured.is_none();
     let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
     let time = |name: &str| match of_fault(result, fault, name) {
@@ -97,9 +93,6 @@ fn row(result: &ScenarioResult, fault: &FaultResult) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use consensus_bench_data::files;
     use consensus_bench_data::results::{FaultCycle, Metric};
     use consensus_bench_data::scenario;
     use consensus_bench_run::measure::virtual_fault_metrics;
@@ -141,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_fault_is_one_line_over_all_its_seeds() {
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = crate::samples::rows();
         results[0].faults = vec![
             fault("crash_leader", true, &[300, 300, 401]),
             fault("crash_majority", false, &[700, 701, 790]),
@@ -149,6 +142,7 @@ mod tests {
         ];
         let scenarios = scenario::profile("quick").unwrap();
         results[0].scenario = scenario::find(&scenarios, "virtual_fault_tolerance").unwrap().clone();
+        results[0].work = (&results[0].scenario).into();
         results[1].faults = vec![FaultResult {
             not_measured: Some("seed 1: Pause is unsupported".into()),
             ..fault("crash_leader", true, &[])

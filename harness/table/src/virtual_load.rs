@@ -1,6 +1,7 @@
 //! Loads in virtual time where work costs something: a row per protocol, topology, size and load.
 
-use consensus_bench_data::results::{ExactCell, ScenarioResult};
+use consensus_bench_data::results::{ExactCell};
+use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::quantity::{self, NOTHING};
@@ -18,7 +19,7 @@ const HEADS: [&str; 9] = [
 ];
 
 /// All loads of rows that have some; nothing when none has.
-pub fn virtual_load_table(rows: &[&ScenarioResult]) -> String {
+pub fn virtual_load_table(rows: &[&Row]) -> String {
     let found = rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?)));
     let cells: Vec<Vec<String>> = found
         .flat_map(|(result, found)| found.cells.iter().map(|cell| row(&result.protocol, cell)))

@@ -16,7 +16,7 @@ const CAVEAT: &str = "Runs made at different times also differ in background loa
 
 /// What is set against what.
 pub(super) fn heading(a: &Material, b: &Material) -> Markup {
-    let started = |side: &Material| side.runs.iter().map(|run| run.started_unix_s).max().unwrap_or(0);
+    let started = |side: &Material| side.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
     html! {
         p.brand { "consensus-bench" }
         h1 { "A against B" }
@@ -156,7 +156,7 @@ fn facts(manifest: &Manifest) -> Facts {
 
 /// The facts of all runs of a side: rows of a baseline may be of several commits.
 fn facts_of(side: &Material) -> Option<Facts> {
-    let mut runs = side.runs.iter().map(|run| facts(&run.manifest));
+    let mut runs = side.stored().into_iter().map(|run| facts(&run.manifest));
     let mut all = runs.next()?.map(|(name, value)| (name, BTreeSet::from([value])));
     for run in runs {
         for ((_, values), (_, value)) in all.iter_mut().zip(run) {

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric::{Key, Part};
-use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::results::{Metric};
+use consensus_bench_data::row::Row;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
@@ -33,7 +34,7 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
 }
 
 fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
-    let of_hosts: Vec<(&ScenarioResult, BTreeMap<String, Vec<&Metric>>)> =
+    let of_hosts: Vec<(&Row, BTreeMap<String, Vec<&Metric>>)> =
         rows.shown().map(|result| (result, by_host(result))).filter(|(_, hosts)| !hosts.is_empty()).collect();
     if of_hosts.is_empty() {
         return None;
@@ -46,7 +47,7 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
             .map_or("-".into(), |metric| quantity::of_metric(name, metric.value, &metric.unit))
     };
     let heads = [&["protocol", "host"][..], &COLUMNS.map(|(_, head)| head)].concat();
-    let mut table = Table::new(&heads).scrolling(format!("Hosts in {}", rows.scenario));
+    let mut table = Table::new(&heads).scrolling(format!("Hosts in {}", rows.title));
     for (result, hosts) in &of_hosts {
         for (host, metrics) in hosts {
             let names = [looks.named(&result.protocol, &rows.name_of(result)), Cell::from(host)];
@@ -54,11 +55,11 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
             table.add_row_of(Some(&result.protocol), names.into_iter().chain(values));
         }
     }
-    Some(html! { h3 { (rows.scenario) } (table.html()) })
+    Some(html! { h3 { (rows.title) } (table.html()) })
 }
 
 /// Metrics that belong to one host or generator.
-fn by_host(result: &ScenarioResult) -> BTreeMap<String, Vec<&Metric>> {
+fn by_host(result: &Row) -> BTreeMap<String, Vec<&Metric>> {
     let mut hosts: BTreeMap<String, Vec<&Metric>> = BTreeMap::new();
     for metric in result.sound_metrics() {
         if let Part::Host(host) = Key::of(&metric.name).part {
@@ -77,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_rate_of_the_curve_is_not_taken_for_a_host() {
-        let mut result = samples::run().results.remove(0);
+        let mut result = samples::rows().remove(0);
         result.metrics =
             vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured("cores@a", 2.0, None, 1)];
         assert_eq!(Vec::from_iter(by_host(&result).into_keys()), ["a"]);

@@ -6,16 +6,17 @@ use std::path::{Path, PathBuf};
 
 use crate::kept_advice;
 use consensus_bench_data::advice;
-use consensus_bench_data::analysis::{is_same_scenario, rankings};
+use consensus_bench_data::analysis::{is_same_scenario, rankings_of};
 use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
-use consensus_bench_data::store::{Recorded, Store, StoreError};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::store::{RecordedRows, RunRows, Store, StoreError};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, Filter, History, HistoryError, SeriesOptions, Trend, Trends,
 };
 use consensus_bench_profile::{FoundProfile, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
-use consensus_bench_table::shows_numbers;
+use consensus_bench_table::{by_table, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
 /// Entries of a scenario's history that are looked at, at most: reading them takes a millisecond each.
@@ -34,7 +35,7 @@ pub struct Material {
     /// The folder of the one run that it is; none of several runs and of a baseline.
     pub folder: Option<PathBuf>,
     /// Its runs.
-    pub runs: Vec<RunResults>,
+    pub runs: Vec<RunRows>,
     /// The order of protocols by metric, over the results of all runs.
     pub rankings: Vec<Ranking>,
     /// Response times of the measured phases.
@@ -81,22 +82,24 @@ pub struct RunProfile {
     pub svg: String,
 }
 
-/// The results of one scenario.
+/// The rows of one scenario that stand side by side.
 #[derive(Clone, Debug)]
 pub struct Rows<'a> {
     /// Its name.
     pub scenario: &'a str,
+    /// What headings call it: its name, with a number if earlier rows did other work under the same name.
+    pub title: String,
     /// All rows, those without numbers too.
-    pub all: Vec<&'a ScenarioResult>,
+    pub all: Vec<&'a Row>,
 }
 
 impl Material {
     /// Bare results.
-    pub fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
+    pub fn of_runs(name: &str, runs: Vec<RunRows>) -> Material {
         Material {
             name: name.into(),
             folder: None,
-            rankings: rankings_of(&runs),
+            rankings: ranked(&runs),
             runs,
             percentiles: Vec::new(),
             advice: None,
@@ -109,10 +112,10 @@ impl Material {
     /// What was recorded under one name, with all that lies beside it. Only the results themselves have to be
     /// there.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
-        let (Recorded { name, runs }, folder) = store.locate(reference)?;
+        let (RecordedRows { name, runs }, folder) = store.rows(reference)?;
         let folders: Vec<Option<PathBuf>> = match &folder {
             Some(folder) => vec![Some(folder.clone())],
-            None => runs.iter().map(|run| store.folder_of(run)).collect(),
+            None => runs.iter().map(|one| store.folder_of(&one.run)).collect(),
         };
         let mut material = Material { folder, ..Material::of_runs(&name, runs) };
         material.read_beside(store, &folders);
@@ -128,9 +131,9 @@ impl Material {
     }
 
     /// What was recorded in a folder that is at hand.
-    pub fn of_run(store: &Store, run: RunResults, folder: &Path) -> Material {
+    pub fn of_run(store: &Store, run: RunRows, folder: &Path) -> Material {
         let mut material =
-            Material { folder: Some(folder.into()), ..Material::of_runs(&run.run_id.clone(), vec![run]) };
+            Material { folder: Some(folder.into()), ..Material::of_runs(&run.run.run_id.clone(), vec![run]) };
         material.read_beside(store, &[Some(folder.into())]);
         material.read_trends(&store.history_path());
         material
@@ -141,10 +144,11 @@ impl Material {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
         for mut part in parts {
-            let new: Vec<(String, String)> = part.results().map(key_of).collect();
-            for run in &mut all.runs {
-                run.results.retain(|result| !new.contains(&key_of(result)));
+            for RunRows { run, rows } in &mut all.runs {
+                rows.retain(|row| !part.results().any(|later| repeats(later, row)));
+                run.results = rows.iter().map(|row| row.result.clone()).collect();
             }
+            let new = Vec::from_iter(part.results().map(|row| (row.scenario.name.clone(), row.row_name())));
             all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.is_of(scenario, row)));
             all.percentiles.append(&mut part.percentiles);
             all.runs.append(&mut part.runs);
@@ -153,24 +157,28 @@ impl Material {
             all.not_read.append(&mut part.not_read);
             all.add_advice(part.advice);
         }
-        all.rankings = rankings_of(&all.runs);
+        all.rankings = ranked(&all.runs);
         all
     }
 
     /// All results, in the order in which they ran.
-    pub fn results(&self) -> impl Iterator<Item = &ScenarioResult> {
-        self.runs.iter().flat_map(|run| &run.results)
+    pub fn results(&self) -> impl Iterator<Item = &Row> {
+        self.runs.iter().flat_map(|run| &run.rows)
+    }
+
+    /// Its runs under its name, as comparisons take them.
+    pub fn recorded(&self) -> RecordedRows {
+        RecordedRows { name: self.name.clone(), runs: self.runs.clone() }
+    }
+
+    /// Its runs as their files have them.
+    pub fn stored(&self) -> Vec<&RunResults> {
+        self.runs.iter().map(|one| &one.run).collect()
     }
 
     /// All protocols, in the order in which they first appear.
     pub fn protocols(&self) -> Vec<&str> {
-        let mut protocols: Vec<&str> = Vec::new();
-        for result in self.results() {
-            if !protocols.contains(&result.protocol.as_str()) {
-                protocols.push(&result.protocol);
-            }
-        }
-        protocols
+        distinct(self.results().map(|row| row.protocol.as_str()))
     }
 
     /// The results by scenario, in the order in which they first appear.
@@ -187,12 +195,12 @@ impl Material {
             if read.insert(folder) {
                 self.read_advice(folder);
             }
-            self.read_profiles(profiles_of(&self.runs[index], folder, store));
+            self.read_profiles(profiles_of(&self.runs[index].run, folder, store));
         }
     }
 
     fn read_percentiles(&mut self, run: usize, folder: &Path) {
-        for result in self.runs[run].results.iter().filter(|result| shows_numbers(result)) {
+        for result in self.runs[run].rows.iter().filter(|result| shows_numbers(result)) {
             let phase = result.scenario.measured_phase().and_then(|index| result.phases.get(index));
             let Some(file) = phase.and_then(|phase| phase.histograms.get("response")) else { continue };
             match histogram_log::read(&folder.join(file), "response") {
@@ -270,50 +278,66 @@ fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays:
 
 impl<'a> Rows<'a> {
     /// Rows whose numbers may be seen.
-    pub fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
+    pub fn shown(&self) -> impl Iterator<Item = &'a Row> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
     /// What a row is called in this scenario: its protocol, unless another row has the same.
-    pub fn name_of(&self, result: &ScenarioResult) -> String {
-        let alike = self.all.iter().filter(|other| other.protocol == result.protocol);
-        if alike.count() > 1 { result.row_name() } else { result.protocol.clone() }
+    pub fn name_of(&self, result: &Row) -> String {
+        name_among(self.all.iter().map(|row| &row.result), result)
+    }
+
+    /// Whether earlier rows did other work under the same name.
+    pub fn is_namesake(&self) -> bool {
+        self.title != self.scenario
     }
 }
 
-/// Results by scenario, in the order in which these first appear.
-pub(super) fn by_scenario<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Rows<'a>> {
-    let mut scenarios: Vec<Rows> = Vec::new();
-    let mut known = BTreeMap::new();
-    for result in results {
-        let scenario = result.scenario.name.as_str();
-        let index = *known.entry(scenario).or_insert_with(|| {
-            scenarios.push(Rows { scenario, all: Vec::new() });
-            scenarios.len() - 1
-        });
-        scenarios[index].all.push(result);
-    }
-    scenarios
+/// What a result is called among others: its protocol, unless another has the same.
+pub(crate) fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, result: &ScenarioResult) -> String {
+    let alike = all.filter(|other| other.protocol == result.protocol);
+    if alike.count() > 1 { result.row_name() } else { result.protocol.clone() }
 }
 
-fn key_of(result: &ScenarioResult) -> (String, String) {
-    (result.scenario.name.clone(), result.row_name())
+/// Each name once, in the order in which they first appear.
+pub(crate) fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = BTreeSet::new();
+    names.filter(|name| seen.insert(*name)).collect()
+}
+
+/// Rows by scenario, in the order in which these first appear. Rows with other events under the same name stand apart.
+pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Rows<'a>> {
+    let mut counts = BTreeMap::new();
+    let titled = |all: Vec<&'a Row>| {
+        let scenario = all[0].scenario.name.as_str();
+        let title = match *counts.entry(scenario).and_modify(|count| *count += 1).or_insert(1) {
+            1 => scenario.into(),
+            number => format!("{scenario} (plan {number})"),
+        };
+        Rows { scenario, title, all }
+    };
+    by_table(rows, |_, _| true).into_iter().map(titled).collect()
+}
+
+/// Whether a later row measures an earlier one again.
+fn repeats(later: &Row, earlier: &Row) -> bool {
+    later.protocol == earlier.protocol && later.row_name() == earlier.row_name() && share_a_table(later, earlier)
 }
 
 /// What a run that came to its end has found out itself is not found out again.
-fn rankings_of(runs: &[RunResults]) -> Vec<Ranking> {
+fn ranked(runs: &[RunRows]) -> Vec<Ranking> {
     match runs {
-        [RunResults { analysis: Some(analysis), .. }] => analysis.rankings.clone(),
-        _ => rankings(runs.iter().flat_map(|run| &run.results)),
+        [RunRows { run: RunResults { analysis: Some(analysis), .. }, .. }] => analysis.rankings.clone(),
+        _ => rankings_of(runs.iter().flat_map(|run| &run.rows)),
     }
 }
 
-fn trends_of(history: &Path, runs: &[RunResults]) -> Result<Vec<Trend>, HistoryError> {
+fn trends_of(history: &Path, runs: &[RunRows]) -> Result<Vec<Trend>, HistoryError> {
     let Some(history) = History::open_existing(history)? else { return Ok(Vec::new()) };
     let mut all = AllSeries::default();
     let names: BTreeMap<&str, &RunResults> = runs
         .iter()
-        .flat_map(|run| run.results.iter().map(move |one| (one.scenario.name.as_str(), run)))
+        .flat_map(|RunRows { run, .. }| run.results.iter().map(move |one| (one.scenario.name.as_str(), run)))
         .collect();
     for (scenario, run) in names {
         let filter =

@@ -21,8 +21,8 @@ use super::story::{self, Board, Family, Held, Matrix, ProtocolStory, Row, Story,
 /// What ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
     let (protocols, scenarios) = (material.protocols().len(), material.scenarios().len());
-    let started = material.runs.iter().map(|run| run.started_unix_s).max().unwrap_or(0);
-    let machine = material.runs.last().map(|run| &run.manifest.machine);
+    let started = material.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
+    let machine = material.stored().pop().map(|run| &run.manifest.machine);
     html! {
         p.brand { "consensus-bench" }
         h1 { (quantity::counted(protocols, "protocol")) ", " (quantity::counted(scenarios, "scenario")) }
@@ -32,7 +32,7 @@ pub(super) fn heading(material: &Material) -> Markup {
                 span { (machine.cpu_model) ", " (machine.cores) " cores" }
                 span { (machine.os) }
             }
-            @for run in &material.runs {
+            @for run in material.stored() {
                 @if let Some(commit) = run.manifest.commit.as_ref().filter(|_| material.runs.len() == 1) {
                     span {
                         "commit " code {
@@ -42,7 +42,7 @@ pub(super) fn heading(material: &Material) -> Markup {
                 }
                 @if !run.complete { span.bad { "✗ the run did not finish" } }
             }
-            @match material.runs.as_slice() {
+            @match material.stored().as_slice() {
                 [one] => { span { "run " code { (one.run_id) } } }
                 several => { span { (several.len()) " runs as one" } }
             }
@@ -324,7 +324,7 @@ fn matrix_cell(cell: &story::Cell) -> Cell {
 /// Under what the numbers were measured.
 pub(super) fn manifest(material: &Material) -> Markup {
     html! {
-        @match material.runs.as_slice() {
+        @match material.stored().as_slice() {
             [run] => { (manifest_of(run)) }
             runs => { @for run in runs { details { summary { (run.run_id) } (manifest_of(run)) } } }
         }

@@ -27,7 +27,7 @@ pub const MOST_BYTES: usize = 2_000_000;
 
 /// The page of a run, of several runs as one, or of a baseline.
 pub fn page(material: &Material) -> String {
-    let story = Story::of(material);
+    let story = Story::new(material);
     fitting(|detail| {
         let cards = charts::cards(material, detail.points);
         let (leading, others) = cards.split_at(LEADING.min(cards.len()));

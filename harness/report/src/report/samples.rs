@@ -4,10 +4,12 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::results::RunResults;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::Store;
 use consensus_bench_profile::{FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute};
 
 use super::material::{Material, RunProfile};
+pub(crate) use crate::released::with_rows;
 
 /// Where the stored run is.
 pub fn folder() -> PathBuf {
@@ -22,7 +24,17 @@ pub fn run() -> RunResults {
 /// The run with what lies beside it, but without a history.
 pub fn material() -> Material {
     let store = Store { home: folder().join("nowhere"), committed: None, fingerprint: String::new() };
-    Material::of_run(&store, run(), &folder())
+    Material::of_run(&store, with_rows(run()), &folder())
+}
+
+/// Its rows.
+pub fn rows() -> Vec<Row> {
+    with_rows(run()).rows
+}
+
+/// A run without anything beside it.
+pub fn bare(name: &str, run: RunResults) -> Material {
+    Material::of_runs(name, vec![with_rows(run)])
 }
 
 /// A profile of raft-rs under the load `stress`.

@@ -1,6 +1,7 @@
 //! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
 
-use consensus_bench_table::{Cell, Sheet, Table, sheets_of_rows};
+use consensus_bench_data::plan::Topic;
+use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_about};
 use maud::{Markup, html};
 
 use super::identity::Looks;
@@ -14,22 +15,24 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     let tables: Vec<Markup> = material
         .scenarios()
         .iter()
-        .flat_map(|rows| sheets_of_rows(&rows.all).into_iter().filter_map(|sheet| table(sheet, rows, looks)))
+        .flat_map(|rows| sheets_about(Topic::of_row(rows.all[0])).into_iter().filter_map(|sheet| table(sheet, rows, looks)))
         .collect();
     (!tables.is_empty()).then(|| html! { @for table in tables { (table) } })
 }
 
 fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
-    let (heads, lines) = sheet.fill(&rows.shown().collect::<Vec<_>>());
+    let shown = Vec::from_iter(rows.shown());
+    let (heads, lines) = filled(sheet, &shown);
     let length = lines.first().map(|_| lines.len())?;
-    let mut table = Table::new(&heads).scrolling(format!("Table of {}", rows.scenario));
+    let mut table = Table::new(&heads).scrolling(format!("Table of {}", rows.title));
     for line in lines {
-        let protocol = &line.result.protocol;
-        let names = [line.name.replace('_', " ").into(), looks.named(protocol, &rows.name_of(line.result))];
+        let row = shown[line.row];
+        let protocol = &row.protocol;
+        let names = [line.name.replace('_', " ").into(), looks.named(protocol, &rows.name_of(row))];
         table.add_row_of(Some(protocol), names.into_iter().chain(line.cells.iter().map(Cell::from)));
     }
     Some(html! {
-        h3 { (sheet.title) " (" (rows.scenario) ")" }
+        h3 { (sheet.title) " (" (rows.title) ")" }
         p { (sheet.legend) }
         details open[length <= UNFOLDED] { summary { (length) " rows" } (table.html()) }
     })
@@ -50,7 +53,7 @@ mod tests {
         result.scenario = find(&profile("quick").unwrap(), "disks").unwrap().clone();
         let metrics = vec![Metric::measured("replaced_share", 0.0, None, 3)];
         result.faults = vec![FaultResult { metrics, ..FaultResult::empty("disk_stall_leader".into(), true) }];
-        let material = Material::of_runs("disks", vec![run]);
+        let material = samples::bare("disks", run);
         let shown = section(&material, &Looks::of(material.protocols())).unwrap().into_string();
         for part in ["disk stall leader", "never", "goes on"] {
             assert!(shown.contains(part), "{shown}");

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{
-    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
+    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words,
     verdict_of,
 };
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::row::Row as Measured;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::material::Material;
@@ -23,6 +23,7 @@ use boards::Boards;
 pub(super) use disagreements::disagreements;
 #[doc(hidden)]
 pub use families::{Family, families, family_table};
+pub(crate) use families::families_among;
 pub use matrix::{Cell, Column, Matrix};
 #[doc(hidden)]
 pub use steps::step_in_words;
@@ -127,7 +128,7 @@ pub struct ProtocolStory {
 
 impl Story {
     /// Tells what the material says.
-    pub fn of(material: &Material) -> Story {
+    pub(crate) fn new(material: &Material) -> Story {
         let boards = Boards::of(material);
         let capacity = boards.capacity();
         let costs = boards.costs();
@@ -137,7 +138,7 @@ impl Story {
             protocol_story(material, protocol, lines.collect())
         });
         let protocols = protocols.collect();
-        Story { protocols, matrix: Matrix::of(material), capacity, costs, leader }
+        Story { protocols, matrix: Matrix::new(material), capacity, costs, leader }
     }
 }
 
@@ -249,12 +250,12 @@ fn in_a_row(names: &[&str]) -> String {
 }
 
 /// A metric of a result with its bounds; none where it has no number.
-pub(super) fn metric_of(result: &ScenarioResult, name: &str) -> Option<Metric> {
+pub(super) fn metric_of(result: &Measured, name: &str) -> Option<Metric> {
     result.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
 
 fn row(
-    result: &ScenarioResult,
+    result: &Measured,
     name: String,
     (metric, replicas): (Metric, Option<usize>),
     ranking: Option<&Ranking>,
@@ -276,22 +277,16 @@ fn row(
 }
 
 /// A value with its interval or range, or as the bound that it is.
-pub fn shown(metric: &Metric, result: &ScenarioResult) -> String {
+pub fn shown(metric: &Metric, result: &Measured) -> String {
     number(metric, result).to_string()
 }
 
-fn number(metric: &Metric, result: &ScenarioResult) -> Number {
+fn number(metric: &Metric, result: &Measured) -> Number {
     result.number_of(result.metric(&metric.name).unwrap_or(metric))
 }
 
-/// Whether its load rises while it is measured.
-pub fn is_rising(result: &ScenarioResult) -> bool {
-    let phase = result.scenario.measured_phase().and_then(|index| result.scenario.phases.get(index));
-    result.scenario.measure == Measure::Load && phase.is_some_and(|phase| phase.ramp.is_some())
-}
-
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {
-    let results: Vec<&ScenarioResult> =
+    let results: Vec<&Measured> =
         material.results().filter(|result| result.protocol == protocol).collect();
     let first = results.first();
     let mut parts = Vec::new();
@@ -318,7 +313,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         Some(lost) => parts.push(format!("{lost} commands lost or applied twice")),
         None => {}
     }
-    let named = |of: &dyn Fn(&ScenarioResult) -> Option<String>| -> Vec<String> {
+    let named = |of: &dyn Fn(&Measured) -> Option<String>| -> Vec<String> {
         results.iter().filter_map(|result| of(result)).collect()
     };
     ProtocolStory {
@@ -326,7 +321,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         implementation: first.map_or_else(String::new, |result| result.implementation.clone()),
         promise: first.map_or_else(String::new, |result| guarantee_in_words(&result.promise)),
         verdict: if parts.is_empty() { NOTHING.into() } else { parts.join("; ") },
-        targets: Targets::of(&results),
+        targets: Targets::new(&results),
         unsafe_in: named(&|result| {
             let (verdict, found) = (verdict_of(result), result.safety.violations.join("; "));
             verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.scenario.name))
@@ -347,7 +342,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
 
 /// A line for each scenario in which a protocol lost writes in a way that its makers document.
 pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<String> {
-    let line = |result: &ScenarioResult| {
+    let line = |result: &Measured| {
         let verdict = verdict_of(result);
         verdict.is_documented_loss().then(|| format!("{}: {verdict}", result.scenario.name))
     };

@@ -4,8 +4,9 @@ use std::io::IsTerminal;
 
 use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured};
 use consensus_bench_data::output::{printable, with_own_command};
-use consensus_bench_data::results::{Recommendation, ScenarioResult, Status};
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::results::{Recommendation, Status};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::threshold::Kept;
 use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
@@ -58,7 +59,7 @@ impl Paint {
 
 /// The summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    let (story, paint) = (Story::of(material), Paint(colours));
+    let (story, paint) = (Story::new(material), Paint(colours));
     let mut lines = vec![paint.bold("Summary")];
     if is_by_family(material) {
         lines.extend(by_family(material, &story, &paint));
@@ -166,20 +167,20 @@ fn load_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let scenarios = material.scenarios();
     let is_load = |rows: &&Rows| {
         rows.shown()
-            .any(|result| result.scenario.measure == Measure::Load && !commits_over_time(result).is_empty())
+            .any(|result| result.work == Work::Load && !commits_over_time(result).is_empty())
     };
     let Some(rows) = scenarios.iter().find(is_load) else { return Vec::new() };
     let series: Vec<(String, Vec<u64>)> =
         rows.shown().map(|result| (rows.name_of(result), commits_over_time(result))).collect();
     let wide = width_of(series.iter().map(|(name, _)| name.as_str()), 20);
-    let head = format!("Commits per second over time, in {}", rows.scenario);
+    let head = format!("Commits per second over time, in {}", rows.title);
     let line = |(name, rates): &(String, Vec<u64>)| {
         format!("  {:<wide$} {}", cut(name, wide), sparkline(rates, SPARK))
     };
     [String::new(), paint.bold(&head)].into_iter().chain(series.iter().map(line)).collect()
 }
 
-fn commits_over_time(result: &ScenarioResult) -> Vec<u64> {
+fn commits_over_time(result: &Row) -> Vec<u64> {
     let intervals = result.phases.iter().flat_map(|phase| &phase.intervals);
     intervals.map(|one| (one.succeeded as f64 / one.duration_s.max(1e-9)).round() as u64).collect()
 }
@@ -192,7 +193,7 @@ fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let Some(rows) = with_fault else { return Vec::new() };
     let mut lines = vec![
         String::new(),
-        paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.scenario)),
+        paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title)),
     ];
     let names: Vec<String> = rows.shown().map(|result| rows.name_of(result)).collect();
     let wide = width_of(names.iter().map(String::as_str), 20);
@@ -210,7 +211,7 @@ fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
 }
 
 /// Commits around the leader's crash, and after which share of the time it came.
-fn leader_timeline(result: &ScenarioResult) -> Option<(Vec<u64>, f64)> {
+fn leader_timeline(result: &Row) -> Option<(Vec<u64>, f64)> {
     let fault = result.faults.iter().find(|fault| fault.fault == "crash_leader")?;
     let timeline = fault.cycles.iter().find_map(|cycle| cycle.timeline.as_ref())?;
     let length = timeline.bin_s * timeline.commits.len() as f64;
@@ -240,7 +241,7 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
 fn problems(material: &Material, protocols: &[ProtocolStory], story: &Story, paint: &Paint) -> Vec<String> {
     let mut lines = Vec::new();
     let mut say = |text: String| lines.extend(paragraph(&text, 2));
-    for run in material.runs.iter().filter(|run| !run.complete) {
+    for run in material.stored().into_iter().filter(|run| !run.complete) {
         say(format!("✗ the run {} did not finish", run.run_id));
     }
     for one in protocols {

@@ -77,7 +77,7 @@ fn the_page_recommends_no_setting_that_a_trial_has_not_confirmed() {
 #[test]
 fn the_page_holds_everything_and_asks_for_nothing() {
     let mut material = samples::material();
-    material.runs[0].results.iter_mut().for_each(|result| result.disturbed.clear());
+    material.runs[0].rows.iter_mut().for_each(|result| result.disturbed.clear());
     material.advice = Some(advice());
     material.advice.as_mut().unwrap().recommendations[0].evidence.push(Evidence {
         what: "allocation_share".into(),
@@ -137,10 +137,10 @@ fn spoiled() -> RunResults {
 
 #[test]
 fn no_name_becomes_a_part_of_the_page() {
-    let material = Material::of_runs(HOSTILE, vec![spoiled()]);
+    let material = samples::bare(HOSTILE, spoiled());
     let recorded = |runs| Recorded { name: HOSTILE.into(), runs };
-    let other = Material::of_runs("b", vec![samples::run()]);
-    let comparison = compare(&recorded(material.runs.clone()), &recorded(other.runs.clone()));
+    let other = samples::bare("b", samples::run());
+    let comparison = compare(&recorded(vec![spoiled()]), &recorded(vec![samples::run()]));
     let alone = page(&material);
     assert!(alone.contains("✗ broke its promise"), "what is unsafe is marked");
     for page in [alone, compare_page(&material, &other, &comparison)] {
@@ -164,7 +164,7 @@ fn many_protocols_with_long_runs_still_fit() {
             run.results.push(result);
         }
     }
-    let mut material = Material::of_runs("many", vec![run]);
+    let mut material = samples::bare("many", run);
     let svg = "x".repeat(MOST_BYTES);
     let home = tempfile::tempdir().unwrap();
     material.profiles = vec![RunProfile { svg, ..samples::profile(home.path(), 30) }];
@@ -196,7 +196,7 @@ fn whole_bench() -> Material {
     }
     // Who is ahead of whom is not what this is about, and takes a minute to find out.
     run.analysis = Some(Analysis::default());
-    Material::of_runs("all", vec![run])
+    samples::bare("all", run)
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_whole_bench_fits_and_its_charts_keep_their_points() {
 fn two_sides_show_what_their_profiles_differ_in() {
     let (home_a, home_b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let side = |name: &str, home: &std::path::Path, hashing: u64| {
-        let mut material = Material::of_runs(name, vec![samples::run()]);
+        let mut material = samples::bare(name, samples::run());
         material.profiles = vec![samples::profile(home, hashing)];
         material
     };
@@ -269,7 +269,7 @@ fn a_time_that_no_clock_has_is_not_an_end() {
     run.started_unix_s = 1 << 63;
     let store = Store { home: samples::folder(), committed: None, fingerprint: String::new() };
     // A folder with a time in its name is a candidate for its profile.
-    let page = page(&Material::of_run(&store, run, &samples::folder()));
+    let page = page(&Material::of_run(&store, samples::with_rows(run), &samples::folder()));
     assert!(page.contains("never"));
 }
 
@@ -278,7 +278,7 @@ fn a_run_of_nothing_has_a_page_too() {
     let mut run = samples::run();
     run.results.clear();
     run.analysis = None;
-    let page = page(&Material::of_runs("nothing", vec![run]));
+    let page = page(&samples::bare("nothing", run));
     assert!(
         page.contains("0 protocols, 0 scenarios")
             && page.contains("Not measured in this run. The scenario <code>throughput</code>")

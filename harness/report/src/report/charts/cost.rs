@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{Key, Variant};
-use consensus_bench_data::results::{ExactCell, ScenarioResult};
+use consensus_bench_data::results::{ExactCell};
+use consensus_bench_data::row::Row;
 use consensus_bench_table::read_notes;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
@@ -33,7 +34,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
                 // A cost that is zero everywhere gets no chart.
                 if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
                     views.push(view(
-                        format!("{}: {topology}, clients {clients}", rows.scenario),
+                        format!("{}: {topology}, clients {clients}", rows.title),
                         label,
                         chart,
                     ));
@@ -44,7 +45,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_of(ids::COST, "What does a commit cost?", ABOUT, views)
 }
 
-fn cells<'a>(result: &'a ScenarioResult) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
+fn cells<'a>(result: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
     let cells = result.exact.iter().flat_map(|exact| &exact.cells);
     cells.filter(|cell| cell.offered_per_s.is_none())
 }
@@ -105,7 +106,7 @@ fn chart(
     }
     series.append(&mut floors);
     let mut chart = ChartData::lines(
-        format!("{}: {label} by number of replicas, {topology}, clients {clients}", rows.scenario),
+        format!("{}: {label} by number of replicas, {topology}, clients {clients}", rows.title),
         Axis::of("replicas", "", Scale::Log),
         Axis::of(label, unit, Scale::Log),
         series,

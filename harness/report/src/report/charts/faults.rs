@@ -1,7 +1,8 @@
 //! Faults: commits around each of them, and how long it took to come back.
 
 use consensus_bench_data::metric::{Key, Part};
-use consensus_bench_data::results::{FaultCycle, FaultResult, ScenarioResult};
+use consensus_bench_data::results::{FaultCycle, FaultResult};
+use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
 use super::{View, card, ids, view};
@@ -34,7 +35,7 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
     let mut views: Vec<View> = Vec::new();
     for rows in material.scenarios() {
         let names = fault_names(&rows);
-        views.extend(names.iter().map(|name| view(rows.scenario, in_words(name), outage_chart(&rows, name))));
+        views.extend(names.iter().map(|name| view(&rows.title, in_words(name), outage_chart(&rows, name))));
     }
     // The leader's crash is what one asks about first, whichever scenario has it.
     views.sort_by_key(|view| view.metric != in_words(FIRST));
@@ -42,7 +43,7 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
 }
 
 fn outage_chart(rows: &Rows, name: &str) -> ChartData {
-    let cycles: Vec<(&ScenarioResult, &FaultCycle)> = rows
+    let cycles: Vec<(&Row, &FaultCycle)> = rows
         .shown()
         .filter_map(|result| {
             let fault = fault_of(result, name)?;
@@ -56,7 +57,7 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
         points: timeline(cycle),
     });
     let mut chart = ChartData::lines(
-        format!("{}: commits per second around {}", rows.scenario, in_words(name)),
+        format!("{}: commits per second around {}", rows.title, in_words(name)),
         Axis::of("seconds since the fault", "s", Scale::Linear),
         Axis::of("commits per second", "1/s", Scale::Linear),
         series.collect(),
@@ -97,19 +98,19 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
                     .collect(),
             });
             let chart = ChartData::new(
-                format!("{}: {label}, by fault", rows.scenario),
+                format!("{}: {label}, by fault", rows.title),
                 Form::Dots,
                 Axis::of(label, "ns", Scale::Log),
                 Axis::named("fault", names.iter().map(|name| in_words(name)).collect()),
                 series.collect(),
             );
-            views.push(view(rows.scenario, label, chart));
+            views.push(view(&rows.title, label, chart));
         }
     }
     for rows in material.scenarios() {
         let names = fault_names(&rows);
         views.extend(names.iter().map(|name| {
-            view(rows.scenario, format!("all outages, {}", in_words(name)), spread(&rows, name))
+            view(&rows.title, format!("all outages, {}", in_words(name)), spread(&rows, name))
         }));
     }
     card(ids::RECOVERY, "How long does recovery take?", RECOVERY, views)
@@ -134,14 +135,14 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
         }
     });
     ChartData::lines(
-        format!("{}: cumulative distribution of outages, {}", rows.scenario, in_words(name)),
+        format!("{}: cumulative distribution of outages, {}", rows.title, in_words(name)),
         Axis::of("seconds without a commit", "s", Scale::Linear),
         Axis::of("share of the outages", "%", Scale::Linear),
         series.collect(),
     )
 }
 
-fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Option<Point> {
+fn point(result: &Row, name: &str, row: usize, metric: &str) -> Option<Point> {
     let fault = fault_of(result, name)?;
     let number = result.number(&Key::of(metric).at(Part::Episode(name.into())).name()).or_else(|| fault.number(metric))?;
     let found = &number.metric;
@@ -164,7 +165,7 @@ fn point(result: &ScenarioResult, name: &str, row: usize, metric: &str) -> Optio
     })
 }
 
-fn fault_of<'a>(result: &'a ScenarioResult, name: &str) -> Option<&'a FaultResult> {
+fn fault_of<'a>(result: &'a Row, name: &str) -> Option<&'a FaultResult> {
     result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())
 }
 

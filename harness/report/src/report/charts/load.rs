@@ -1,6 +1,7 @@
 //! Latency against throughput: how much a protocol holds before its latency leaves the ground.
 
-use consensus_bench_data::results::{CurvePoint, ScenarioResult, ThroughputSummary};
+use consensus_bench_data::results::{CurvePoint, ThroughputSummary};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::cpu_at;
 use consensus_bench_stats::median;
 
@@ -14,7 +15,7 @@ const ABOUT: &str = "Each mark is the median of the repeated probes at one rate;
 const ALIKE: f64 = 1.1;
 
 /// A value of a result's curve at one of its points.
-type Value = fn(&ScenarioResult, &CurvePoint) -> Option<f64>;
+type Value = fn(&Row, &CurvePoint) -> Option<f64>;
 
 /// The views: a name, what the axis measures, and its values.
 const VIEWS: [(&str, &str, Value); 3] = [
@@ -36,7 +37,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
             points: points(summary, |point| of(result, point)),
         });
         let mut chart = ChartData::lines(
-            format!("{}: {label} against the offered rate", rows.scenario),
+            format!("{}: {label} against the offered rate", rows.title),
             Axis::of("requests offered per second", "1/s", Scale::Log),
             Axis::of(label, "ns", Scale::Log),
             series.collect(),
@@ -52,7 +53,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
         chart.notes.push(
             "At a hollow mark the queue grew, the target was missed, or the generator fell behind.".into(),
         );
-        views.extend(both_scales(rows.scenario, metric, chart));
+        views.extend(both_scales(&rows.title, metric, chart));
     }
     views
 }

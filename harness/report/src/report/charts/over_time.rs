@@ -2,7 +2,9 @@
 
 use std::cmp::Reverse;
 
-use consensus_bench_data::results::{Interval, ResourceSample, ScenarioResult};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Interval, ResourceSample};
+use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
 use super::{card, ids, view};
@@ -45,7 +47,7 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
             let is_idle = index == 2
                 && chart.series.iter().flat_map(|series| &series.points).all(|point| point.y == 0.0);
             if !is_idle {
-                views.push(view(rows.scenario, what, chart));
+                views.push(view(&rows.title, what, chart));
             }
         }
     }
@@ -69,7 +71,7 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
     }
     let longest = rows.shown().max_by_key(|result| intervals(result).count());
     let mut chart = ChartData::lines(
-        format!("{}: {what} over time", rows.scenario),
+        format!("{}: {what} over time", rows.title),
         Axis::of("seconds since the load began", "s", Scale::Linear),
         Axis::of(what, unit, Scale::Linear),
         series,
@@ -80,10 +82,10 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
 
 /// What was asked of each row; one line for all where it was the same.
 fn offered(rows: &Rows) -> Vec<Series> {
-    let rates = |result: &ScenarioResult| -> Vec<f64> {
+    let rates = |result: &Row| -> Vec<f64> {
         intervals(result).map(|(_, one)| one.offered_per_s).collect()
     };
-    let of = |result: &ScenarioResult, name: String, protocol: Option<String>| Series {
+    let of = |result: &Row, name: String, protocol: Option<String>| Series {
         name,
         protocol,
         style: Style::Model,
@@ -91,7 +93,7 @@ fn offered(rows: &Rows) -> Vec<Series> {
             .map(|(at, one)| Point::at(at + one.duration_s / 2.0, one.offered_per_s))
             .collect(),
     };
-    let loaded: Vec<&ScenarioResult> =
+    let loaded: Vec<&Row> =
         rows.shown().filter(|result| intervals(result).next().is_some()).collect();
     match loaded.as_slice() {
         [first, others @ ..] if others.iter().all(|other| rates(other) == rates(first)) => {
@@ -108,7 +110,7 @@ fn offered(rows: &Rows) -> Vec<Series> {
 }
 
 /// All intervals with the start of their phase added to their own.
-fn intervals(result: &ScenarioResult) -> impl Iterator<Item = (f64, &Interval)> {
+fn intervals(result: &Row) -> impl Iterator<Item = (f64, &Interval)> {
     let mut start = 0.0;
     result.phases.iter().flat_map(move |phase| {
         let began = start;
@@ -117,7 +119,7 @@ fn intervals(result: &ScenarioResult) -> impl Iterator<Item = (f64, &Interval)> 
     })
 }
 
-fn phases(result: &ScenarioResult) -> Vec<Band> {
+fn phases(result: &Row) -> Vec<Band> {
     let mut from = 0.0;
     let mut bands = Vec::new();
     for phase in &result.phases {
@@ -134,13 +136,13 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
     for rows in material.scenarios().iter().filter(|rows| is_about_resources(material, rows)) {
         for (what, unit, of) in OF_SAMPLES {
             let chart = ChartData::lines(
-                format!("{}: {what} over time", rows.scenario),
+                format!("{}: {what} over time", rows.title),
                 Axis::of("seconds since sampling began", "s", Scale::Linear),
                 Axis::of(what, unit, Scale::Linear),
                 rows.shown().map(|result| samples(rows, result, of)).collect(),
             );
             if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
-                views.push(view(rows.scenario, what, chart));
+                views.push(view(&rows.title, what, chart));
             }
         }
     }
@@ -149,12 +151,12 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
 
 /// Every load is sampled; where scenarios are about resources, these show them best.
 fn is_about_resources(material: &Material, rows: &Rows) -> bool {
-    let is_about = |result: &ScenarioResult| result.scenario.measure.name() == "resources";
+    let is_about = |result: &Row| result.work == Work::Resources;
     let any = material.results().any(is_about);
     rows.shown().any(|result| result.resources.is_some() && (!any || is_about(result)))
 }
 
-fn samples(rows: &Rows, result: &ScenarioResult, of: OfSample) -> Series {
+fn samples(rows: &Rows, result: &Row, of: OfSample) -> Series {
     let samples = result.resources.iter().flat_map(|resources| &resources.samples);
     let start = samples.clone().next().map_or(0.0, |sample| sample.at_s - sample.interval_s);
     Series {

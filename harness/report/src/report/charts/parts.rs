@@ -1,6 +1,7 @@
 //! Where the time of a request goes: its parts, one after the other.
 
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
 
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
@@ -14,16 +15,16 @@ const ABOUT: &str = "Means over acknowledged requests, timed from when they were
 pub(super) fn card(material: &Material) -> Option<Card> {
     let timed = |rows: &&Rows| rows.shown().any(|result| result.metric("submission_ns_mean").is_some());
     let scenarios = material.scenarios();
-    let about_latency = |rows: &&Rows| rows.shown().any(|result| result.scenario.measure.name() == "latency");
+    let about_latency = |rows: &&Rows| rows.shown().any(|result| result.work == Work::Latency);
     // Every load is timed; where scenarios are about latency, these are enough.
     let any = scenarios.iter().filter(timed).any(|rows| about_latency(&rows));
     let chosen = scenarios.iter().filter(timed).filter(|rows| !any || about_latency(rows));
-    let views = chosen.map(|rows| view(rows.scenario, "mean time", chart(rows))).collect();
+    let views = chosen.map(|rows| view(&rows.title, "mean time", chart(rows))).collect();
     card_of(ids::PARTS, "Where does the time of a request go?", ABOUT, views)
 }
 
 fn chart(rows: &Rows) -> ChartData {
-    let shown: Vec<&ScenarioResult> =
+    let shown: Vec<&Row> =
         rows.shown().filter(|result| result.metric("submission_ns_mean").is_some()).collect();
     let has_log = shown.iter().any(|result| mean(result, Part::Fsync) > 0.0);
     let mut series: Vec<Series> = Vec::new();
@@ -41,7 +42,7 @@ fn chart(rows: &Rows) -> ChartData {
         series.push(parts(&shown, name, &|result| mean(result, part) - flush * mean(result, Part::Fsync)));
     }
     ChartData::new(
-        format!("{}: mean time of a request by part", rows.scenario),
+        format!("{}: mean time of a request by part", rows.title),
         Form::Stacks,
         Axis::of("mean time of a request", "ns", Scale::Linear),
         Axis::named("protocol", shown.iter().map(|result| rows.name_of(result)).collect()),
@@ -49,11 +50,11 @@ fn chart(rows: &Rows) -> ChartData {
     )
 }
 
-fn parts(shown: &[&ScenarioResult], name: &str, of: &dyn Fn(&ScenarioResult) -> f64) -> Series {
+fn parts(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> Series {
     let points = shown.iter().enumerate().map(|(row, result)| Point::at(of(result).max(0.0), row as f64));
     Series { name: name.into(), protocol: None, style: Style::Marks, points: points.collect() }
 }
 
-fn mean(result: &ScenarioResult, part: Part) -> f64 {
+fn mean(result: &Row, part: Part) -> f64 {
     result.metric(&format!("{}_ns_mean", part.name())).map_or(0.0, |metric| metric.value)
 }

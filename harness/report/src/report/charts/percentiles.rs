@@ -49,12 +49,12 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
         });
     }
     let chart = ChartData::lines(
-        format!("{}: response time by percentile", rows.scenario),
+        format!("{}: response time by percentile", rows.title),
         Axis::of("share of requests that took no longer", "", Scale::Tail),
         Axis::of("response time", "ns", Scale::Log),
         series,
     );
-    both_scales(rows.scenario, "response time", chart).into()
+    both_scales(&rows.title, "response time", chart).into()
 }
 
 fn points(of: &Percentiles) -> Vec<Point> {

@@ -1,6 +1,7 @@
 //! Throughput by clients and by replicas, with the law that was fitted to it.
 
-use consensus_bench_data::results::{Scalability, ScalabilityCell, ScenarioResult, UslFit};
+use consensus_bench_data::results::{Scalability, ScalabilityCell, UslFit};
+use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
@@ -18,14 +19,14 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
         for replicas in sizes(&rows) {
-            views.push(view(rows.scenario, format!("{replicas} replicas"), by_clients(&rows, replicas)));
+            views.push(view(&rows.title, format!("{replicas} replicas"), by_clients(&rows, replicas)));
         }
-        views.push(view(rows.scenario, "by replicas", by_replicas(&rows)));
+        views.push(view(&rows.title, "by replicas", by_replicas(&rows)));
     }
     card_of(ids::SCALABILITY, "How does it scale?", ABOUT, views)
 }
 
-fn found<'a>(rows: &Rows<'a>) -> Vec<(&'a ScenarioResult, &'a Scalability)> {
+fn found<'a>(rows: &Rows<'a>) -> Vec<(&'a Row, &'a Scalability)> {
     rows.shown().filter_map(|result| Some((result, result.scalability.as_ref()?))).collect()
 }
 
@@ -58,7 +59,7 @@ fn by_clients(rows: &Rows, replicas: usize) -> ChartData {
     }
     series.append(&mut fits);
     ChartData::lines(
-        format!("{}: commits per second by number of clients, {replicas} replicas", rows.scenario),
+        format!("{}: commits per second by number of clients, {replicas} replicas", rows.title),
         Axis::of("clients, each with one request in flight", "", Scale::Log),
         Axis::of("commits per second", "1/s", Scale::Linear),
         series,
@@ -92,7 +93,7 @@ fn by_replicas(rows: &Rows) -> ChartData {
             .collect(),
     });
     ChartData::lines(
-        format!("{}: peak commits per second by number of replicas", rows.scenario),
+        format!("{}: peak commits per second by number of replicas", rows.title),
         Axis::of("replicas", "", Scale::Linear),
         Axis::of("commits per second, best number of clients", "1/s", Scale::Linear),
         series.collect(),

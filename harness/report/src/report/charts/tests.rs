@@ -67,7 +67,7 @@ fn a_load_that_each_was_offered_otherwise_is_a_line_for_each() {
         result.phases[0].intervals.truncate(longest);
     }
     let offered = |run: &RunResults| -> Vec<(String, Option<String>)> {
-        let card = over_time::load_card(&Material::of_runs("a", vec![run.clone()])).unwrap();
+        let card = over_time::load_card(&samples::bare("a", run.clone())).unwrap();
         let models = card.views[0].chart.series.iter().filter(|series| series.style == Style::Model);
         models.map(|series| (series.name.clone(), series.protocol.clone())).collect()
     };
@@ -93,7 +93,7 @@ fn a_new_level_is_marked_in_the_trend() {
         metric.value = value;
         history.record(&run, &result, &Retention::default()).unwrap();
     }
-    let material = Material::of_run(&store, run, &samples::folder());
+    let material = Material::of_run(&store, samples::with_rows(run), &samples::folder());
     assert_eq!(material.not_read, Vec::<String>::new());
     let card = trend::card(&material).unwrap();
     let view = card.views.iter().find(|view| view.metric == "throughput_per_s").unwrap();

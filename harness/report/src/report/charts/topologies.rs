@@ -1,5 +1,6 @@
 //! Where replicas stood in virtual time.
 
+use consensus_bench_data::store::RunRows;
 use consensus_bench_data::topology::{self, Topology};
 
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
@@ -11,8 +12,8 @@ const ABOUT: &str = "One-way delays between regions. Distances on the map approx
 /// The card of all topologies with more than one place.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut known: Vec<Topology> = Vec::new();
-    for run in &material.runs {
-        let used = run.results.iter().flat_map(|result| result.scenario.measure.topologies());
+    for RunRows { run, rows } in &material.runs {
+        let used = rows.iter().flat_map(|row| row.work.topologies());
         for name in used {
             let own = run.manifest.topologies.get(name).cloned();
             known.extend(own.or_else(|| topology::built_in(name).ok()));
@@ -49,19 +50,20 @@ fn chart(topology: &Topology) -> ChartData {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::scenario::{ExactPlan, Measure};
+    use consensus_bench_data::plan::Work;
+    use consensus_bench_data::scenario::ExactPlan;
 
     use super::*;
     use crate::report::samples;
 
     #[test]
     fn a_topology_of_a_file_is_drawn_as_it_was_and_each_once() {
-        let mut run = samples::run();
+        let mut run = samples::material().runs.remove(0);
         let own = Topology { name: "ours".into(), ..topology::built_in("wan3").unwrap() };
-        run.manifest.topologies.insert("ours.toml".into(), own);
-        for result in &mut run.results {
+        run.run.manifest.topologies.insert("ours.toml".into(), own);
+        for row in &mut run.rows {
             let topologies = vec!["lan".into(), "ours.toml".into(), "wan5".into(), "gone.toml".into()];
-            result.scenario.measure = Measure::Exact(ExactPlan { topologies, ..ExactPlan::default() });
+            row.work = Work::Exact(ExactPlan { topologies, ..ExactPlan::default() });
         }
         let card = card(&Material::of_runs("a", vec![run.clone(), run])).unwrap();
         let titles: Vec<&str> = card.views.iter().map(|view| view.chart.title.as_str()).collect();

@@ -21,12 +21,12 @@ pub(super) fn card(material: &Material) -> Option<Card> {
             let trends: Vec<&Trend> = material.trends.iter().filter(here).collect();
             let Some(first) = trends.first() else { continue };
             let chart = ChartData::lines(
-                format!("{}: {metric} over earlier runs", rows.scenario),
+                format!("{}: {metric} over earlier runs", rows.title),
                 Axis::of("runs, oldest first", "", Scale::Linear),
                 Axis::of(metric, &first.series.unit, Scale::Linear),
                 trends.iter().map(|trend| series(trend)).collect(),
             );
-            views.push(view(rows.scenario, metric, chart));
+            views.push(view(&rows.title, metric, chart));
         }
     }
     card_of(ids::TREND, "Has it become better or worse?", ABOUT, views)

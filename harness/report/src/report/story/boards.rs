@@ -2,21 +2,37 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::metric::part_of;
-use consensus_bench_data::analysis::are_peers;
+use consensus_bench_data::analysis::are_peer_rows;
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{Better, Metric, ScenarioResult, guarantee_in_words, verdict_of};
+use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::SATURATED_CPU;
-use consensus_bench_table::read_notes;
+use consensus_bench_table::{is_rising, read_notes, results_of};
 
-use super::{Board, Group, is_rising, matrix, row};
+use super::{Board, Group, matrix, row};
 use crate::report::charts::ids;
 use crate::report::material::{Material, Rows};
 
-/// Measures from which costs are taken, in this order: under one constant load costs compare best.
-const COSTS_FROM: [&str; 6] = ["resources", "load", "latency", "throughput", "exact", "scalability"];
-/// Measures that crash leaders, in this order: in real time counts more than in virtual time.
-const CRASHES_FROM: [&str; 2] = ["fault_tolerance", "virtual_fault_tolerance"];
+/// A test for a kind of work.
+type Kind = fn(&Work) -> bool;
+
+const THROUGHPUT: Kind = |work| matches!(work, Work::Throughput(_));
+/// The work from which costs are taken, in this order: under one constant load costs compare best.
+const COSTS_FROM: [Kind; 6] = [
+    |work| *work == Work::Resources,
+    |work| *work == Work::Load,
+    |work| *work == Work::Latency,
+    THROUGHPUT,
+    |work| matches!(work, Work::Exact(_)),
+    |work| matches!(work, Work::Scalability(_)),
+];
+/// The work that crashes leaders, in this order: real time counts more than virtual time.
+const CRASHES_FROM: [Kind; 2] = [
+    |work| work.event_load().is_some() && !work.is_virtual(),
+    |work| work.event_load().is_some() && work.is_virtual(),
+];
 
 /// What boards are made of.
 pub(super) struct Boards<'a> {
@@ -29,15 +45,10 @@ impl<'a> Boards<'a> {
         Boards { material, scenarios: material.scenarios() }
     }
 
-    /// The scenarios of some measures, in the order of these.
-    fn of_measures(&self, names: &[&'static str]) -> Vec<&Rows<'a>> {
-        let of = |name: &&str| {
-            let name = name.to_string();
-            self.scenarios
-                .iter()
-                .filter(move |rows| rows.shown().any(|result| result.scenario.measure.name() == name))
-        };
-        names.iter().flat_map(of).collect()
+    /// The scenarios of some kinds of work, in the order of these.
+    fn of_kinds(&self, kinds: &[Kind]) -> Vec<&Rows<'a>> {
+        let of = |&kind: &Kind| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
+        kinds.iter().flat_map(of).collect()
     }
 
     /// The highest rate that held; without a search for it, the most that a rising load committed.
@@ -54,12 +65,12 @@ impl<'a> Boards<'a> {
     }
 
     fn held(&self) -> Option<Board> {
-        let rows = *self.of_measures(&["throughput"]).first()?;
+        let rows = *self.of_kinds(&[THROUGHPUT]).first()?;
         let target = rows.shown().find_map(|result| result.throughput.as_ref()).map(|found| found.knee);
         let target = target.map_or_else(String::new, |knee| format!(" with p99 ≤ {} ms", knee.target_p99_ms));
         let label = format!("highest sustainable request rate{target}");
         let mut board = self.board(rows, "sustainable_per_s", &label, ids::LOAD)?;
-        let open = |result: &ScenarioResult| {
+        let open = |result: &Row| {
             result.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none())
         };
         if rows.shown().any(open) {
@@ -88,7 +99,7 @@ impl<'a> Boards<'a> {
             }
             let at_rate = offered_rate(rows).filter(|_| metric == "cpu_ns_per_commit");
             let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
-            let reads = read_notes(&Vec::from_iter(rows.shown())).into_iter().map(|note| note + ".");
+            let reads = read_notes(&results_of(&Vec::from_iter(rows.shown()))).into_iter().map(|note| note + ".");
             let notes = Vec::from_iter([board.note].into_iter().chain(at_rate).chain(reads));
             board.note = notes.join(" ").trim().into();
             Some(board)
@@ -124,12 +135,12 @@ impl<'a> Boards<'a> {
     /// groups with a protocol that the ones before don't have: its peers stand there once more, to compare it with.
     fn until_all_are_shown(
         &self,
-        measures: &[&'static str],
+        kinds: &[Kind],
         boards_of: impl Fn(&Rows) -> Vec<Board>,
     ) -> Vec<Vec<Board>> {
         let mut shown: BTreeSet<String> = BTreeSet::new();
         let mut all = Vec::new();
-        for rows in self.of_measures(measures) {
+        for rows in self.of_kinds(kinds) {
             let mut boards = boards_of(rows);
             for board in &mut boards {
                 board.groups.retain(|group| group.rows.iter().any(|row| !shown.contains(&row.protocol)));
@@ -145,14 +156,14 @@ impl<'a> Boards<'a> {
 
     /// All rows that have the metric.
     fn board(&self, rows: &Rows, metric: &str, label: &str, card: &'static str) -> Option<Board> {
-        let mut groups: Vec<(&ScenarioResult, Group)> = Vec::new();
+        let mut groups: Vec<(&Row, Group)> = Vec::new();
         let mut first: Option<Metric> = None;
         for result in rows.shown() {
             let Some((found, size)) = matrix::metric_or_smallest(result, metric) else { continue };
             first.get_or_insert_with(|| found.clone());
             let ranking = matrix::ranking(self.material, result, metric, found.value);
             let row = row(result, rows.name_of(result), (found, size), ranking);
-            match groups.iter_mut().find(|(peer, _)| are_peers(peer, result)) {
+            match groups.iter_mut().find(|(peer, _)| are_peer_rows(peer, result)) {
                 Some((_, group)) => group.rows.push(row),
                 None => {
                     let again = groups.iter().any(|(other, _)| other.promise == result.promise);
@@ -180,7 +191,7 @@ fn offered_rate(rows: &Rows) -> Option<String> {
 
 /// A sentence about the share of the leader's absence with commits; empty where no row has it.
 fn availability(rows: &Rows) -> String {
-    let of_row = |result: &ScenarioResult| {
+    let of_row = |result: &Row| {
         Some(format!(
             "{} {}",
             rows.name_of(result),
@@ -200,13 +211,13 @@ fn in_order(mut group: Group, better: Better) -> Group {
 }
 
 /// Whether a row lost nothing, or only what its makers document.
-pub(super) fn loses_only_as_documented(result: &ScenarioResult) -> bool {
+pub(super) fn loses_only_as_documented(result: &Row) -> bool {
     result.commands_lost().unwrap_or(0) == 0 || verdict_of(result).is_documented_loss()
 }
 
 /// What became of acknowledged commands: of all rows, for one that lost some has no numbers to show.
 fn losses(rows: &Rows) -> String {
-    let (unknown, known): (Vec<&ScenarioResult>, Vec<&ScenarioResult>) =
+    let (unknown, known): (Vec<&Row>, Vec<&Row>) =
         rows.all.iter().partition(|result| result.commands_lost().is_none() && result.reads_missed_writes());
     let cycles: usize = known.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).sum();
     let lost: u64 = known.iter().filter_map(|result| result.commands_lost()).sum();

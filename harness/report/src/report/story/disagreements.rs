@@ -2,8 +2,9 @@
 //! reader has to know which difference of method is behind it.
 
 use consensus_bench_data::metric::Part;
-use consensus_bench_data::results::{Number, ScenarioResult};
-use consensus_bench_data::scenario::Measure;
+use consensus_bench_data::results::{Number};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::summary::HIGHEST_RATE;
 use consensus_bench_table::{quantity, shows_numbers};
 
@@ -15,7 +16,7 @@ const AGREE_WITHIN: f64 = 1.15;
 
 /// Another way to measure the rate, with the reasons for a higher and for a lower result.
 struct Method {
-    rate_of: fn(&ScenarioResult, replicas: usize) -> Option<Number>,
+    rate_of: fn(&Row, replicas: usize) -> Option<Number>,
     higher: &'static str,
     lower: &'static str,
 }
@@ -23,7 +24,7 @@ struct Method {
 const METHODS: [Method; 2] = [
     Method {
         rate_of: |result, replicas| {
-            let is_sweep = matches!(result.scenario.measure, Measure::Scalability(_));
+            let is_sweep = matches!(result.work, Work::Scalability(_));
             result.number(&Part::Size(replicas).name_of("best_per_s")).filter(|_| is_sweep)
         },
         higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread; a shared \
@@ -71,7 +72,7 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
 }
 
 /// Whether both have the same network, storage and commands, so that they measure one quantity.
-fn is_alike(a: &ScenarioResult, b: &ScenarioResult) -> bool {
+fn is_alike(a: &Row, b: &Row) -> bool {
     let (a, b) = (&a.scenario, &b.scenario);
     (&a.network, a.storage, a.payload_bytes) == (&b.network, b.storage, b.payload_bytes)
 }

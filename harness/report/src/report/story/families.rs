@@ -1,7 +1,8 @@
 //! The answer for each family of protocols: highest rate, CPU time, response times, memory, outage, and the best next step.
 
-use consensus_bench_data::results::{NO_OP, Number, NumberKind, Recommendation, ScenarioResult};
-use consensus_bench_data::scenario::{Measure, StorageConfig};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Advice, NO_OP, Number, NumberKind, Recommendation, ScenarioResult};
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::summary::{
     AVAILABILITY, HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU,
 };
@@ -12,16 +13,16 @@ use super::steps::steps_of;
 use crate::report::material::Material;
 
 /// A column: its head, its metric, and which results it prefers; none for those that it does not take.
-type Column = (&'static str, &'static str, fn(&ScenarioResult) -> Option<u8>);
+type Column = (&'static str, &'static str, fn(&ScenarioResult, &Work) -> Option<u8>);
 
 const COLUMNS: [Column; 7] = [
-    ("highest rate", HIGHEST_RATE, |_| Some(0)),
-    ("CPU/commit", SATURATED_CPU, |_| Some(0)),
-    ("p50", "response_ns_p50", |result| under_constant_load(result, Measure::Load)),
-    ("p99", "response_ns_p99", |result| under_constant_load(result, Measure::Load)),
-    ("memory", OWN_MEMORY, |result| Some((result.scenario.storage != StorageConfig::Memory).into())),
-    ("outage", OUTAGE, |result| Some(result.scenario.measure.is_virtual().into())),
-    ("available", AVAILABILITY, |result| Some(result.scenario.measure.is_virtual().into())),
+    ("highest rate", HIGHEST_RATE, |_, _| Some(0)),
+    ("CPU/commit", SATURATED_CPU, |_, _| Some(0)),
+    ("p50", "response_ns_p50", under_constant_load),
+    ("p99", "response_ns_p99", under_constant_load),
+    ("memory", OWN_MEMORY, |result, _| Some((result.scenario.storage != StorageConfig::Memory).into())),
+    ("outage", OUTAGE, |_, work| Some(work.is_virtual().into())),
+    ("available", AVAILABILITY, |_, work| Some(work.is_virtual().into())),
 ];
 /// A family with this many numbers is answered.
 const ANSWERED: usize = 4;
@@ -41,9 +42,15 @@ pub struct Family<'a> {
 
 /// The families that were measured most, in the order of their first results. Others only ran beside them in a few tables.
 pub fn families(material: &Material) -> Vec<Family<'_>> {
+    let rows = Vec::from_iter(material.results().map(|row| (&row.result, &row.work)));
+    families_among(&rows, material.advice.as_ref())
+}
+
+/// The same of results with their work.
+pub(crate) fn families_among<'a>(rows: &[(&'a ScenarioResult, &Work)], advice: Option<&'a Advice>) -> Vec<Family<'a>> {
     let real = || {
-        let is_real = |result: &&ScenarioResult| !result.scenario.measure.is_virtual();
-        material.results().filter(is_real).filter(|result| result.protocol != NO_OP)
+        let real = rows.iter().filter(|(result, work)| !work.is_virtual() && result.protocol != NO_OP);
+        real.map(|(result, _)| *result)
     };
     let count = |protocol: &str| real().filter(|result| result.protocol == protocol).count();
     let mut chosen: Vec<&ScenarioResult> = Vec::new();
@@ -56,25 +63,23 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
     }
     let most = chosen.iter().map(|result| count(&result.protocol)).max().unwrap_or(0);
     chosen.retain(|result| 2 * count(&result.protocol) > most);
-    chosen.into_iter().map(|result| Family::of(material, result)).collect()
+    chosen.into_iter().map(|result| Family::of(rows, advice, result)).collect()
 }
 
-fn under_constant_load(result: &ScenarioResult, best: Measure) -> Option<u8> {
-    let measure = &result.scenario.measure;
-    let is_load = matches!(measure, Measure::Load | Measure::Latency | Measure::Resources);
+fn under_constant_load(result: &ScenarioResult, work: &Work) -> Option<u8> {
+    let is_load = matches!(work, Work::Load | Work::Latency | Work::Resources);
     let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
-    (is_load && is_constant).then_some(u8::from(*measure != best))
+    (is_load && is_constant).then_some(u8::from(*work != Work::Load))
 }
 
 impl<'a> Family<'a> {
-    fn of(material: &'a Material, first: &'a ScenarioResult) -> Family<'a> {
-        let results =
-            || material.results().filter(|result| result.protocol == first.protocol && shows_numbers(result));
+    fn of(rows: &[(&'a ScenarioResult, &Work)], advice: Option<&'a Advice>, first: &'a ScenarioResult) -> Family<'a> {
+        let own = || rows.iter().filter(|(result, _)| result.protocol == first.protocol && shows_numbers(result));
         let number = |(_, metric, order): Column| {
-            let found = results().filter_map(|result| Some((order(result)?, result.number(metric)?, result)));
+            let found = own().filter_map(|&(result, work)| Some((order(result, work)?, result.number(metric)?, result)));
             found.min_by_key(|(order, ..)| *order).map(|(_, number, result)| (number, result))
         };
-        let steps = steps_of(material, &first.protocol);
+        let steps = steps_of(advice, &first.protocol);
         Family { name: &first.family, protocol: &first.protocol, numbers: COLUMNS.map(number), steps }
     }
 

@@ -1,15 +1,13 @@
 //! Every protocol under every scenario: one number each, the one that the scenario is about.
 
 use consensus_bench_data::metric::{Key, Part, part_of};
-use consensus_bench_data::output::printable;
-use consensus_bench_data::plan::{Topic, groups_in};
 use consensus_bench_data::results::{
-    ExactCell, Metric, Outcome, Ranking, ScenarioResult, head_of, verdict_of,
+    ExactCell, Metric, Outcome, Ranking, verdict_of,
 };
-use consensus_bench_data::scenario::Measure;
-use consensus_bench_table::quantity;
+use consensus_bench_data::row::Row;
+use consensus_bench_table::{Headline, Layout, quantity};
 
-use super::{is_rising, metric_of, shown};
+use super::{metric_of, shown};
 use crate::report::material::{Material, Rows};
 
 /// A table of protocols and scenarios.
@@ -51,13 +49,13 @@ pub struct Cell {
 
 impl Matrix {
     /// Looks through all results.
-    pub fn of(material: &Material) -> Matrix {
+    pub(crate) fn new(material: &Material) -> Matrix {
         let scenarios = material.scenarios();
         let mut columns = Vec::new();
         let mut metrics = Vec::new();
         for rows in &scenarios {
-            let (metric, what) = headline(rows);
-            columns.push(Column { scenario: rows.scenario.into(), what });
+            let Headline { metric, head: what } = Layout::of(&rows.all).headline;
+            columns.push(Column { scenario: rows.title.clone(), what });
             metrics.push(metric);
         }
         let row = |protocol: &str| -> Vec<Cell> {
@@ -66,58 +64,6 @@ impl Matrix {
         };
         let rows = material.protocols().into_iter().map(|name| (name.to_string(), row(name))).collect();
         Matrix { columns, rows }
-    }
-}
-
-/// The metric that a scenario is about, and what to call it.
-fn headline(rows: &Rows) -> (String, String) {
-    let Some(result) = rows.all.first() else { return Default::default() };
-    let of = |metric: &str, what: &str| (metric.to_string(), what.to_string());
-    let named = |metric: &str| of(metric, head_of(metric));
-    if Topic::of_rows(&rows.all) == Topic::Groups {
-        let counts: Vec<u64> = rows.all.iter().flat_map(|row| groups_in(row)).collect();
-        let count = counts.iter().find(|&&count| count > 1).unwrap_or(&1);
-        return of(&format!("groups_{count}_busy_response_ns_p99"), &format!("p99, {count} groups"));
-    }
-    match &result.scenario.measure {
-        Measure::Load if is_rising(result) => named("throughput_per_s"),
-        Measure::Load | Measure::Latency => named("response_ns_p99"),
-        Measure::Throughput(_) => named("sustainable_per_s"),
-        Measure::Resources => named("cpu_ns_per_commit"),
-        Measure::Scalability(sweep) => {
-            let replicas = sweep.replicas.first().copied().unwrap_or(result.scenario.replicas);
-            let clients = sweep.clients.iter().max().copied().unwrap_or(1);
-            of(
-                &format!("replicas_{replicas}_clients_{clients}_throughput_per_s"),
-                &format!("commits/s, {replicas} replicas, {clients} clients"),
-            )
-        }
-        Measure::FaultTolerance(_) | Measure::VirtualFaultTolerance(_) => {
-            let faults = rows.shown().flat_map(|result| &result.faults);
-            let given: Vec<&str> =
-                faults.filter(|one| one.not_measured.is_none()).map(|one| one.fault.as_str()).collect();
-            let first = given.iter().find(|name| **name == "crash_leader").or(given.first());
-            let fault = first.unwrap_or(&"crash_leader");
-            of(&format!("{fault}_unavailability_ns"), &format!("outage, {}", fault.replace('_', " ")))
-        }
-        Measure::Exact(plan) => {
-            let far = plan.topologies.len() > 1;
-            let cells: Vec<(&ScenarioResult, &ExactCell)> = rows
-                .shown()
-                .flat_map(|result| {
-                    let cells = result.exact.iter().flat_map(|exact| &exact.cells);
-                    cells.map(move |cell| (result, cell))
-                })
-                .collect();
-            // Of several places the farthest but the planet, of which not every cluster has enough replicas.
-            let chosen = cells.iter().find(|(_, cell)| far && cell.topology == "wan5").or(cells.first());
-            let Some((result, cell)) = chosen else { return of("", "") };
-            let metric = if far { "client_latency_ns_p50" } else { "messages_per_commit" };
-            of(
-                &format!("{}_{metric}", result.prefix_of(cell)),
-                &format!("{}, {}, {} replicas", head_of(metric), printable(&cell.topology), cell.replicas),
-            )
-        }
     }
 }
 
@@ -156,7 +102,7 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
 }
 
 /// What a number means little without: the availability beside an outage, and the rate of a constant load.
-fn context(result: &ScenarioResult, metric: &str) -> Option<String> {
+fn context(result: &Row, metric: &str) -> Option<String> {
     let key = Key::of(metric);
     match key.is("unavailability_ns") {
         true => Some(format!(", {} available", result.number(&key.part.name_of("availability_ratio"))?.value_text())),
@@ -165,7 +111,7 @@ fn context(result: &ScenarioResult, metric: &str) -> Option<String> {
 }
 
 /// The rate of a row whose measured phase has only one.
-pub(super) fn constant_rate(result: &ScenarioResult) -> Option<String> {
+pub(super) fn constant_rate(result: &Row) -> Option<String> {
     let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
     let is_constant = phase.ramp.is_none() && result.throughput.is_none();
     is_constant.then(|| quantity::in_unit(phase.rate_per_s, "1/s"))
@@ -173,7 +119,7 @@ pub(super) fn constant_rate(result: &ScenarioResult) -> Option<String> {
 
 /// A metric of a result. Not all protocols can have three replicas: instead of a cost that it does not have,
 /// the same cost of the smallest cluster that it can have, and how many replicas that one has.
-pub(super) fn metric_or_smallest(result: &ScenarioResult, metric: &str) -> Option<(Metric, Option<usize>)> {
+pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, Option<usize>)> {
     if let Some(found) = metric_of(result, metric) {
         return Some((found, None));
     }
@@ -198,7 +144,7 @@ pub(super) fn with_size(shown: String, replicas: Option<usize>) -> String {
 /// The ranking that a row stands in with this value.
 pub(super) fn ranking<'a>(
     material: &'a Material,
-    result: &ScenarioResult,
+    result: &Row,
     metric: &str,
     value: f64,
 ) -> Option<&'a Ranking> {
@@ -220,7 +166,7 @@ pub(super) struct NoNumbers {
 }
 
 /// Why a result has no numbers; none when it has some, or is unsafe.
-pub(super) fn without_numbers(result: &ScenarioResult) -> Option<NoNumbers> {
+pub(super) fn without_numbers(result: &Row) -> Option<NoNumbers> {
     let of =
         |failed: bool, why: &str| Some(NoNumbers { why: format!("{}: {why}", result.scenario.name), failed });
     if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {

@@ -5,7 +5,7 @@ use consensus_bench_data::advice::measured::{
     change_in_words, gain_and_price, hotspot_in_words, is_measured,
 };
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Change, Recommendation, Status, THROUGH_PIPE};
+use consensus_bench_data::results::{Advice, Change, Recommendation, Status, THROUGH_PIPE};
 use consensus_bench_table::quantity;
 
 use crate::report::material::Material;
@@ -14,8 +14,8 @@ use crate::report::material::Material;
 const WORTH_A_STEP: f64 = 0.05;
 
 /// The best change of a setting, and the best one of code, the more promising one first.
-pub(super) fn steps_of<'a>(material: &'a Material, protocol: &str) -> Vec<&'a Recommendation> {
-    let all = material.advice.iter().flat_map(|advice| &advice.recommendations);
+pub(super) fn steps_of<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
+    let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
     for one in all.filter(|one| one.protocol == protocol && is_step(one)) {
         if steps.iter().all(|step| is_code(step) != is_code(one)) {
@@ -66,6 +66,6 @@ fn load_of(material: &Material, step: &Recommendation) -> String {
 fn proof_of(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
     let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());
-    (!is_refused && rows().any(|row| row.scenario.measure.is_virtual()))
+    (!is_refused && rows().any(|row| row.work.is_virtual()))
         .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
 }

@@ -1,7 +1,9 @@
 //! Whether a protocol met what is asked of it: fast enough, with room on the machine, and without growing.
 
-use consensus_bench_data::results::{Better, Metric, NumberKind, Resource, ScenarioResult};
-use consensus_bench_data::scenario::{Measure, Target};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::Target;
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
@@ -34,19 +36,19 @@ struct Judged<'a> {
     value: f64,
     better: Better,
     kind: NumberKind,
-    result: &'a ScenarioResult,
+    result: &'a Row,
 }
 
 impl Targets {
     /// Looks at all results of one protocol. Loads that rise until something breaks, and faults, don't test
     /// a target: they are meant to break it.
-    pub fn of(results: &[&ScenarioResult]) -> Targets {
-        let steady: Vec<&ScenarioResult> = results
+    pub(crate) fn new(results: &[&Row]) -> Targets {
+        let steady: Vec<&Row> = results
             .iter()
             .copied()
             .filter(|result| shows_numbers(result))
             .filter(|result| {
-                matches!(result.scenario.measure, Measure::Load | Measure::Latency | Measure::Resources)
+                matches!(result.work, Work::Load | Work::Latency | Work::Resources)
             })
             .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
@@ -57,9 +59,9 @@ impl Targets {
 /// The worst verdict of those that measured a metric, each judged by itself; of equal ones the one that is nearest to
 /// its limit, or farthest beyond it: the metric's better side says which way that is.
 fn worst<'a>(
-    steady: &[&'a ScenarioResult],
+    steady: &[&'a Row],
     metric: &str,
-    judge: impl Fn(&'a ScenarioResult, &Metric) -> (Kept, f64),
+    judge: impl Fn(&'a Row, &Metric) -> (Kept, f64),
 ) -> Option<Judged<'a>> {
     let judged = steady.iter().filter_map(|result| {
         let found = result.headline(metric).filter(|metric| metric.value.is_finite())?;
@@ -103,7 +105,7 @@ fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str
 }
 
 /// The target of a scenario is one: requests that are lost make the times of the others look good.
-fn latency(steady: &[&ScenarioResult]) -> Held {
+fn latency(steady: &[&Row]) -> Held {
     let p99 = worst(steady, "response_ns_p99", |result, metric| {
         let limit = result.scenario.target.response_p99_ms * 1e6;
         (kept(result, metric, f64::NEG_INFINITY, limit), limit)
@@ -126,7 +128,7 @@ fn latency(steady: &[&ScenarioResult]) -> Held {
     })
 }
 
-fn cpu(steady: &[&ScenarioResult]) -> Held {
+fn cpu(steady: &[&Row]) -> Held {
     let judged = worst(steady, "cpu_cluster_share", |result, metric| {
         (kept(result, metric, f64::NEG_INFINITY, CPU_AT_MOST), CPU_AT_MOST)
     });
@@ -136,8 +138,8 @@ fn cpu(steady: &[&ScenarioResult]) -> Held {
 }
 
 /// Growth and noise are distinguished where resources are judged.
-fn memory(steady: &[&ScenarioResult]) -> Held {
-    let grows = |result: &ScenarioResult| {
+fn memory(steady: &[&Row]) -> Held {
+    let grows = |result: &Row| {
         let found = result.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };

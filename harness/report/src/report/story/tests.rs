@@ -1,6 +1,6 @@
 //! Verdicts: who won, by how much, how sure.
 
-use consensus_bench_data::results::{Bottleneck, Resource, RunResults, Severity};
+use consensus_bench_data::results::{Bottleneck, Resource, RunResults, ScenarioResult, Severity};
 use consensus_bench_data::threshold::Kept;
 
 use super::*;
@@ -57,7 +57,7 @@ fn a_verdict_says_who_by_how_much_and_how_sure() {
 
 #[test]
 fn only_those_that_promise_the_same_are_set_against_each_other() {
-    let story = Story::of(&samples::material());
+    let story = Story::new(&samples::material());
     let leader = &story.leader[0];
     let promises: Vec<&str> = leader.groups.iter().map(|group| group.title.as_str()).collect();
     assert_eq!(promises.len(), 2, "{promises:?}");
@@ -69,12 +69,12 @@ fn only_those_that_promise_the_same_are_set_against_each_other() {
 fn what_is_unsafe_has_no_number_and_what_was_disturbed_is_marked() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
-    run.results[0].outcome = Outcome::Unsafe;
-    run.results[0].safety.violations = vec!["two orders".into()];
-    run.results[0].withhold();
-    run.results[1].disturbed = vec!["a noisy neighbour".into()];
-    let (first, second) = (run.results[0].protocol.clone(), run.results[1].protocol.clone());
-    let story = Story::of(&material);
+    run.rows[0].outcome = Outcome::Unsafe;
+    run.rows[0].safety.violations = vec!["two orders".into()];
+    run.rows[0].withhold();
+    run.rows[1].disturbed = vec!["a noisy neighbour".into()];
+    let (first, second) = (run.rows[0].protocol.clone(), run.rows[1].protocol.clone());
+    let story = Story::new(&material);
     let cell = |protocol: &str| {
         let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
         row.1[0].clone()
@@ -97,7 +97,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     row.safety.violations = (0..row.safety.replicas).map(lacks).collect();
     row.withhold();
     let material = alone(results);
-    let story = Story::of(&material);
+    let story = Story::new(&material);
     assert_eq!(story.protocols[0].unsafe_in, [""; 0]);
     assert_eq!(story.matrix.rows[0].1[0].text, "lost, as documented");
     assert!(documented_losses(&material, "redis")[0].contains("as documented: https://redis.io/"));
@@ -199,7 +199,7 @@ fn of_scenario(scenario: &str) -> Vec<ScenarioResult> {
 }
 
 fn alone(results: Vec<ScenarioResult>) -> Material {
-    Material::of_runs("a", vec![RunResults { results, analysis: None, ..samples::run() }])
+    samples::bare("a", RunResults { results, analysis: None, ..samples::run() })
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn who_is_ahead_is_found_out_over_all_runs() {
     let cpu = second[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     second[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::of(&Material::together(vec![alone(first), alone(second)]));
+    let story = Story::new(&Material::together(vec![alone(first), alone(second)]));
     let group = &story.costs[0][0].groups[0];
     let rows: Vec<_> = group.rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -226,7 +226,7 @@ fn a_run_that_measures_a_row_again_takes_its_place_in_the_order() {
     let cpu = again[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     again[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::of(&Material::together(vec![first, alone(again)]));
+    let story = Story::new(&Material::together(vec![first, alone(again)]));
     let rows: Vec<_> =
         story.costs[0][0].groups[0].rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -245,7 +245,7 @@ fn protocols_that_promise_the_same_under_two_plans_are_two_groups() {
     }
     results.retain(|result| result.scenario.replicas == 3);
     others.retain(|result| result.scenario.replicas == 5);
-    let story = Story::of(&alone([results, others].concat()));
+    let story = Story::new(&alone([results, others].concat()));
     let groups: Vec<_> = story.leader[0]
         .groups
         .iter()

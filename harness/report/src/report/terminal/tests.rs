@@ -24,18 +24,18 @@ fn the_summary_is_eighty_columns_and_says_the_same_without_colours() {
 fn nothing_is_well_while_something_failed() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
-    run.results.retain(|result| result.scenario.name == "latency");
-    run.results.iter_mut().for_each(|result| result.disturbed.clear());
+    run.rows.retain(|result| result.scenario.name == "latency");
+    run.rows.iter_mut().for_each(|result| result.disturbed.clear());
     let well = "✓ all targets that were measured are met";
     let tell =
         |material: &Material| summary(material, false).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(tell(&material).contains(well), "{}", tell(&material));
     let mut failed = material.clone();
-    failed.runs[0].results[1].outcome = Outcome::Failed { reason: "no cluster".into() };
+    failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
     let mut ended = material.clone();
-    ended.runs[0].complete = false;
+    ended.runs[0].run.complete = false;
     let mut interrupted = material.clone();
-    interrupted.runs[0].results[1].outcome = Outcome::Interrupted;
+    interrupted.runs[0].rows[1].outcome = Outcome::Interrupted;
     for (material, expected) in [
         (failed, "✗ openraft failed: latency: no cluster"),
         (ended, "did not finish"),
@@ -49,7 +49,7 @@ fn nothing_is_well_while_something_failed() {
 #[test]
 fn targets_are_not_all_met_while_a_protocol_beside_the_families_fails_most_requests() {
     let mut material = samples::material();
-    let results = &mut material.runs[0].results;
+    let results = &mut material.runs[0].rows;
     results.retain(|result| result.scenario.name != "resources");
     for result in results.iter_mut() {
         result.disturbed.clear();
@@ -63,7 +63,7 @@ fn targets_are_not_all_met_while_a_protocol_beside_the_families_fails_most_reque
     assert!(is_by_family(&material));
     let shown = summary(&material, false);
     assert!(shown.contains("✗ swim misses") && shown.contains("17 % success"), "{shown}");
-    material.runs[0].results.last_mut().unwrap().disturbed = vec!["noise".into()];
+    material.runs[0].rows.last_mut().unwrap().disturbed = vec!["noise".into()];
     let shown = summary(&material, false);
     assert!(shown.contains("? inconclusive") && !shown.contains('✓'), "{shown}");
 }
@@ -71,10 +71,10 @@ fn targets_are_not_all_met_while_a_protocol_beside_the_families_fails_most_reque
 #[test]
 fn two_rows_of_one_protocol_are_told_apart() {
     let mut material = samples::material();
-    let mut durable = material.runs[0].results.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
+    let mut durable = material.runs[0].rows.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
     durable.scenario.storage = StorageConfig::Wal;
-    material.runs[0].results.retain(|one| one.scenario.name == durable.scenario.name);
-    material.runs[0].results.push(durable);
+    material.runs[0].rows.retain(|one| one.scenario.name == durable.scenario.name);
+    material.runs[0].rows.push(durable);
     let reported = summary(&material, false);
     assert!(reported.contains("[channel, memory]") && reported.contains("[channel, wal]"), "{reported}");
     assert!(reported.lines().all(|line| line.chars().count() <= COLUMNS), "{reported}");
@@ -146,7 +146,7 @@ fn linger(status: Status) -> Recommendation {
 /// The summary of raft-rs in this family and openraft in another.
 fn of_two_families(family: &str, recommendations: Vec<Recommendation>) -> String {
     let mut material = samples::material();
-    for result in material.runs.iter_mut().flat_map(|run| &mut run.results) {
+    for result in material.runs.iter_mut().flat_map(|run| &mut run.rows) {
         result.family = if result.protocol == "openraft" { "paxos" } else { family }.into();
     }
     material.advice = Some(Advice { recommendations, ..Advice::default() });

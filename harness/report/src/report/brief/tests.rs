@@ -1,0 +1,118 @@
+use consensus_bench_data::analysis::{Rounds, scalability};
+use consensus_bench_data::results::{FaultResult, KneeLimit, Metric};
+use consensus_bench_run::measure::fault_metrics_of_kind;
+
+use super::*;
+use crate::report::samples;
+
+fn of_kind(id: &str) -> Row {
+    samples::rows().into_iter().find(|row| row.work.id() == id).unwrap()
+}
+
+#[test]
+fn faults_that_failed_do_not_hide_those_that_were_measured() {
+    let mut result = of_kind("fault_tolerance");
+    let [measured, failed, ..] = &mut result.faults[..] else { panic!("{:?}", result.faults) };
+    let (seen, hidden) = (measured.fault.clone(), failed.fault.clone());
+    failed.metrics.clear();
+    failed.not_measured = Some("nobody led".into());
+    result.outcome = Outcome::Failed { reason: format!("{hidden}: nobody led") };
+    let shown = brief_tables([&result]);
+    assert!(shown.contains(&seen.replace('_', " ")) && shown.contains(" ms"), "{shown}");
+    assert!(shown.contains(&format!("{hidden} not measured: nobody led")), "{shown}");
+}
+
+#[test]
+fn every_protocol_has_a_median_whichever_of_them_read() {
+    let writer = of_kind("latency");
+    let mut reader = writer.clone();
+    reader.protocol = "abd".into();
+    for name in ["read_response_ns_p50", "write_response_ns_p50"] {
+        let mut median = writer.metric("response_ns_p50").unwrap().clone();
+        median.name = name.into();
+        reader.metrics.push(median);
+    }
+    let mixed = brief_tables([&writer, &reader]);
+    assert_eq!(mixed.matches("2.52 ms").count(), 2, "{mixed}");
+    assert!(!mixed.contains("read p50"), "{mixed}");
+    let readers = brief_tables([&reader]);
+    assert!(readers.contains("read p50") && readers.contains("write p50"), "{readers}");
+}
+
+fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
+    let line = shown.lines().find(|line| line.starts_with(&format!(" {protocol} "))).unwrap();
+    line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).skip(1).map(String::from).collect()
+}
+
+fn set(result: &mut Row, name: &str, value: f64) {
+    let metric = result.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
+    (metric.value, metric.lower, metric.upper) = (value, None, None);
+}
+
+#[test]
+fn scalability_shows_what_was_measured_under_the_size_that_it_was_measured_with() {
+    let of_size = |protocol: &str, replicas| {
+        let mut result = of_kind("scalability");
+        // No smooth law goes through the best of these.
+        let rounds = [(1, 100e3), (4, 300e3), (16, 516e3), (64, 300e3), (256, 310e3)]
+            .map(|(clients, rate)| Rounds { replicas, clients, rounds_per_s: vec![rate; 2] });
+        let (found, metrics) = scalability(&rounds, 1);
+        (result.protocol, result.scalability, result.metrics) = (protocol.into(), Some(found), metrics);
+        result
+    };
+    let shown = brief_tables(&[of_size("abd", 5), of_size("pbft", 7)]);
+    assert_eq!(cells_of(&shown, "protocol"), ["5 replicas", "7 replicas"]);
+    assert_eq!([cells_of(&shown, "abd"), cells_of(&shown, "pbft")], [["516k/s", "-"], ["-", "516k/s"]]);
+}
+
+#[test]
+fn a_constant_load_says_its_rate_its_cpu_use_and_that_it_was_too_much() {
+    let mut result = of_kind("latency");
+    assert!(!brief_tables([&result]).contains("does not carry"));
+    set(&mut result, "cpu_ns_per_commit", 34_000.0);
+    set(&mut result, "throughput_per_s", 1_000.0);
+    set(&mut result, "success_ratio", 0.17);
+    let shown = brief_tables([&result]);
+    let cells = cells_of(&shown, "raft-rs");
+    assert!(cells[0].ends_with("/s") && cells[3..] == ["17 %", "3.40 %"], "{shown}");
+    assert!(
+        shown.contains("raft-rs does not carry") && shown.contains("17 % of the requests"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn an_availability_stands_beside_each_outage_and_wide_tables_come_in_parts() {
+    let mut result = of_kind("fault_tolerance");
+    let mut fault = result.faults[0].clone();
+    fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
+    let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
+    result.faults =
+        vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
+    result.metrics = fault_metrics_of_kind(&result.faults);
+    let shown = brief_tables([&result]);
+    assert_eq!(cells_of(&shown, "protocol"), ["a", "available", "b", "available"], "{shown}");
+    assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");
+    assert!(shown.contains("Faults last ") && !shown.contains("majority"), "{shown}");
+}
+
+#[test]
+fn a_rate_at_which_something_else_ended_the_search_says_what() {
+    let mut result = of_kind("throughput");
+    let knee = &mut result.throughput.as_mut().unwrap().knee;
+    (knee.sustainable_per_s, knee.broke_at_per_s) = (Some(909.0), None);
+    knee.limit = KneeLimit::HighestRate;
+    let shown = brief_tables([&result]);
+    assert!(shown.contains("limit_per_s was reached"), "{shown}");
+}
+
+#[test]
+fn every_kind_of_measurement_has_its_numbers_on_a_line_per_protocol() {
+    let mut rows = samples::rows();
+    let failed = rows.iter_mut().find(|result| result.scenario.name == "resources").unwrap();
+    failed.outcome = Outcome::Failed { reason: "no cluster".into() };
+    failed.withhold();
+    let shown = brief_tables(&rows);
+    assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
+    insta::assert_snapshot!(shown);
+}

@@ -1,0 +1,71 @@
+//! A column with one cell for each row: its head, and what it shows. Short and full tables render the same columns.
+
+use consensus_bench_data::metric::{Form, Key};
+use consensus_bench_data::results::{Number, head_of};
+use consensus_bench_data::row::Row;
+
+/// A column of a table with a line for each row.
+pub struct Column {
+    /// Its head, on one line.
+    pub head: String,
+    cell: Box<dyn Fn(&Row) -> Option<Shown>>,
+}
+
+/// What a cell shows.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shown {
+    /// The value, or any other text.
+    pub value: String,
+    /// The value's interval or range.
+    pub bounds: Option<String>,
+    /// The number whose signs a legend has to explain.
+    pub number: Option<Number>,
+}
+
+impl Column {
+    pub(crate) fn new(head: impl Into<String>, cell: impl Fn(&Row) -> Option<Shown> + 'static) -> Column {
+        Column { head: head.into(), cell: Box::new(cell) }
+    }
+
+    /// A column of text.
+    pub(crate) fn text(head: impl Into<String>, text: impl Fn(&Row) -> Option<String> + 'static) -> Column {
+        Column::new(head, move |row| Some(Shown { value: text(row)?, bounds: None, number: None }))
+    }
+
+    /// A column of numbers.
+    pub(crate) fn number(head: impl Into<String>, of: impl Fn(&Row) -> Option<Number> + 'static) -> Column {
+        Column::new(head, move |row| of(row).map(Shown::from))
+    }
+
+    /// A metric under the head that its quantity declares.
+    pub(crate) fn metric(name: impl Into<String>) -> Column {
+        let name = name.into();
+        Column::number(head_of(&name), move |row| row.number(&name))
+    }
+
+    /// The same under another head.
+    pub(crate) fn headed(self, head: impl Into<String>) -> Column {
+        Column { head: head.into(), ..self }
+    }
+
+    /// Its cell of a row; none where the row has nothing to show.
+    pub fn of(&self, row: &Row) -> Option<Shown> {
+        (self.cell)(row)
+    }
+}
+
+impl Shown {
+    /// Value and bounds with a separator between them, such as a line break.
+    pub fn text_with(&self, separator: &str) -> String {
+        self.bounds.iter().fold(self.value.clone(), |value, bounds| value + separator + bounds)
+    }
+}
+
+impl From<Number> for Shown {
+    fn from(number: Number) -> Shown {
+        // The bounds of a share would take more room than they are worth beside the times that it qualifies.
+        let is_share = Key::of(&number.metric.name).quantity.form == Form::Share;
+        let bounds = number.bounds_text().filter(|_| !is_share);
+        Shown { value: number.value_text(), bounds, number: Some(number).filter(|_| !is_share) }
+    }
+}

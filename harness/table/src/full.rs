@@ -1,0 +1,194 @@
+//! The full tables of a run: for each scenario a heading, the tables of its layout, and the notes.
+
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::Scenario;
+
+use crate::column::Column;
+use crate::grouping::{OTHER_WORK, by_table, share_a_table};
+use crate::layout::Layout;
+use crate::no_numbers;
+use crate::notes::notes;
+use crate::numbers::{QUEUEING_MARK, in_halves};
+use crate::quantity::{self, NOTHING};
+
+/// Longer heads take several lines.
+const LONG_HEAD: usize = 9;
+
+/// Rows as tables: those of each scenario, in the order in which scenarios first appear.
+///
+/// Times are response times, from the moment a request was due. Below each value is its 95 % interval or its range.
+pub fn full_tables(rows: &[Row]) -> String {
+    // The heading says what was run, and so rows under one heading ran the same.
+    let tables = by_table(rows, |a, b| heading(a) == heading(b));
+    let shown = |(index, rows): (usize, &Vec<&Row>)| {
+        let is_namesake = |other: &&Row| other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0]);
+        let warning = tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{OTHER_WORK}"));
+        format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), body(rows), notes(rows))
+    };
+    Vec::from_iter(tables.iter().enumerate().map(shown)).join("\n\n")
+}
+
+fn body(rows: &[&Row]) -> String {
+    let Layout { full, details, .. } = Layout::of(rows);
+    let first = (!full.is_empty()).then(|| table(&full, rows));
+    let parts = first.into_iter().chain(details.iter().map(|table| table(rows)));
+    Vec::from_iter(parts.filter(|part| !part.is_empty())).join("\n\n")
+}
+
+fn heading(row: &Row) -> String {
+    let scenario = &row.scenario;
+    let about = if scenario.about.is_empty() { String::new() } else { format!(": {}", scenario.about) };
+    let mut heading = format!("{}{about}\n{}", scenario.name, Layout::of(&[row]).conditions);
+    if let Some(phase) = scenario.measured_phase().and_then(|index| scenario.phases.get(index)) {
+        let from = if phase.ramp.is_some() { "from " } else { "at " };
+        let rate = quantity::count(phase.rate_per_s);
+        heading += &format!("; {} {} s {from}{rate}/s", phase.kind.name(), phase.duration_s);
+    }
+    heading + &links(scenario)
+}
+
+/// What links do beside moving messages; nothing when they do nothing else.
+fn links(scenario: &Scenario) -> String {
+    let network = &scenario.network;
+    let mut traits = Vec::new();
+    if network.delay_ms > 0.0 {
+        traits.push(format!("{} ms delay", network.delay_ms));
+    }
+    if network.jitter_ms > 0.0 {
+        traits.push(format!("{} ms jitter", network.jitter_ms));
+    }
+    if network.loss > 0.0 {
+        traits.push(format!("{} lost", quantity::share(network.loss)));
+    }
+    if network.duplication > 0.0 {
+        traits.push(format!("{} doubled", quantity::share(network.duplication)));
+    }
+    if let Some(rate) = network.bandwidth_bytes_per_s {
+        traits.push(quantity::in_unit(rate, "bytes/s"));
+    }
+    if traits.is_empty() { String::new() } else { format!("; links: {}", traits.join(", ")) }
+}
+
+fn table(columns: &[Column], rows: &[&Row]) -> String {
+    let head = |column: &Column| match column.head.len() > LONG_HEAD {
+        true => column.head.replace('/', "/\n").replace(" (", "\n("),
+        false => column.head.clone(),
+    };
+    let heads = Vec::from_iter(columns.iter().map(head));
+    let heads = Vec::from_iter(["protocol"].into_iter().chain(heads.iter().map(String::as_str)));
+    in_halves(&heads, &Vec::from_iter(rows.iter().map(|row| line(columns, row))))
+}
+
+fn line(columns: &[Column], row: &Row) -> Vec<String> {
+    let mut name = row.row_name();
+    if !row.disturbed.is_empty() {
+        name += " *";
+    }
+    if row.outcome == Outcome::Interrupted {
+        name += " ~";
+    }
+    if row.queueing().is_some() {
+        name += &format!(" {QUEUEING_MARK}");
+    }
+    let cell = |column: &Column| column.of(row).map_or_else(|| NOTHING.into(), |shown| shown.text_with("\n"));
+    let mut cells = vec![name];
+    match no_numbers(row) {
+        Some(why) => cells.push(why.word().into()),
+        None => cells.extend(columns.iter().map(cell)),
+    }
+    cells.resize(1 + columns.len(), NOTHING.into());
+    cells
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW, Metric};
+    use consensus_bench_data::scenario::StorageConfig;
+
+    use super::*;
+    use crate::notes;
+    use crate::samples::rows as sample;
+
+    #[test]
+    fn protocols_of_a_scenario_stand_side_by_side() {
+        let mut results = sample();
+        results[1].metrics.retain(|metric| metric.name != "cpu_ns_per_commit");
+        let mut low = results[0].clone();
+        low.scenario.name = "low_load".into();
+        low.scenario.about.clear();
+        low.scenario.phases[1].ramp = None;
+        low.scenario.network.delay_ms = 0.5;
+        low.scenario.network.loss = 0.01;
+        low.settings.clear();
+        results.push(low);
+        let shown = full_tables(&results);
+        assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
+        insta::assert_snapshot!(shown);
+    }
+
+    #[test]
+    fn what_spoils_a_row_is_said_and_its_numbers_are_kept_back() {
+        let mut disturbed = sample().remove(0);
+        disturbed.disturbed = vec!["run delay 3.1 % of wall time".into(), "lateness p99 1.2 ms".into()];
+        let mut interrupted = sample().remove(1);
+        interrupted.outcome = Outcome::Interrupted;
+        let mut broken = sample().remove(0);
+        broken.protocol = "sketch".into();
+        broken.family = "gossip".into();
+        broken.commit_means = "one replica has heard of it".into();
+        broken.outcome = Outcome::Unsafe;
+        broken.settings.clear();
+        broken.safety.violations = vec![
+            "replicas 0 and 2 differ at slot 7".into(),
+            "command 12 was acknowledged and is gone".into(),
+        ];
+        let mut failed = sample().remove(1);
+        failed.scenario.storage = StorageConfig::Wal;
+        failed.outcome = Outcome::Failed { reason: "no leader within 10 s".into() };
+        let mut unchecked = sample().remove(1);
+        unchecked.protocol = "hasty".into();
+        unchecked.safety.checked = false;
+
+        insta::assert_snapshot!(full_tables(&[disturbed, interrupted, broken, failed, unchecked]));
+    }
+
+    #[test]
+    fn protocols_of_the_same_quorums_share_a_line() {
+        let quorums = |commit| {
+            let steps = [("commit".to_string(), commit)].into();
+            vec![ClusterQuorums { replicas: 3, steps }]
+        };
+        let said = |rows: &[Row]| notes::quorum_notes(&rows.iter().collect::<Vec<_>>());
+        let mut rows = sample();
+        assert_eq!(said(&rows), [""; 0], "older results have none");
+        rows.push(rows[0].clone());
+        rows.iter_mut().for_each(|result| result.quorums = quorums(2));
+        assert_eq!(said(&rows), ["Quorums of raft-rs, openraft, in replicas: of 3: commit 2"]);
+        rows[1].quorums = quorums(3);
+        let apart = [
+            "Quorums of raft-rs, in replicas: of 3: commit 2",
+            "Quorums of openraft, in replicas: of 3: commit 3",
+        ];
+        assert_eq!(said(&rows), apart);
+        assert!(full_tables(&rows).contains(&apart.join("\n")));
+    }
+
+    #[test]
+    fn elections_by_a_librarys_own_rules_are_told_of() {
+        let mut rows = sample();
+        assert!(!full_tables(&rows).contains("Failure detection of"));
+        for (name, value) in ELECTION_WINDOW.into_iter().zip([201e6, 300e6]) {
+            let like = rows[1].metrics[0].clone();
+            rows[1].metrics.push(Metric { name: name.into(), value, ..like });
+        }
+        let line =
+            "Failure detection of openraft: heartbeats every 50 ms, elections after 201 to 300 ms of silence";
+        assert!(full_tables(&rows).lines().any(|shown| shown == line), "{}", full_tables(&rows));
+    }
+
+    #[test]
+    fn no_results_have_no_tables() {
+        assert_eq!(full_tables(&[]), "");
+    }
+}

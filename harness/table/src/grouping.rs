@@ -1,0 +1,79 @@
+//! Which rows stand in one table. Rates and sizes may be those that suit each protocol, but the same must have happened to
+//! all of them.
+
+use std::mem::discriminant;
+
+use consensus_bench_data::plan::{Episode, Event, Topic};
+use consensus_bench_data::row::Row;
+
+/// What stands with a table whose scenario has the name of an earlier one.
+pub const OTHER_WORK: &str = "An earlier table has the same scenario name but other work or events, so don't compare the two";
+
+/// Whether two rows have the same scenario name and kind of work, and the same events in episodes of the same name.
+pub fn share_a_table(a: &Row, b: &Row) -> bool {
+    let kind = |row: &Row| (discriminant(&row.work), row.work.is_virtual(), Topic::of_row(row));
+    a.scenario.name == b.scenario.name && kind(a) == kind(b) && {
+        let others = b.episodes();
+        let agrees = |one: &Episode| others.iter().all(|other| other.name != one.name || are_alike(one, other));
+        a.episodes().iter().all(agrees)
+    }
+}
+
+/// Rows by their tables, in the order in which these first appear. `also` tells further rows apart.
+pub fn by_table<'a>(
+    rows: impl IntoIterator<Item = &'a Row>,
+    also: impl Fn(&Row, &Row) -> bool,
+) -> Vec<Vec<&'a Row>> {
+    let mut tables: Vec<Vec<&Row>> = Vec::new();
+    for row in rows {
+        let fits = |table: &&mut Vec<&Row>| table.iter().all(|other| share_a_table(other, row)) && also(table[0], row);
+        match tables.iter_mut().find(fits) {
+            Some(table) => table.push(row),
+            None => tables.push(vec![row]),
+        }
+    }
+    tables
+}
+
+/// Whether the same events happen at the same times, in whichever order simultaneous ones are listed.
+fn are_alike(a: &Episode, b: &Episode) -> bool {
+    let events = |episode: &Episode| {
+        let timed = |event: &Event| {
+            (episode.span_s(event), Event { at_s: None, for_s: None, replicas: None, cycles: None, ..*event })
+        };
+        Vec::from_iter(episode.events.iter().map(timed))
+    };
+    let (a, b) = (events(a), events(b));
+    let times = |all: &[_], one| all.iter().filter(|other| *other == one).count();
+    a.len() == b.len() && a.iter().all(|one| times(&a, one) == times(&b, one))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::full_tables;
+    use crate::samples::planned;
+
+    const CUT: &str = "{ kind = 'cut', target = 'follower', at_s = 0.2, for_s = 0.5 }";
+    const PAUSE: &str = "{ kind = 'pause', target = 'leader', at_s = 0.2, for_s = 0.3 }";
+
+    fn with(list: &str, events: &[&str]) -> Row {
+        planned(&format!("{{ kind = 'virtual_fault_tolerance', {list} = [{}] }}", events.join(", ")))
+    }
+
+    #[test]
+    fn only_the_same_events_share_a_table() {
+        let usual = with("event", &[CUT, PAUSE]);
+        let swapped = with("event", &[PAUSE, CUT]);
+        let later = with("event", &[CUT, &PAUSE.replace("0.2", "0.4")]);
+        assert!(share_a_table(&usual, &swapped));
+        assert!(!share_a_table(&usual, &later) && !share_a_table(&usual, &with("event", &[CUT])));
+        let loss = |keys: &str| with("fault", &[&format!("{{ kind = 'loss', target = 'leader', {keys} }}")]);
+        assert!(share_a_table(&loss("loss = 0.2"), &loss("loss = 0.2, replicas = 4")));
+        assert!(!share_a_table(&loss("loss = 0.2"), &loss("loss = 0.6")));
+
+        let rows = [usual, later, swapped];
+        assert_eq!(Vec::from_iter(by_table(&rows, |_, _| true).iter().map(Vec::len)), [2, 1]);
+        assert_eq!(full_tables(&rows).matches(OTHER_WORK).count(), 1);
+    }
+}

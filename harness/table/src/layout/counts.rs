@@ -1,0 +1,125 @@
+//! The columns of counts and latencies in virtual time.
+
+use consensus_bench_data::metric::part_of;
+use consensus_bench_data::output::printable;
+use consensus_bench_data::results::{ExactCell, head_of};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::topology;
+
+use super::{Headline, Layout, about, closed_loop};
+use crate::column::Column;
+use crate::dissemination::dissemination_table;
+use crate::exact::exact_table;
+use crate::virtual_load::virtual_load_table;
+use crate::quantity;
+
+/// Places that have a column, at most.
+const TOPOLOGIES: usize = 5;
+const LATENCY: &str = "client_latency_ns_p50";
+const MESSAGES: &str = "messages_per_commit";
+
+pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
+    let (has_places, load) = (plan.topologies.len() > 1, first_load(plan));
+    let (about, short) = if has_places {
+        let about = format!("median latency by topology with {load}, counted (and the number of replicas)");
+        (about, plan.topologies.iter().take(TOPOLOGIES).map(|place| latency(place)).collect())
+    } else if plan.costs.is_none() {
+        let sizes = Column::text("replicas", |row| range(row, |cell| Some(cell.replicas.to_string())));
+        let costs = [MESSAGES, "bytes_per_commit", "allocations_per_commit"].map(of_sizes);
+        (format!("what a commit costs with {load}, counted"), [sizes].into_iter().chain(costs).collect())
+    } else {
+        (about(first, "load in virtual time"), vec![most_commits()])
+    };
+    let details: Vec<fn(&[&Row]) -> String> = match plan.costs.is_none() {
+        true => vec![exact_table, dissemination_table],
+        false => vec![virtual_load_table],
+    };
+    let headline = headline(shown, has_places).unwrap_or_default();
+    Layout { about, short, headline, conditions: closed_loop(first), details, ..Layout::default() }
+}
+
+fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
+    let mut all = shown.iter().flat_map(|row| cells(row).iter().map(move |cell| (row, cell)));
+    // Of several places the farthest but the planet, of which not every cluster has enough replicas.
+    let (row, cell) = all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
+    let quantity = if has_places { LATENCY } else { MESSAGES };
+    Some(Headline {
+        metric: part_of(row, cell).name_of(quantity),
+        head: format!("{}, {}, {} replicas", head_of(quantity), printable(&cell.topology), cell.replicas),
+    })
+}
+
+fn cells(row: &Row) -> &[ExactCell] {
+    row.exact.as_ref().map_or(&[], |exact| &exact.cells)
+}
+
+/// The cells with the first number of clients, from the smallest cluster to the largest.
+fn under_first_load(row: &Row) -> impl DoubleEndedIterator<Item = &ExactCell> + Clone {
+    let all = cells(row);
+    all.iter().filter(move |cell| cell.clients == all[0].clients)
+}
+
+/// The load of those cells, in words.
+fn first_load(plan: &ExactPlan) -> String {
+    match (plan.clients.first(), plan.rates_per_s.first()) {
+        (None, Some(&rate)) => quantity::in_unit(rate, "1/s"),
+        (clients, _) => quantity::counted(clients.copied().unwrap_or(0), "client"),
+    }
+}
+
+/// The smallest cluster that has a replica in every region of a topology, or else the largest one.
+fn latency(topology: &str) -> Column {
+    let regions = topology::built_in(topology).map_or(1, |known| known.regions.len());
+    let place = topology.to_string();
+    Column::text(topology, move |row| {
+        let mut here = under_first_load(row).filter(|cell| cell.topology == place);
+        let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
+        Some(format!("{} ({})", quantity::in_unit(cell.metric(LATENCY)?.value, "ns"), cell.replicas))
+    })
+}
+
+/// A cost from the smallest cluster to the largest.
+fn of_sizes(name: &'static str) -> Column {
+    let cost = move |cell: &ExactCell| cell.metric(name).map(|cost| quantity::in_unit(cost.value, &cost.unit));
+    Column::text(head_of(name), move |row| range(row, cost))
+}
+
+/// What the smallest and the largest cluster have.
+fn range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
+    let mut all = under_first_load(row).filter_map(of);
+    let first = all.next()?;
+    Some(all.next_back().filter(|last| *last != first).map(|last| format!("{first} to {last}")).unwrap_or(first))
+}
+
+fn most_commits() -> Column {
+    Column::text("most commits/s", |row| {
+        let rates = cells(row).iter().filter_map(|cell| cell.metric("throughput_per_s"));
+        rates.map(|metric| metric.value).max_by(f64::total_cmp).map(quantity::count)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::results::{ExactResult, Metric};
+
+    use super::*;
+
+    #[test]
+    fn a_topology_is_shown_with_a_cluster_that_fills_it() {
+        let cell = |topology: &str, replicas| ExactCell {
+            topology: topology.into(),
+            replicas,
+            clients: 1,
+            offered_per_s: None,
+            commits: 1,
+            metrics: vec![Metric::exact(LATENCY, 1e6)],
+            conduct: None,
+        };
+        let cells = vec![cell("wan3", 5), cell("wan3", 13), cell("planet13", 5), cell("planet13", 13)];
+        let mut row = crate::samples::rows().remove(0);
+        row.exact = Some(ExactResult { cells, ..ExactResult::default() });
+        let shown = ["wan3", "planet13"].map(|topology| latency(topology).of(&row).unwrap().value);
+        assert_eq!(shown, ["1.00 ms (5)", "1.00 ms (13)"]);
+    }
+}

@@ -1,0 +1,112 @@
+//! The columns of events under a constant load, on either clock.
+
+use std::collections::BTreeSet;
+
+use consensus_bench_data::metric::Part;
+use consensus_bench_data::output::printable;
+use consensus_bench_data::plan::{Clock, EventLoad, TIMELINE, Topic};
+use consensus_bench_data::results::FaultResult;
+use consensus_bench_data::row::Row;
+
+use super::{Headline, Layout, about, open_loop};
+use crate::column::{Column, Shown};
+use crate::disks::DiskSights;
+use crate::faults::faults_table;
+use crate::notes::election_time_out;
+use crate::quantity;
+use crate::series::{series_table, sheet_about, sheets_beside};
+use crate::virtual_faults::virtual_faults_table;
+
+/// Faults that have a column, at most.
+const FAULTS: usize = 3;
+/// The faults of disks that say most, and what they are called. The sheet of all of them is too long for a short table.
+const DISKS: [(&str, &str); 3] = [
+    ("disk_stall_leader", "leader disk stall"),
+    ("flush_error_once_leader", "leader fsync error"),
+    ("flush_error_once_follower", "follower fsync error"),
+];
+const LEADER_CRASH: &str = "crash_leader";
+const OUTAGE: &str = "unavailability_ns";
+const AVAILABILITY: &str = "availability_ratio";
+
+pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout {
+    let (first, topic) = (rows[0], Topic::of_row(rows[0]));
+    let faults = shown.iter().flat_map(|row| &row.faults);
+    let measured = Vec::from_iter(faults.filter(|fault| fault.not_measured.is_none()));
+    let details: Vec<fn(&[&Row]) -> String> = match (sheet_about(topic), &load.clock) {
+        (Some(_), _) => vec![own_sheet],
+        (None, Clock::Real) => vec![faults_table, sheets_beside],
+        (None, Clock::Virtual { .. }) => vec![virtual_faults_table, sheets_beside],
+    };
+    let layout =
+        Layout { headline: headline(&measured), conditions: conditions(first, load), details, ..Layout::default() };
+    let has = |name: &str| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.fault == name);
+    if topic == Topic::Disks && DISKS.iter().all(|(name, _)| has(name)) {
+        return Layout {
+            about: "outage and availability by disk fault, and what the replica did".into(),
+            short: DISKS.map(disk).into(),
+            episodes: DISKS.map(|(name, _)| name.into()).into(),
+            ..layout
+        };
+    }
+    let episodes = first_episodes(measured);
+    let about = match episodes.iter().any(|name| name == TIMELINE) {
+        true => format!("outage; {}", about(first, "events on one timeline")),
+        false => "outage by fault, and acknowledged commands that were lost".into(),
+    };
+    let others = [
+        Column::text("election time-out", |row| election_time_out(row)),
+        Column::text("lost", |row| Some(row.commands_lost()?.to_string())),
+    ];
+    let short = episodes.iter().flat_map(|name| outage(name)).chain(others).collect();
+    Layout { about, short, episodes, sheet: sheet_about(topic), ..layout }
+}
+
+fn own_sheet(rows: &[&Row]) -> String {
+    let sheet = rows.first().and_then(|first| sheet_about(Topic::of_row(first)));
+    sheet.map(|sheet| series_table(sheet, rows)).unwrap_or_default()
+}
+
+fn conditions(first: &Row, load: &EventLoad) -> String {
+    let rate = quantity::count(load.rate_per_s);
+    match &load.clock {
+        Clock::Real => format!("{} at {rate}/s", open_loop(first)),
+        Clock::Virtual { topology, clients } => format!(
+            "{} replicas on {}, {}-byte payloads, {clients} clients that send {rate}/s in total at even intervals",
+            first.scenario.replicas,
+            printable(topology),
+            first.scenario.payload_bytes
+        ),
+    }
+}
+
+/// The outage after the leader's crash, or else that of the first episode.
+fn headline(measured: &[&FaultResult]) -> Headline {
+    let chosen = measured.iter().find(|fault| fault.fault == LEADER_CRASH).or(measured.first());
+    let episode = Part::Episode(chosen.map_or(LEADER_CRASH, |fault| &fault.fault).into());
+    Headline { metric: episode.name_of(OUTAGE), head: format!("outage, {}", episode.in_words()) }
+}
+
+/// The episodes that get columns. Those beyond tolerance come last, as their outage is mostly their own length.
+fn first_episodes(mut measured: Vec<&FaultResult>) -> Vec<String> {
+    measured.sort_by_key(|fault| !fault.tolerated);
+    let mut seen = BTreeSet::new();
+    measured.iter().map(|fault| &fault.fault).filter(|name| seen.insert(*name)).take(FAULTS).cloned().collect()
+}
+
+/// The longest time without a commit during an episode, and the share of its time with commits.
+fn outage(name: &str) -> [Column; 2] {
+    let episode = Part::Episode(name.into());
+    [Column::metric(episode.name_of(OUTAGE)).headed(episode.in_words()), Column::metric(episode.name_of(AVAILABILITY))]
+}
+
+/// What one fault of a disk did.
+fn disk((name, head): (&'static str, &str)) -> Column {
+    Column::new(head, move |row| {
+        let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
+        let DiskSights { unavailable, replica, .. } = DiskSights::of_row(row, fault);
+        let available = fault.number(AVAILABILITY).map(|number| number.value_text());
+        let value = Vec::from_iter(unavailable.into_iter().chain(available).chain([replica])).join(", ");
+        Some(Shown { value, bounds: None, number: fault.number(OUTAGE) })
+    })
+}

@@ -1,0 +1,167 @@
+//! The columns of open loops: phases of load, latency, resources, the ladder of rates, and many groups.
+
+use consensus_bench_data::metric::{Key, Part, Variant};
+use consensus_bench_data::plan::{Work, groups_in};
+use consensus_bench_data::results::{CurvePoint, FOLLOWS_MARK, Metric, Number, head_of};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_data::summary::{HIGHEST_RATE, MEMORY_COMMANDS, OWN_MEMORY, SATURATED_CPU, resident_memory};
+
+use super::{Headline, Layout, about, open_loop};
+use crate::column::{Column, Shown};
+use crate::latency::latency_table;
+use crate::phases::phases_table;
+use crate::resources::resources_table;
+use crate::series::{GROUPS, series_table};
+use crate::throughput::throughput_table;
+use crate::{quantity, results_of};
+
+const P99: &str = "response_ns_p99";
+
+pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
+    let (about, short) = if first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress) {
+        let columns = vec![
+            offered().headed("steady load"),
+            Column::metric(P99).headed("steady p99"),
+            Column::number("breaking point", |row| row.breaking_point()),
+            Column::number("time to recover", |row| row.recovery_time()),
+        ];
+        ("a steady load, a rising one until the target is missed, and the steady one again".into(), columns)
+    } else if is_rising(first) {
+        let reached = Column::number("reached", |row| row.reached_rate());
+        ("a load that rises for as long as requests succeed".into(), vec![offered(), reached])
+    } else {
+        response_times(first, shown)
+    };
+    let headline = Headline::of(if is_rising(first) { "throughput_per_s" } else { P99 });
+    Layout { about, short, headline, details: vec![phases_table], ..phases(first) }
+}
+
+pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
+    let (about, short) = response_times(first, shown);
+    Layout {
+        about,
+        short,
+        headline: Headline::of(P99),
+        conditions: open_loop(first),
+        details: vec![latency_table],
+        ..Layout::default()
+    }
+}
+
+pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
+    let costs = ["messages_per_commit", "bytes_per_commit", "allocations_per_commit"].map(Column::metric);
+    let memory = [
+        Column::metric(OWN_MEMORY).headed(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
+        Column::number(head_of("rss_bytes_max"), |row| resident_memory(row)),
+    ];
+    let memory = memory.into_iter().filter(|column| shown.iter().any(|row| column.of(row).is_some()));
+    Layout {
+        about: about(first, "what a commit takes"),
+        short: at_its_rate(costs.into_iter().chain(memory)),
+        headline: Headline::of("cpu_ns_per_commit"),
+        details: vec![|rows| resources_table(&results_of(rows))],
+        ..phases(first)
+    }
+}
+
+pub(super) fn throughput(first: &Row) -> Layout {
+    Layout {
+        about: "the highest rate that meets the target, and the CPU time of all replicas at saturation".into(),
+        short: vec![
+            Column::metric(HIGHEST_RATE).headed("highest rate"),
+            Column::metric(SATURATED_CPU),
+            near_half_load("near half of it", "throughput_per_s", |point| point.offered_per_s),
+            near_half_load("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
+            near_half_load("p99 there", P99, |point| point.p99_ns as f64),
+        ],
+        headline: Headline::of(HIGHEST_RATE),
+        details: vec![throughput_table],
+        ..phases(first)
+    }
+}
+
+pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
+    let count = rows.iter().flat_map(|row| groups_in(row)).find(|&count| count > 1).unwrap_or(1);
+    let metric = Part::Groups(count).name_of("busy_response_ns_p99");
+    Layout {
+        sheet: Some(&GROUPS),
+        headline: Headline { metric, head: format!("p99, {count} groups") },
+        conditions: open_loop(first),
+        details: vec![|rows| series_table(&GROUPS, rows)],
+        ..Layout::default()
+    }
+}
+
+/// Whether a row's load rises while it is measured.
+pub fn is_rising(row: &Row) -> bool {
+    let phase = row.scenario.measured_phase().and_then(|index| row.scenario.phases.get(index));
+    row.work == Work::Load && phase.is_some_and(|phase| phase.ramp.is_some())
+}
+
+/// The full table of a measured phase.
+fn phases(first: &Row) -> Layout {
+    let served = ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
+    let costs = [messages_over_floor(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
+    let full = served.map(Column::metric).into_iter().chain(costs).collect();
+    Layout { conditions: open_loop(first), full, ..Layout::default() }
+}
+
+/// Registers read under any load, and the protocols beside them would have no median of reads. So reads and writes stand
+/// apart only where every row has both.
+fn response_times(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
+    let all_read = !shown.is_empty() && shown.iter().all(|row| row.metric("read_response_ns_p50").is_some());
+    let (what, medians): (_, &[&str]) = match all_read {
+        true => ("response times of reads and writes", &["read_response_ns_p50", "write_response_ns_p50"]),
+        false => ("response times", &["response_ns_p50"]),
+    };
+    (about(first, what), at_its_rate(medians.iter().copied().chain([P99, "success_ratio"]).map(Column::metric)))
+}
+
+/// Columns of a constant load, between its rate and the CPU use at that rate. Below saturation most CPU time goes into
+/// waking up, so it is not the cost of a commit.
+fn at_its_rate(columns: impl Iterator<Item = Column>) -> Vec<Column> {
+    let busy = Column::text("CPU, of a core", |row| {
+        let cpu = row.number("cpu_ns_per_commit").filter(|cpu| cpu.kind.is_value())?;
+        let share = quantity::share(cpu.metric.value * row.metric("throughput_per_s")?.value / 1e9);
+        Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
+    });
+    [offered()].into_iter().chain(columns).chain([busy]).collect()
+}
+
+/// The rates of the measured phase, which may differ between protocols.
+fn offered() -> Column {
+    Column::text("offered", |row| {
+        let intervals = &row.phases.get(row.scenario.measured_phase()?)?.intervals;
+        let first = intervals.first()?.offered_per_s;
+        let highest = intervals.iter().map(|interval| interval.offered_per_s).fold(first, f64::max);
+        let from = if highest > first { format!("{} to ", quantity::count(first)) } else { String::new() };
+        Some(from + &quantity::in_unit(highest, "1/s"))
+    })
+}
+
+/// The messages of a commit, and how many times their floor they are.
+fn messages_over_floor() -> Column {
+    const MESSAGES: &str = "messages_per_commit";
+    Column::new(format!("{} (÷ floor)", head_of(MESSAGES)), |row| {
+        let mut shown = Shown::from(row.number(MESSAGES)?);
+        if let Some(over) = row.metric(&Key::new(MESSAGES).with(Variant::OverFloor).name()) {
+            shown.value += &format!(" ({})", quantity::count(over.value));
+        }
+        Some(shown)
+    })
+}
+
+/// A value of the curve near half of the highest rate. At the highest rate itself response times are those of a queue, and
+/// depend on how close to the capacity the last probes came.
+fn near_half_load(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
+    Column::number(head, move |row| {
+        let (found, Work::Throughput(search)) = (row.throughput.as_ref()?, &row.work) else { return None };
+        let half = found.knee.sustainable_per_s? / 2.0;
+        let distance = |point: &&CurvePoint| (point.offered_per_s - half).abs();
+        let held = found.curve.iter().filter(|point| point.held);
+        let point = held.min_by(|a, b| distance(a).total_cmp(&distance(b)))?;
+        let samples = (point.offered_per_s * search.probe_s).max(2.0) as u64;
+        Some(Number::of(&Metric::measured(name, of(point), None, samples)))
+    })
+}

@@ -1,0 +1,40 @@
+//! The columns of closed loops over sizes of the cluster and numbers of clients.
+
+use std::collections::BTreeSet;
+
+use consensus_bench_data::metric::Part;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::Sweep;
+
+use super::{Headline, Layout, closed_loop};
+use crate::column::Column;
+use crate::quantity::counted;
+use crate::results_of;
+use crate::scalability::scalability_table;
+
+pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
+    let cells = shown.iter().flat_map(|row| &row.scalability).flat_map(|found| &found.cells);
+    let sizes = BTreeSet::from_iter(cells.map(|cell| cell.replicas));
+    let replicas = sweep.replicas.first().copied().unwrap_or(first.scenario.replicas);
+    let clients = sweep.clients.iter().copied().max().unwrap_or(1);
+    let most = counted(clients, "client");
+    Layout {
+        about: format!("the most commits per second that were measured, in closed loops of up to {most}"),
+        short: sizes.into_iter().map(best_of_size).collect(),
+        headline: Headline {
+            metric: Part::Loop { replicas, clients }.name_of("throughput_per_s"),
+            head: format!("commits/s, {replicas} replicas, {clients} clients"),
+        },
+        conditions: closed_loop(first),
+        details: vec![|rows| scalability_table(&results_of(rows))],
+        ..Layout::default()
+    }
+}
+
+/// The highest throughput that clusters of exactly this size had.
+fn best_of_size(replicas: usize) -> Column {
+    Column::number(counted(replicas, "replica"), move |row| {
+        let clients = row.scalability.as_ref()?.best_of(replicas)?.clients;
+        row.number(&Part::Loop { replicas, clients }.name_of("throughput_per_s"))
+    })
+}

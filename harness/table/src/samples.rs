@@ -1,0 +1,21 @@
+//! Rows for tests.
+
+use std::path::Path;
+
+use consensus_bench_data::files;
+use consensus_bench_data::plan::Plans;
+use consensus_bench_data::row::Row;
+
+/// The rows of the sample run.
+pub(crate) fn rows() -> Vec<Row> {
+    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.into_iter().map(Row::from).collect()
+}
+
+/// The first of them, as if it had run this `measure` of a scenario file.
+pub(crate) fn planned(measure: &str) -> Row {
+    let text = format!("[[scenario]]\nname = 'planned'\nstorage = 'wal'\nmeasure = {measure}");
+    let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
+    let mut row = rows().remove(0);
+    (row.result.scenario, row.work) = (plan.scenario, plan.work);
+    row
+}
