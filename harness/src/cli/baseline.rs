@@ -6,12 +6,13 @@ use clap::Subcommand;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
+use consensus_bench_data::plan::PlannedRun;
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_table::scenario_table;
+use consensus_bench_table::full_tables;
 
 use super::failure::Failure;
 use super::names::Trimmed;
@@ -85,8 +86,10 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
             }
         }
         BaselineCommand::Save { name, run } => {
+            let plans = store.plans(&run)?;
             for results in &store.load(&run)?.runs {
-                let saved = store.save_baseline(&name, results)?;
+                let saved =
+                    store.save_planned_baseline(&name, &PlannedRun { run: results, plans: &plans })?;
                 print_saved(&name, &saved);
                 let Some(first) = results.results.first() else { continue };
                 let kept = store
@@ -99,8 +102,8 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
         }
         BaselineCommand::Show { name } => {
             let rows: Vec<_> =
-                store.load_baseline(&name)?.runs.into_iter().flat_map(|run| run.results).collect();
-            say!("{}", scenario_table(&rows));
+                store.baseline_rows(&name)?.runs.into_iter().flat_map(|run| run.rows).collect();
+            say!("{}", full_tables(&rows));
         }
         BaselineCommand::Promote { name } => {
             store.promote(&name)?.iter().for_each(|path| say!("{}", path.display()));

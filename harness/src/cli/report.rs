@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use consensus_bench_compare::compare;
+use consensus_bench_compare::compare_rows;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
 use consensus_bench_data::output::say;
@@ -100,7 +100,7 @@ impl Report {
             }
             ReportFormat::Json => self.print(&data::json(material)?)?,
             ReportFormat::OpenMetrics => {
-                let recorded = Recorded { name: material.name.clone(), runs: material.runs.clone() };
+                let recorded = Recorded { name: material.name.clone(), runs: material.stored().into_iter().cloned().collect() };
                 let exported = export(&recorded, ToolFormat::OpenMetrics, Path::new(""))?;
                 exported.files.iter().try_for_each(|file| self.print(&file.text))?;
             }
@@ -119,8 +119,7 @@ impl Report {
             self.write_data(&a, &folder.join("A"))?;
             self.write_data(&b, &folder.join("B"))?;
         }
-        let recorded = |side: &Material| Recorded { name: side.name.clone(), runs: side.runs.clone() };
-        let comparison = compare(&recorded(&a), &recorded(&b));
+        let comparison = compare_rows(&a.recorded(), &b.recorded());
         let path = self.page_path(store, &b).with_file_name("compare.html");
         self.write(&compare_page(&a, &b, &comparison), self.output.as_ref().unwrap_or(&path))?;
         Ok(EXIT_OK)

@@ -4,24 +4,24 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::advice::advise_rows;
 use consensus_bench_data::advice::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::placement_of;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::results::THROUGH_PIPE;
-use consensus_bench_data::store::{RunFolder, StoreError};
+use consensus_bench_data::store::{RunFolder, RunRows, StoreError};
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::expectation::against;
 use consensus_bench_study::subject::beyond_one_load;
-use consensus_bench_table::{ranking_table, scenario_table};
+use consensus_bench_table::{full_tables, ranking_table};
 
 use super::{Report, Session};
-use crate::advice::{self, Background, advise, code_advice};
+use crate::advice::{self, Background, code_advice};
 use crate::place::are_servers;
 
 /// Profiles and trials together take at most 20 s: after this time no round of a trial starts.
@@ -32,7 +32,7 @@ impl Session {
     pub(super) fn show(&mut self, folder: &RunFolder) {
         match self.options.report {
             Report::Tables if self.details => {
-                say!("\n{}", scenario_table(&self.results.results));
+                say!("\n{}", full_tables(&self.rows()));
                 let ranking = self.results.analysis.as_ref().map(ranking_table).unwrap_or_default();
                 if !ranking.is_empty() {
                     say!("\n{ranking}");
@@ -40,8 +40,8 @@ impl Session {
                 say!("results: {}", folder.path.display());
             }
             // Cargo has just named the target.
-            Report::Tables if self.options.call.is_some() => say!("{}", brief_tables(&self.results.results)),
-            Report::Tables => say!("\n{}", brief_tables(&self.results.results)),
+            Report::Tables if self.options.call.is_some() => say!("{}", brief_tables(&self.rows())),
+            Report::Tables => say!("\n{}", brief_tables(&self.rows())),
             Report::Json => match serde_json::to_string_pretty(&self.planned()) {
                 Ok(json) => say!("{json}"),
                 Err(error) => self.failed("results as JSON", &error.to_string()),
@@ -55,7 +55,7 @@ impl Session {
     /// Writes what to change beside the results, where the page finds it. A profile of the run comes later, if at all.
     pub(super) fn advise(&mut self, folder: &RunFolder) {
         let known = |name: &str| self.descriptors.get(name).cloned();
-        let advice = advise(&self.results, known, &Background::default());
+        let advice = advise_rows(&self.rows(), known, &Background::default());
         if let Err(error) = advice::write(&folder.path, &advice) {
             self.failed("advice", &error.to_string());
         }
@@ -64,7 +64,7 @@ impl Session {
     /// Writes the page beside the results, and that of all targets of this `cargo bench` so far; returns what the larger
     /// one shows, and where it is. A page that can't be written fails the run, but loses nothing else.
     pub(super) fn report(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
-        let material = Material::of_run(&self.store, self.results.clone(), &folder.path);
+        let material = Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
         if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
             self.failed("report", &error.to_string());
@@ -142,14 +142,11 @@ impl Session {
     /// Prints which place in the code costs most, or how to find it. Only replicas in this process can be profiled.
     fn tell_of_code(&self) {
         let manifest = &self.results.manifest;
-        let measured: Vec<(&str, &str)> = self
-            .results
-            .results
+        let rows = self.plans.rows(&self.results);
+        let measured: Vec<(&str, &str)> = rows
             .iter()
-            .filter(|one| {
-                !one.scenario.measure.is_virtual() && beyond_one_load(&one.scenario, "a profile").is_none()
-            })
-            .filter(|one| placement_of(&one.protocol).place.is_none() && one.protocol != NO_OP)
+            .filter(|one| !one.work.is_virtual() && beyond_one_load(&one.work, "a profile").is_none())
+            .filter(|one| one.placement.place.is_none() && one.protocol != NO_OP)
             .filter(|one| one.metric(THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))

@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use consensus_bench_data::plan::placement_of;
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::store::RunRows;
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
-use consensus_bench_data::scenario::Measure;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_profile::{ProfiledLoad, take_profile};
 use consensus_bench_report::report::material::Material;
@@ -66,11 +67,11 @@ impl Session {
 }
 
 /// The result whose cluster is profiled: the first load with the most clients.
-fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a ScenarioResult)> {
-    let rows = material.runs.iter().flat_map(|run| run.results.iter().map(move |result| (run, result)));
-    rows.filter(|(_, result)| result.protocol == protocol && placement_of(protocol).place.is_none())
+fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a Row)> {
+    let rows = material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
+    rows.filter(|(_, result)| result.protocol == protocol && result.placement.place.is_none())
         .filter(|(_, result)| {
-            result.scenario.measure == Measure::Load && result.outcome == Outcome::Completed
+            result.work == Work::Load && result.outcome == Outcome::Completed
         })
         .min_by_key(|(_, result)| Reverse(result.scenario.clients))
 }
@@ -105,7 +106,7 @@ mod tests {
         let mut idle = run.results[0].clone();
         (idle.scenario.name, idle.scenario.clients) = ("low_load".into(), 1);
         run.results.insert(0, idle.clone());
-        let material = Material::of_runs("", vec![run]);
+        let material = Material::of_runs("", vec![RunRows::new(run, &Default::default())]);
         assert_eq!(subject(&material, "raft-rs").unwrap().1.scenario.name, "stress");
         assert_eq!(saturating(&material, &idle, Order::Total), ProfiledLoad::Closed { clients: 64 });
         // The highest rate of the stored run is 8.4/s.

@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn what_never_happened_is_said() {
-        let mut results = crate::samples::rows();
+        let mut results = [crate::samples::planned("{ kind = 'disks' }")];
         let fault = |name: &str, metrics: &[(&str, f64)]| FaultResult {
             metrics: metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 10)).collect(),
             ..FaultResult::empty(name.into(), true)

@@ -3,7 +3,6 @@
 
 use std::mem::discriminant;
 
-use consensus_bench_data::plan::{Episode, Event, Topic};
 use consensus_bench_data::row::Row;
 
 /// What stands with a table whose scenario has the name of an earlier one.
@@ -11,12 +10,8 @@ pub const OTHER_WORK: &str = "An earlier table has the same scenario name but ot
 
 /// Whether two rows have the same scenario name and kind of work, and the same events in episodes of the same name.
 pub fn share_a_table(a: &Row, b: &Row) -> bool {
-    let kind = |row: &Row| (discriminant(&row.work), row.work.is_virtual(), Topic::of_row(row));
-    a.scenario.name == b.scenario.name && kind(a) == kind(b) && {
-        let others = b.episodes();
-        let agrees = |one: &Episode| others.iter().all(|other| other.name != one.name || are_alike(one, other));
-        a.episodes().iter().all(agrees)
-    }
+    let kind = |row: &Row| (discriminant(&row.work), row.work.is_virtual(), row.topic());
+    a.scenario.name == b.scenario.name && kind(a) == kind(b) && a.had_same_events(b)
 }
 
 /// Rows by their tables, in the order in which these first appear. `also` tells further rows apart.
@@ -33,19 +28,6 @@ pub fn by_table<'a>(
         }
     }
     tables
-}
-
-/// Whether the same events happen at the same times, in whichever order simultaneous ones are listed.
-fn are_alike(a: &Episode, b: &Episode) -> bool {
-    let events = |episode: &Episode| {
-        let timed = |event: &Event| {
-            (episode.span_s(event), Event { at_s: None, for_s: None, replicas: None, cycles: None, ..*event })
-        };
-        Vec::from_iter(episode.events.iter().map(timed))
-    };
-    let (a, b) = (events(a), events(b));
-    let times = |all: &[_], one| all.iter().filter(|other| *other == one).count();
-    a.len() == b.len() && a.iter().all(|one| times(&a, one) == times(&b, one))
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ fn row(result: &ScenarioResult) -> Row {
 }
 
 fn topic(results: &[&ScenarioResult]) -> Topic {
-    let mut topics = results.iter().map(|result| Topic::of_row(&row(result)));
+    let mut topics = results.iter().map(|result| row(result).topic());
     let first = topics.next().unwrap_or(Topic::Loads);
     if topics.all(|other| other == first) { first } else { Topic::Events }
 }

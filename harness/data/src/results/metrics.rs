@@ -1,5 +1,5 @@
 //! Every quantity on a line of its own: its name, its unit, which way is better, and what kind of number a run in real
-//! time gives. What each one means is in docs/metrics.md.
+//! time gives. What each one means is in docs/reference/metrics.md.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -172,8 +172,11 @@ pub(super) const GROUPS: &[Quantity] = &[
 ];
 
 /// Metrics of a cluster's size, which comes before them.
-pub(super) const SIZES: &[Quantity] =
-    &[higher("best_per_s", "1/s").ranked_in_parts(), describes("peak_clients", "1"), higher("peak_per_s", "1/s")];
+pub(super) const SIZES: &[Quantity] = &[
+    higher("best_per_s", "1/s").ranked_in_parts(),
+    describes("peak_clients", "1"),
+    higher("peak_per_s", "1/s"),
+];
 
 /// What only virtual time tells, beside some of the above.
 const COUNTED: &[Quantity] = &[

@@ -17,9 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
 use super::{Class, KneeLimit, Knob, Metric, ScenarioResult};
-use crate::scenario::Measure;
-use crate::scenario::legacy::placement_of;
-use crate::scenario::plan::{Clock, EventLoad};
+use crate::released::placement::placement_of;
+use crate::scenario::plan::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
 pub const FEWEST_BEYOND: f64 = 15.0;
@@ -237,11 +236,12 @@ impl ScenarioResult {
         let timeout_ns = self.scenario.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity.form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
-        let timed_out = key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
-        if timed_out && number.kind.is_value() && !matches!(self.scenario.measure, Measure::Exact(_)) {
+        let timed_out =
+            key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
+        if timed_out && number.kind.is_value() && !matches!(Work::from(&self.scenario), Work::Exact(_)) {
             number = number.bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
-        if let Some(load) = EventLoad::of(&self.scenario.measure).filter(|load| load.clock == Clock::Real) {
+        if let Some(load) = Work::from(&self.scenario).event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if key.is("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
                 number = number.absent(TOO_FEW);

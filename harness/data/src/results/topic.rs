@@ -1,8 +1,8 @@
-//! What results are about, which decides their tables. Results name their events, so stored ones need no plan for it.
+//! What work is about, which decides its tables.
 
 use super::ScenarioResult;
 use super::key::{Key, Part};
-use crate::scenario::plan::{EventKind, EventLoad, Work};
+use crate::scenario::plan::{Event, EventKind, Work};
 
 /// What the rows of a scenario are about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,33 +25,19 @@ impl Topic {
     /// The topic of a plan's work.
     pub fn of_work(work: &Work) -> Topic {
         match work {
-            Work::Loads => Topic::Loads,
             Work::Groups { .. } => Topic::Groups,
-            Work::Events { faults, timeline } if timeline.is_empty() => {
-                Topic::of_all(faults.iter().map(|event| Topic::of_kind(event.kind)))
+            Work::Events { faults, timeline, .. } if timeline.is_empty() => {
+                Topic::of_events(faults)
             }
             Work::Events { .. } => Topic::Events,
+            _ => Topic::Loads,
         }
     }
 
-    /// The topic of the rows of one scenario.
-    pub fn of_rows(rows: &[&ScenarioResult]) -> Topic {
-        let Some(first) = rows.first().map(|first| &first.scenario) else { return Topic::Loads };
-        if EventLoad::of(&first.measure).is_some() {
-            Topic::of_all(
-                rows.iter().flat_map(|row| &row.faults).map(|fault| Topic::of_episode(&fault.fault)),
-            )
-        } else if first.measure.needs_phases() && first.phases.is_empty() {
-            Topic::Groups
-        } else {
-            Topic::Loads
-        }
-    }
-
-    /// The topic of an episode, by the name that results give it.
-    pub fn of_episode(name: &str) -> Topic {
-        let kinds = EventKind::all().filter(|kind| name.starts_with(&kind.name()));
-        kinds.max_by_key(|kind| kind.name().len()).map_or(Topic::Events, Topic::of_kind)
+    /// The topic of events that each have a cluster of their own.
+    pub fn of_events(events: &[Event]) -> Topic {
+        let mut all = events.iter().map(|event| Topic::of_kind(event.kind));
+        all.next().filter(|first| all.all(|other| other == *first)).unwrap_or(Topic::Events)
     }
 
     fn of_kind(kind: EventKind) -> Topic {
@@ -61,10 +47,6 @@ impl Topic {
             EventKind::Join | EventKind::Return => Topic::Joining,
             _ => Topic::Events,
         }
-    }
-
-    fn of_all(mut all: impl Iterator<Item = Topic>) -> Topic {
-        all.next().filter(|first| all.all(|other| other == *first)).unwrap_or(Topic::Events)
     }
 }
 

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use crate::kept_advice;
 use consensus_bench_data::advice;
-use consensus_bench_data::analysis::{is_same_scenario, rankings_of};
+use consensus_bench_data::analysis::rankings_of;
 use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{RecordedRows, RunRows, Store, StoreError};
 use consensus_bench_history::{
-    AllSeries, DEFAULT_SIGNIFICANCE, Filter, History, HistoryError, SeriesOptions, Trend, Trends,
+    AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
 };
 use consensus_bench_profile::{FoundProfile, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
@@ -144,10 +144,7 @@ impl Material {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
         for mut part in parts {
-            for RunRows { run, rows } in &mut all.runs {
-                rows.retain(|row| !part.results().any(|later| repeats(later, row)));
-                run.results = rows.iter().map(|row| row.result.clone()).collect();
-            }
+            all.drop_rows(|row| part.results().any(|later| repeats(later, row)));
             let new = Vec::from_iter(part.results().map(|row| (row.scenario.name.clone(), row.row_name())));
             all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.is_of(scenario, row)));
             all.percentiles.append(&mut part.percentiles);
@@ -169,6 +166,24 @@ impl Material {
     /// Its runs under its name, as comparisons take them.
     pub fn recorded(&self) -> RecordedRows {
         RecordedRows { name: self.name.clone(), runs: self.runs.clone() }
+    }
+
+    /// The material without the rows whose scenario did other work, or had other events, on the other side.
+    pub(super) fn comparable_to(&self, other: &Material) -> Material {
+        let differs = |row: &Row| {
+            let mut namesakes = other.results().filter(|one| one.scenario.name == row.scenario.name).peekable();
+            namesakes.peek().is_some() && !namesakes.any(|one| share_a_table(one, row))
+        };
+        let mut comparable = self.clone();
+        comparable.drop_rows(differs);
+        comparable
+    }
+
+    fn drop_rows(&mut self, is_dropped: impl Fn(&Row) -> bool) {
+        for RunRows { run, rows } in self.runs.iter_mut().filter(|run| run.rows.iter().any(&is_dropped)) {
+            rows.retain(|row| !is_dropped(row));
+            run.results = rows.iter().map(|row| row.result.clone()).collect();
+        }
     }
 
     /// Its runs as their files have them.
@@ -335,25 +350,17 @@ fn ranked(runs: &[RunRows]) -> Vec<Ranking> {
 fn trends_of(history: &Path, runs: &[RunRows]) -> Result<Vec<Trend>, HistoryError> {
     let Some(history) = History::open_existing(history)? else { return Ok(Vec::new()) };
     let mut all = AllSeries::default();
-    let names: BTreeMap<&str, &RunResults> = runs
-        .iter()
-        .flat_map(|RunRows { run, .. }| run.results.iter().map(move |one| (one.scenario.name.as_str(), run)))
-        .collect();
-    for (scenario, run) in names {
-        let filter =
-            Filter { scenario: Some(scenario.into()), limit: Some(MOST_ENTRIES), ..Filter::default() };
-        let here = history.series(&filter, &SeriesOptions::default())?.series.into_iter().filter(|series| {
-            TRENDS_OF.contains(&series.metric.as_str())
-                && series.observations.len() > 1
-                && series.fingerprint.as_ref().is_none_or(|known| *known == run.manifest.machine.fingerprint)
-                && run.results.iter().any(|result| {
-                    result.scenario.name == scenario
-                        && series.key.split('/').nth(1) == Some(&result.protocol)
-                        && series.settings == result.settings
-                        && is_same_scenario(&series.scenario, &result.scenario)
-                })
-        });
-        all.series.extend(here);
+    for RunRows { run, rows } in runs {
+        for row in rows.iter().filter(|row| row.work.needs_phases()) {
+            let peers = rows.iter().filter(|other| other.scenario.name == row.scenario.name).count();
+            let limit = MOST_ENTRIES.div_ceil(peers as u32);
+            let here = history.series_like(row, Some(limit), &SeriesOptions::default())?.into_iter().filter(|series| {
+                TRENDS_OF.contains(&series.metric.as_str())
+                    && series.observations.len() > 1
+                    && series.fingerprint.as_ref().is_none_or(|known| *known == run.manifest.machine.fingerprint)
+            });
+            all.series.extend(here);
+        }
     }
     Ok(Trends::of(all, DEFAULT_SIGNIFICANCE).trends)
 }

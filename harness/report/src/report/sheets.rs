@@ -1,6 +1,5 @@
 //! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
 
-use consensus_bench_data::plan::Topic;
 use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_about};
 use maud::{Markup, html};
 
@@ -15,7 +14,7 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     let tables: Vec<Markup> = material
         .scenarios()
         .iter()
-        .flat_map(|rows| sheets_about(Topic::of_row(rows.all[0])).into_iter().filter_map(|sheet| table(sheet, rows, looks)))
+        .flat_map(|rows| sheets_about(rows.all[0].topic()).into_iter().filter_map(|sheet| table(sheet, rows, looks)))
         .collect();
     (!tables.is_empty()).then(|| html! { @for table in tables { (table) } })
 }

@@ -45,7 +45,7 @@ pub fn mark_followers(
         if let Some(refused) = Admission::of([(job.pair.id(), job.clone())], folder).refused.pop() {
             return Err(refused.reason);
         }
-        let other = job.run(own.path(), progress);
+        let other = job.run(own.path(), progress).result;
         let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
         violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {
@@ -103,7 +103,8 @@ impl Change {
 fn numbers(result: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
         let key = Key::of(&metric.name);
-        let is_own = !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
+        let is_own =
+            !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
         is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
     let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));

@@ -30,7 +30,7 @@ const OUTAGE: &str = "unavailability_ns";
 const AVAILABILITY: &str = "availability_ratio";
 
 pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout {
-    let (first, topic) = (rows[0], Topic::of_row(rows[0]));
+    let (first, topic) = (rows[0], rows[0].topic());
     let faults = shown.iter().flat_map(|row| &row.faults);
     let measured = Vec::from_iter(faults.filter(|fault| fault.not_measured.is_none()));
     let details: Vec<fn(&[&Row]) -> String> = match (sheet_about(topic), &load.clock) {
@@ -63,7 +63,7 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
 }
 
 fn own_sheet(rows: &[&Row]) -> String {
-    let sheet = rows.first().and_then(|first| sheet_about(Topic::of_row(first)));
+    let sheet = rows.first().and_then(|first| sheet_about(first.topic()));
     sheet.map(|sheet| series_table(sheet, rows)).unwrap_or_default()
 }
 

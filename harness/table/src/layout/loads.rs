@@ -51,9 +51,12 @@ pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
 
 pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     let costs = ["messages_per_commit", "bytes_per_commit", "allocations_per_commit"].map(Column::metric);
+    let is_library = |row: &Row| row.metric("messages_per_commit").is_some();
+    let is_placed = shown.iter().any(|row| is_library(row) && resident_memory(row).is_some());
+    let resident = if is_placed { "resident, with harness" } else { head_of("rss_bytes_max") };
     let memory = [
         Column::metric(OWN_MEMORY).headed(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
-        Column::number(head_of("rss_bytes_max"), |row| resident_memory(row)),
+        Column::number(resident, |row| resident_memory(row)),
     ];
     let memory = memory.into_iter().filter(|column| shown.iter().any(|row| column.of(row).is_some()));
     Layout {

@@ -1,0 +1,63 @@
+//! The work of a result that comes without its plan. Its scenario can't hold every event or number of groups, but the
+//! result names those that ran.
+
+use crate::results::ScenarioResult;
+use crate::results::topic::groups_in;
+use crate::scenario::FaultTarget;
+use crate::scenario::plan::{Event, EventKind, Work};
+
+const TARGETS: [FaultTarget; 4] =
+    [FaultTarget::Leader, FaultTarget::Follower, FaultTarget::Minority, FaultTarget::Majority];
+
+/// What the scenario says, unless the result shows that something else ran. The events of a timeline are lost.
+pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
+    match Work::from(&result.scenario) {
+        Work::Resources if result.scenario.phases.is_empty() => Work::Groups { counts: groups_in(result) },
+        Work::Events { load, faults: listed, .. } => {
+            let find = |name: &str| listed.iter().copied().find(|event| event.name() == name);
+            if result.faults.iter().all(|fault| find(&fault.fault).is_some()) {
+                return Work::apart(load, listed);
+            }
+            let ran = result.faults.iter().filter_map(|fault| find(&fault.fault).or_else(|| event_named(&fault.fault)));
+            Work::apart(load, ran)
+        }
+        work => work,
+    }
+}
+
+/// The event of this name, with every default.
+fn event_named(name: &str) -> Option<Event> {
+    let state_mb = name.strip_suffix("mb").and_then(|rest| rest.rsplit_once('_')?.1.parse().ok());
+    let targets = || [None].into_iter().chain(TARGETS.map(Some));
+    let events = EventKind::all().flat_map(|kind| targets().map(move |target| Event::new(kind, target)));
+    events.map(|event| Event { state_mb, ..event }).find(|event| event.name() == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::{TIMELINE, Topic};
+    use crate::results::FaultResult;
+    use crate::row::Row;
+    use crate::task::tests::{CRASH, row};
+
+    fn without_plan(keys: &str) -> (Row, Row) {
+        let mut planned = row(keys);
+        planned.faults = planned.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
+        (planned.result.clone().into(), planned)
+    }
+
+    #[test]
+    fn a_result_without_its_plan_is_about_the_events_that_it_names() {
+        for (faults, topic) in [
+            ("{ kind = 'add_member' }, { kind = 'move_leader' }", Topic::Members),
+            ("{ kind = 'join', state_mb = 3 }", Topic::Joining),
+            ("{ kind = 'flush_error_once', target = 'follower' }", Topic::Disks),
+            ("{ kind = 'cut', target = 'minority', for_s = 2 }, { kind = 'disk_full', target = 'leader' }", Topic::Events),
+        ] {
+            let (bare, planned) = without_plan(&format!("fault = [{faults}]"));
+            assert_eq!((&bare.work, bare.topic()), (&planned.work, topic));
+        }
+        let (bare, _) = without_plan(&format!("event = [{CRASH}]"));
+        assert_eq!((bare.faults[0].fault.as_str(), bare.topic()), (TIMELINE, Topic::Events));
+    }
+}
