@@ -16,9 +16,6 @@ use crate::output::{read_printable, shown};
 use crate::released::series::hint_for;
 use crate::released::work::without_idle_keys;
 
-/// Events that the description of a timeline names, at most.
-const DESCRIBED: usize = 6;
-
 /// `[[scenario]]`. [`Scenario`] explains the keys and has their defaults.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -111,7 +108,7 @@ impl ScenarioTable {
         let work = self.measure.stated().map_err(|why| format!("scenario `{}`: {why}", shown(&self.name)))?;
         let usual = Scenario::named(&self.name);
         let mut scenario = Scenario {
-            about: if self.about.is_empty() { describe(&work) } else { self.about },
+            about: if self.about.is_empty() { work.description() } else { self.about },
             replicas: self.replicas.unwrap_or(usual.replicas),
             payload_bytes: self.payload_bytes.unwrap_or(usual.payload_bytes),
             clients: self.clients.unwrap_or(usual.clients),
@@ -135,17 +132,6 @@ impl ScenarioTable {
         let work = if hint.is_some() { Work::from(&scenario) } else { work };
         Ok((Plan { scenario, work, read_percent: self.read_percent, placement }, hint))
     }
-}
-
-/// The events of a timeline in words, for a scenario that does not describe itself.
-fn describe(work: &Work) -> String {
-    let Work::Events { timeline, .. } = work else { return String::new() };
-    let one = |event: &Event| format!("{} at {} s", event.name(), event.at_s.unwrap_or(0.0));
-    let mut words: Vec<String> = timeline.iter().take(DESCRIBED).map(one).collect();
-    if timeline.len() > DESCRIBED {
-        words.push(format!("and {} more events", timeline.len() - DESCRIBED));
-    }
-    words.join(", ")
 }
 
 impl MeasureTable {
@@ -246,6 +232,15 @@ mod tests {
 
     fn events(plans: &Plans) -> Vec<Event> {
         plans.all[0].work.events().copied().collect()
+    }
+
+    #[test]
+    fn the_description_of_a_timeline_follows_its_size_unless_the_file_has_its_own() {
+        let measure = "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]";
+        let mut plan = plans("s", measure).unwrap().all.remove(0);
+        assert_eq!(plan.resized(7).unwrap().scenario.about, "join_7mb at 0.3 s");
+        plan.scenario.about = "a new member".into();
+        assert_eq!(plan.resized(7).unwrap().scenario.about, "a new member");
     }
 
     #[test]

@@ -44,7 +44,11 @@ impl Plan {
 
     /// Changes the work, and with it what the scenario says of the work.
     pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
+        let is_described_by_work = self.scenario.about == self.work.description();
         change(&mut self.work);
+        if is_described_by_work {
+            self.scenario.about = self.work.description();
+        }
         self.work.write_into(&mut self.scenario);
     }
 

@@ -4,6 +4,9 @@ use super::super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, S
 use super::episode::{Clock, Episode, EventLoad, TIMELINE};
 use super::event::{Event, EventKind};
 
+/// Events that the description of a timeline names, at most.
+const DESCRIBED: usize = 6;
+
 /// What is done to a cluster. The first four kinds run the scenario's phases, and the others make their own load.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Work {
@@ -98,6 +101,17 @@ impl Work {
             }
             _ => Vec::new(),
         }
+    }
+
+    /// The events of its timeline in words, for a scenario that does not describe itself; empty without a timeline.
+    pub fn description(&self) -> String {
+        let Work::Events { timeline, .. } = self else { return String::new() };
+        let one = |event: &Event| format!("{} at {} s", event.name(), event.at_s.unwrap_or(0.0));
+        let mut words: Vec<String> = timeline.iter().take(DESCRIBED).map(one).collect();
+        if timeline.len() > DESCRIBED {
+            words.push(format!("and {} more events", timeline.len() - DESCRIBED));
+        }
+        words.join(", ")
     }
 
     /// All events, wherever they are listed.
