@@ -214,5 +214,8 @@ fn reports_neither_judge_nor_rank_different_timelines_of_one_name() {
 
     let (peers, apart) = (page(format!("--together {a} {peer}")), page(format!("--together {peer} {later}")));
     assert!(!peers.contains("seed_1 (plan 2)") && apart.contains("seed_1 (plan 2)"));
-    assert!(page(format!("--together {a} {later}")).contains("seed_1 (plan 2)"), "neither replaces the other");
+    assert!(
+        page(format!("--together {a} {later}")).contains("seed_1 (plan 2)"),
+        "neither replaces the other"
+    );
 }

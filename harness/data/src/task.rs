@@ -68,7 +68,10 @@ impl Row {
         let events = |row: &Row| {
             let mut work = row.work.clone();
             if let Work::Events { faults, timeline, .. } = &mut work {
-                faults.iter_mut().chain(timeline).for_each(|event| (event.replicas, event.cycles) = (None, None));
+                faults
+                    .iter_mut()
+                    .chain(timeline)
+                    .for_each(|event| (event.replicas, event.cycles) = (None, None));
             }
             events_of(&work)
         };

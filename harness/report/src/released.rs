@@ -86,18 +86,35 @@ impl Material {
 
     /// The results by scenario, in the order in which they first appear.
     pub fn scenarios(&self) -> Vec<Rows<'_>> {
-        let rows = |scenario| Rows { scenario, all: self.results().filter(|one| one.scenario.name == scenario).collect() };
-        material::distinct(self.results().map(|result| result.scenario.name.as_str())).into_iter().map(rows).collect()
+        let rows = |scenario| Rows {
+            scenario,
+            all: self.results().filter(|one| one.scenario.name == scenario).collect(),
+        };
+        material::distinct(self.results().map(|result| result.scenario.name.as_str()))
+            .into_iter()
+            .map(rows)
+            .collect()
     }
 
     fn of(material: material::Material) -> Material {
-        let material::Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } = material;
+        let material::Material {
+            name,
+            folder,
+            runs,
+            rankings,
+            percentiles,
+            advice,
+            profiles,
+            trends,
+            not_read,
+        } = material;
         let runs = runs.into_iter().map(|one| one.run).collect();
         Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read }
     }
 
     fn with_rows(&self) -> material::Material {
-        let Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } = self.clone();
+        let Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } =
+            self.clone();
         let runs = runs.into_iter().map(with_rows).collect();
         material::Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read }
     }

@@ -100,7 +100,10 @@ impl Report {
             }
             ReportFormat::Json => self.print(&data::json(material)?)?,
             ReportFormat::OpenMetrics => {
-                let recorded = Recorded { name: material.name.clone(), runs: material.stored().into_iter().cloned().collect() };
+                let recorded = Recorded {
+                    name: material.name.clone(),
+                    runs: material.stored().into_iter().cloned().collect(),
+                };
                 let exported = export(&recorded, ToolFormat::OpenMetrics, Path::new(""))?;
                 exported.files.iter().try_for_each(|file| self.print(&file.text))?;
             }

@@ -64,7 +64,8 @@ impl Session {
     /// Writes the page beside the results, and that of all targets of this `cargo bench` so far; returns what the larger
     /// one shows, and where it is. A page that can't be written fails the run, but loses nothing else.
     pub(super) fn report(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
-        let material = Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
+        let material =
+            Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
         if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
             self.failed("report", &error.to_string());

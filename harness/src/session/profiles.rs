@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::RunRows;
-use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_profile::{ProfiledLoad, take_profile};
 use consensus_bench_report::report::material::Material;
@@ -70,9 +70,7 @@ impl Session {
 fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a Row)> {
     let rows = material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
     rows.filter(|(_, result)| result.protocol == protocol && result.placement.place.is_none())
-        .filter(|(_, result)| {
-            result.work == Work::Load && result.outcome == Outcome::Completed
-        })
+        .filter(|(_, result)| result.work == Work::Load && result.outcome == Outcome::Completed)
         .min_by_key(|(_, result)| Reverse(result.scenario.clients))
 }
 

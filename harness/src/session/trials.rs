@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::row::Row;
-use consensus_bench_data::store::RunRows;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, ScenarioResult, Status};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::store::RunRows;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
@@ -71,7 +71,8 @@ fn candidate<'a>(
         .filter(|one| matches!(one.change, Change::Setting { .. }))
         .filter(|one| goal_of(&one.rule, one.cell.as_ref()).is_some())
         .find_map(|one| {
-            let mut rows = material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
+            let mut rows =
+                material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
             let (run, row) =
                 rows.find(|(_, row)| row.protocol == protocol && row.scenario.name == one.scenario)?;
             let is_one_load = !matches!(row.work, Work::Events { .. } | Work::Groups { .. });

@@ -1,7 +1,7 @@
 //! How updates spread in virtual time: a row per protocol, topology, size and number of clients, of
 //! protocols that give every update to every replica.
 
-use consensus_bench_data::results::{ExactCell};
+use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};

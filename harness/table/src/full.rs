@@ -22,7 +22,8 @@ pub fn full_tables(rows: &[Row]) -> String {
     // The heading says what was run, and so rows under one heading ran the same.
     let tables = by_table(rows, |a, b| heading(a) == heading(b));
     let shown = |(index, rows): (usize, &Vec<&Row>)| {
-        let is_namesake = |other: &&Row| other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0]);
+        let is_namesake =
+            |other: &&Row| other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0]);
         let warning = tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{OTHER_WORK}"));
         format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), body(rows), notes(rows))
     };

@@ -6,7 +6,8 @@ use std::mem::discriminant;
 use consensus_bench_data::row::Row;
 
 /// What stands with a table whose scenario has the name of an earlier one.
-pub const OTHER_WORK: &str = "An earlier table has the same scenario name but other work or events, so don't compare the two";
+pub const OTHER_WORK: &str =
+    "An earlier table has the same scenario name but other work or events, so don't compare the two";
 
 /// Whether two rows have the same scenario name and kind of work, and the same events in episodes of the same name.
 pub fn share_a_table(a: &Row, b: &Row) -> bool {
@@ -21,7 +22,9 @@ pub fn by_table<'a>(
 ) -> Vec<Vec<&'a Row>> {
     let mut tables: Vec<Vec<&Row>> = Vec::new();
     for row in rows {
-        let fits = |table: &&mut Vec<&Row>| table.iter().all(|other| share_a_table(other, row)) && also(table[0], row);
+        let fits = |table: &&mut Vec<&Row>| {
+            table.iter().all(|other| share_a_table(other, row)) && also(table[0], row)
+        };
         match tables.iter_mut().find(fits) {
             Some(table) => table.push(row),
             None => tables.push(vec![row]),

@@ -1,6 +1,6 @@
 //! The latency measurement: every percentile, and the parts that a request's time is made of.
 
-use consensus_bench_data::results::{ head_of};
+use consensus_bench_data::results::head_of;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
 

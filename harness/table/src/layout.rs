@@ -81,7 +81,10 @@ fn open_loop(row: &Row) -> String {
         Arrivals::Constant => "constant",
         Arrivals::Poisson => "Poisson",
     };
-    format!("{} replicas, {}-byte payloads, {arrivals} arrivals", row.scenario.replicas, row.scenario.payload_bytes)
+    format!(
+        "{} replicas, {}-byte payloads, {arrivals} arrivals",
+        row.scenario.replicas, row.scenario.payload_bytes
+    )
 }
 
 /// The requests of work that brings its own sizes and loads.

@@ -38,8 +38,10 @@ pub use faults::faults_not_measured;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
 pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
+pub use released::{
+    SheetLine, scenario_table, search_ended_by, sheet_of, sheet_of_rows, sheet_table, sheets_of_rows,
+};
 pub use scalability::scalability_table;
-pub use released::{SheetLine, scenario_table, search_ended_by, sheet_of, sheet_of_rows, sheet_table, sheets_of_rows};
 pub use sheet::Sheet;
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
 mod resources;
@@ -134,4 +136,3 @@ pub fn missing_numbers(result: &ScenarioResult) -> Option<String> {
         NoNumbers::NotMeasured(why) => format!("not measured: {why}"),
     })
 }
-

@@ -60,7 +60,11 @@ impl Sheet {
     pub fn fill<'a>(&self, results: &[&'a ScenarioResult]) -> (Vec<&'static str>, Vec<SheetLine<'a>>) {
         let rows = Vec::from_iter(results.iter().copied().map(row));
         let (heads, lines) = crate::sheet::filled(self, &Vec::from_iter(&rows));
-        let lines = lines.into_iter().map(|line| SheetLine { name: line.name, result: results[line.row], cells: line.cells });
+        let lines = lines.into_iter().map(|line| SheetLine {
+            name: line.name,
+            result: results[line.row],
+            cells: line.cells,
+        });
         (heads, lines.collect())
     }
 }

@@ -8,7 +8,12 @@ use consensus_bench_data::row::Row;
 
 /// The rows of the sample run.
 pub(crate) fn rows() -> Vec<Row> {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.into_iter().map(Row::from).collect()
+    files::parse_results(Path::new("sample"), files::SAMPLE)
+        .unwrap()
+        .results
+        .into_iter()
+        .map(Row::from)
+        .collect()
 }
 
 /// The first of them, as if it had run this `measure` of a scenario file.

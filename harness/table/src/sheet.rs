@@ -1,7 +1,7 @@
 //! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
-use consensus_bench_data::results::{FaultResult};
+use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::quantity::NOTHING;

@@ -1,8 +1,8 @@
 //! The throughput measurement: how fast at most, and how fast sustainably; then latency against rate.
 
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::plan::Work;
 use consensus_bench_data::summary::cpu_at;
 
 use super::quantity::{self, NOTHING};

@@ -1,6 +1,6 @@
 //! Fault tolerance in virtual time: a row per fault and protocol, over all seeds.
 
-use consensus_bench_data::results::{FaultResult};
+use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::Table;

@@ -1,6 +1,6 @@
 //! Loads in virtual time where work costs something: a row per protocol, topology, size and load.
 
-use consensus_bench_data::results::{ExactCell};
+use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 
 use super::Table;

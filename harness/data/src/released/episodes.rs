@@ -18,7 +18,10 @@ pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
             if result.faults.iter().all(|fault| find(&fault.fault).is_some()) {
                 return Work::apart(load, listed);
             }
-            let ran = result.faults.iter().filter_map(|fault| find(&fault.fault).or_else(|| event_named(&fault.fault)));
+            let ran = result
+                .faults
+                .iter()
+                .filter_map(|fault| find(&fault.fault).or_else(|| event_named(&fault.fault)));
             Work::apart(load, ran)
         }
         work => work,
@@ -42,7 +45,8 @@ mod tests {
 
     fn without_plan(keys: &str) -> (Row, Row) {
         let mut planned = row(keys);
-        planned.faults = planned.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
+        planned.faults =
+            planned.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
         (planned.result.clone().into(), planned)
     }
 
@@ -52,7 +56,10 @@ mod tests {
             ("{ kind = 'add_member' }, { kind = 'move_leader' }", Topic::Members),
             ("{ kind = 'join', state_mb = 3 }", Topic::Joining),
             ("{ kind = 'flush_error_once', target = 'follower' }", Topic::Disks),
-            ("{ kind = 'cut', target = 'minority', for_s = 2 }, { kind = 'disk_full', target = 'leader' }", Topic::Events),
+            (
+                "{ kind = 'cut', target = 'minority', for_s = 2 }, { kind = 'disk_full', target = 'leader' }",
+                Topic::Events,
+            ),
         ] {
             let (bare, planned) = without_plan(&format!("fault = [{faults}]"));
             assert_eq!((&bare.work, bare.topic()), (&planned.work, topic));

@@ -3,8 +3,8 @@
 //! Released types can't gain fields or variants. So released versions took from a name, from an empty list or from a static
 //! what a plan states. Those rules hold for old files and programs, and only this module knows them.
 
-pub(crate) mod failure;
 mod episodes;
+pub(crate) mod failure;
 pub(crate) mod measure;
 mod metric_names;
 pub(crate) mod placement;

@@ -1,8 +1,8 @@
 //! Conversions between a released scenario and the work of a plan. The scenario of a plan always says as much of the plan's
 //! work as it can hold, because results store it and released functions read it.
 
-use super::failure::served_nothing;
 use super::episodes::work_that_ran;
+use super::failure::served_nothing;
 use super::measure::Measure;
 use super::placement::placement_of;
 use super::series::Series;
@@ -25,13 +25,7 @@ impl From<ScenarioResult> for Row {
     fn from(result: ScenarioResult) -> Row {
         let placement = Where { place: placement_of(&result.protocol).place, ..Where::default() };
         let served_nothing = served_nothing(&result.outcome);
-        Row {
-            work: work_that_ran(&result),
-            placement,
-            record: Record::default(),
-            served_nothing,
-            result,
-        }
+        Row { work: work_that_ran(&result), placement, record: Record::default(), served_nothing, result }
     }
 }
 

@@ -26,9 +26,7 @@ impl Topic {
     pub fn of_work(work: &Work) -> Topic {
         match work {
             Work::Groups { .. } => Topic::Groups,
-            Work::Events { faults, timeline, .. } if timeline.is_empty() => {
-                Topic::of_events(faults)
-            }
+            Work::Events { faults, timeline, .. } if timeline.is_empty() => Topic::of_events(faults),
             Work::Events { .. } => Topic::Events,
             _ => Topic::Loads,
         }

@@ -236,7 +236,8 @@ mod tests {
 
     #[test]
     fn the_description_of_a_timeline_follows_its_size_unless_the_file_has_its_own() {
-        let measure = "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]";
+        let measure =
+            "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]";
         let mut plan = plans("s", measure).unwrap().all.remove(0);
         assert_eq!(plan.resized(7).unwrap().scenario.about, "join_7mb at 0.3 s");
         plan.scenario.about = "a new member".into();

@@ -8,8 +8,8 @@ use consensus_bench_data::results::{OF_PROGRAMS, Outcome, THROUGH_PIPE};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Layout, OTHER_WORK, QUEUEING_MARK, Table, fault_lengths, faults_not_measured, held_back, in_terminal, is_rising,
-    legend, limit_of_search, missing_numbers, read_notes, response_notes, results_of,
+    Layout, OTHER_WORK, QUEUEING_MARK, Table, fault_lengths, faults_not_measured, held_back, in_terminal,
+    is_rising, legend, limit_of_search, missing_numbers, read_notes, response_notes, results_of,
 };
 
 use super::material::{Rows, by_scenario};
@@ -69,7 +69,9 @@ fn table(rows: &Rows) -> String {
         parts.push(fitted(&heads, &lines));
     }
     parts.extend(legend(&numbers));
-    if let Some(lengths) = fault_lengths(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str))) {
+    if let Some(lengths) =
+        fault_lengths(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
+    {
         parts.push(format!("Available: the share of the fault's time with commits. {lengths}"));
     }
     if shows_phases(rows) {
@@ -99,17 +101,15 @@ fn shows_phases(rows: &Rows) -> bool {
 
 /// Network and storage, where all rows have the same: what a head says need not be said with every row.
 fn place(rows: &Rows) -> Option<String> {
-    let of =
-        |result: &&Row| format!("{}, {}", result.network_name(), result.scenario.storage.name());
+    let of = |result: &&Row| format!("{}, {}", result.network_name(), result.scenario.storage.name());
     let places: BTreeSet<String> = rows.all.iter().map(of).collect();
     places.into_iter().next().filter(|first| rows.all.iter().all(|result| of(result) == *first))
 }
 
 /// What a reader has to know of the rows, a line each.
 fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
-    let of_row = |one: &'a Row| {
-        one.disturbed.iter().map(move |reason| (one.protocol.as_str(), reason.clone()))
-    };
+    let of_row =
+        |one: &'a Row| one.disturbed.iter().map(move |reason| (one.protocol.as_str(), reason.clone()));
     let disturbed = rows.shown().flat_map(of_row);
     let line = |(names, reason): (Vec<&str>, String)| match names.len() == rows.shown().count() {
         true => reason,
@@ -136,8 +136,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     notes.extend(rows.shown().filter_map(at_least));
     notes.extend(read_notes(&results_of(&Vec::from_iter(rows.shown()))));
     notes.extend(rows.shown().flat_map(|row| faults_not_measured(row)));
-    let held_back =
-        |one: &'a Row| Some((one.protocol.as_str(), held_back(one.throttled_share()?)));
+    let held_back = |one: &'a Row| Some((one.protocol.as_str(), held_back(one.throttled_share()?)));
     let missing = |one: &&'a Row| Some((one.protocol.as_str(), missing_numbers(one)?));
     let said = rows.shown().filter_map(held_back).chain(rows.all.iter().filter_map(missing));
     notes

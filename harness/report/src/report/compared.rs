@@ -16,7 +16,8 @@ const CAVEAT: &str = "Runs made at different times also differ in background loa
 
 /// What is set against what.
 pub(super) fn heading(a: &Material, b: &Material) -> Markup {
-    let started = |side: &Material| side.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
+    let started =
+        |side: &Material| side.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
     html! {
         p.brand { "consensus-bench" }
         h1 { "A against B" }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric::{Key, Part};
-use consensus_bench_data::results::{Metric};
+use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
@@ -79,8 +79,7 @@ mod tests {
     #[test]
     fn a_rate_of_the_curve_is_not_taken_for_a_host() {
         let mut result = samples::rows().remove(0);
-        result.metrics =
-            vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured("cores@a", 2.0, None, 1)];
+        result.metrics = vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured("cores@a", 2.0, None, 1)];
         assert_eq!(Vec::from_iter(by_host(&result).into_keys()), ["a"]);
     }
 }

@@ -171,7 +171,8 @@ impl Material {
     /// The material without the rows whose scenario did other work, or had other events, on the other side.
     pub(super) fn comparable_to(&self, other: &Material) -> Material {
         let differs = |row: &Row| {
-            let mut namesakes = other.results().filter(|one| one.scenario.name == row.scenario.name).peekable();
+            let mut namesakes =
+                other.results().filter(|one| one.scenario.name == row.scenario.name).peekable();
             namesakes.peek().is_some() && !namesakes.any(|one| share_a_table(one, row))
         };
         let mut comparable = self.clone();
@@ -309,7 +310,10 @@ impl<'a> Rows<'a> {
 }
 
 /// What a result is called among others: its protocol, unless another has the same.
-pub(crate) fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, result: &ScenarioResult) -> String {
+pub(crate) fn name_among<'a>(
+    all: impl Iterator<Item = &'a ScenarioResult>,
+    result: &ScenarioResult,
+) -> String {
     let alike = all.filter(|other| other.protocol == result.protocol);
     if alike.count() > 1 { result.row_name() } else { result.protocol.clone() }
 }
@@ -336,7 +340,9 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
 
 /// Whether a later row measures an earlier one again.
 fn repeats(later: &Row, earlier: &Row) -> bool {
-    later.protocol == earlier.protocol && later.row_name() == earlier.row_name() && share_a_table(later, earlier)
+    later.protocol == earlier.protocol
+        && later.row_name() == earlier.row_name()
+        && share_a_table(later, earlier)
 }
 
 /// What a run that came to its end has found out itself is not found out again.
@@ -354,11 +360,16 @@ fn trends_of(history: &Path, runs: &[RunRows]) -> Result<Vec<Trend>, HistoryErro
         for row in rows.iter().filter(|row| row.work.needs_phases()) {
             let peers = rows.iter().filter(|other| other.scenario.name == row.scenario.name).count();
             let limit = MOST_ENTRIES.div_ceil(peers as u32);
-            let here = history.series_like(row, Some(limit), &SeriesOptions::default())?.into_iter().filter(|series| {
-                TRENDS_OF.contains(&series.metric.as_str())
-                    && series.observations.len() > 1
-                    && series.fingerprint.as_ref().is_none_or(|known| *known == run.manifest.machine.fingerprint)
-            });
+            let here = history.series_like(row, Some(limit), &SeriesOptions::default())?.into_iter().filter(
+                |series| {
+                    TRENDS_OF.contains(&series.metric.as_str())
+                        && series.observations.len() > 1
+                        && series
+                            .fingerprint
+                            .as_ref()
+                            .is_none_or(|known| *known == run.manifest.machine.fingerprint)
+                },
+            );
             all.series.extend(here);
         }
     }

@@ -65,7 +65,8 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
     let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
     fitting(|detail| {
         let looks = Looks::of(a.protocols().into_iter().chain(b.protocols()));
-        let (cards_a, cards_b) = (charts::cards(&drawn_a, detail.points), charts::cards(&drawn_b, detail.points));
+        let (cards_a, cards_b) =
+            (charts::cards(&drawn_a, detail.points), charts::cards(&drawn_b, detail.points));
         let sections = [
             section("differences", "What changed", compared::summary(comparison)),
             section("exact", "Exact changes", compared::exact(comparison)),

@@ -14,7 +14,9 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     let tables: Vec<Markup> = material
         .scenarios()
         .iter()
-        .flat_map(|rows| sheets_about(rows.all[0].topic()).into_iter().filter_map(|sheet| table(sheet, rows, looks)))
+        .flat_map(|rows| {
+            sheets_about(rows.all[0].topic()).into_iter().filter_map(|sheet| table(sheet, rows, looks))
+        })
         .collect();
     (!tables.is_empty()).then(|| html! { @for table in tables { (table) } })
 }

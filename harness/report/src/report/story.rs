@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::results::{
-    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words,
-    verdict_of,
+    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words, verdict_of,
 };
 use consensus_bench_data::row::Row as Measured;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -21,9 +20,9 @@ mod targets;
 
 use boards::Boards;
 pub(super) use disagreements::disagreements;
+pub(crate) use families::families_among;
 #[doc(hidden)]
 pub use families::{Family, families, family_table};
-pub(crate) use families::families_among;
 pub use matrix::{Cell, Column, Matrix};
 #[doc(hidden)]
 pub use steps::step_in_words;
@@ -286,8 +285,7 @@ fn number(metric: &Metric, result: &Measured) -> Number {
 }
 
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {
-    let results: Vec<&Measured> =
-        material.results().filter(|result| result.protocol == protocol).collect();
+    let results: Vec<&Measured> = material.results().filter(|result| result.protocol == protocol).collect();
     let first = results.first();
     let mut parts = Vec::new();
     let mut shown = BTreeSet::new();

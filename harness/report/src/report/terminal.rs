@@ -4,9 +4,9 @@ use std::io::IsTerminal;
 
 use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured};
 use consensus_bench_data::output::{printable, with_own_command};
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Recommendation, Status};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::plan::Work;
 use consensus_bench_data::threshold::Kept;
 use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
@@ -166,8 +166,7 @@ fn rows_of(group: &Group, longest: f64) -> Vec<String> {
 fn load_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let scenarios = material.scenarios();
     let is_load = |rows: &&Rows| {
-        rows.shown()
-            .any(|result| result.work == Work::Load && !commits_over_time(result).is_empty())
+        rows.shown().any(|result| result.work == Work::Load && !commits_over_time(result).is_empty())
     };
     let Some(rows) = scenarios.iter().find(is_load) else { return Vec::new() };
     let series: Vec<(String, Vec<u64>)> =
@@ -191,10 +190,8 @@ fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let with_fault =
         scenarios.iter().find(|rows| rows.shown().any(|result| leader_timeline(result).is_some()));
     let Some(rows) = with_fault else { return Vec::new() };
-    let mut lines = vec![
-        String::new(),
-        paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title)),
-    ];
+    let mut lines =
+        vec![String::new(), paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title))];
     let names: Vec<String> = rows.shown().map(|result| rows.name_of(result)).collect();
     let wide = width_of(names.iter().map(String::as_str), 20);
     let mut marked = false;

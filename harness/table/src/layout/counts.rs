@@ -11,8 +11,8 @@ use super::{Headline, Layout, about, closed_loop};
 use crate::column::Column;
 use crate::dissemination::dissemination_table;
 use crate::exact::exact_table;
-use crate::virtual_load::virtual_load_table;
 use crate::quantity;
+use crate::virtual_load::virtual_load_table;
 
 /// Places that have a column, at most.
 const TOPOLOGIES: usize = 5;
@@ -42,7 +42,8 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
 fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
     let mut all = shown.iter().flat_map(|row| cells(row).iter().map(move |cell| (row, cell)));
     // Of several places the farthest but the planet, of which not every cluster has enough replicas.
-    let (row, cell) = all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
+    let (row, cell) =
+        all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
     let quantity = if has_places { LATENCY } else { MESSAGES };
     Some(Headline {
         metric: part_of(row, cell).name_of(quantity),
@@ -81,7 +82,8 @@ fn latency(topology: &str) -> Column {
 
 /// A cost from the smallest cluster to the largest.
 fn of_sizes(name: &'static str) -> Column {
-    let cost = move |cell: &ExactCell| cell.metric(name).map(|cost| quantity::in_unit(cost.value, &cost.unit));
+    let cost =
+        move |cell: &ExactCell| cell.metric(name).map(|cost| quantity::in_unit(cost.value, &cost.unit));
     Column::text(head_of(name), move |row| range(row, cost))
 }
 
@@ -89,7 +91,12 @@ fn of_sizes(name: &'static str) -> Column {
 fn range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
     let mut all = under_first_load(row).filter_map(of);
     let first = all.next()?;
-    Some(all.next_back().filter(|last| *last != first).map(|last| format!("{first} to {last}")).unwrap_or(first))
+    Some(
+        all.next_back()
+            .filter(|last| *last != first)
+            .map(|last| format!("{first} to {last}"))
+            .unwrap_or(first),
+    )
 }
 
 fn most_commits() -> Column {

@@ -38,8 +38,12 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
         (None, Clock::Real) => vec![faults_table, sheets_beside],
         (None, Clock::Virtual { .. }) => vec![virtual_faults_table, sheets_beside],
     };
-    let layout =
-        Layout { headline: headline(&measured), conditions: conditions(first, load), details, ..Layout::default() };
+    let layout = Layout {
+        headline: headline(&measured),
+        conditions: conditions(first, load),
+        details,
+        ..Layout::default()
+    };
     let has = |name: &str| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.fault == name);
     if topic == Topic::Disks && DISKS.iter().all(|(name, _)| has(name)) {
         return Layout {
@@ -91,13 +95,22 @@ fn headline(measured: &[&FaultResult]) -> Headline {
 fn first_episodes(mut measured: Vec<&FaultResult>) -> Vec<String> {
     measured.sort_by_key(|fault| !fault.tolerated);
     let mut seen = BTreeSet::new();
-    measured.iter().map(|fault| &fault.fault).filter(|name| seen.insert(*name)).take(FAULTS).cloned().collect()
+    measured
+        .iter()
+        .map(|fault| &fault.fault)
+        .filter(|name| seen.insert(*name))
+        .take(FAULTS)
+        .cloned()
+        .collect()
 }
 
 /// The longest time without a commit during an episode, and the share of its time with commits.
 fn outage(name: &str) -> [Column; 2] {
     let episode = Part::Episode(name.into());
-    [Column::metric(episode.name_of(OUTAGE)).headed(episode.in_words()), Column::metric(episode.name_of(AVAILABILITY))]
+    [
+        Column::metric(episode.name_of(OUTAGE)).headed(episode.in_words()),
+        Column::metric(episode.name_of(AVAILABILITY)),
+    ]
 }
 
 /// What one fault of a disk did.

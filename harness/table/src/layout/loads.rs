@@ -5,7 +5,9 @@ use consensus_bench_data::plan::{Work, groups_in};
 use consensus_bench_data::results::{CurvePoint, FOLLOWS_MARK, Metric, Number, head_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
-use consensus_bench_data::summary::{HIGHEST_RATE, MEMORY_COMMANDS, OWN_MEMORY, SATURATED_CPU, resident_memory};
+use consensus_bench_data::summary::{
+    HIGHEST_RATE, MEMORY_COMMANDS, OWN_MEMORY, SATURATED_CPU, resident_memory,
+};
 
 use super::{Headline, Layout, about, open_loop};
 use crate::column::{Column, Shown};
@@ -55,7 +57,8 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     let is_placed = shown.iter().any(|row| is_library(row) && resident_memory(row).is_some());
     let resident = if is_placed { "resident, with harness" } else { head_of("rss_bytes_max") };
     let memory = [
-        Column::metric(OWN_MEMORY).headed(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
+        Column::metric(OWN_MEMORY)
+            .headed(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
         Column::number(resident, |row| resident_memory(row)),
     ];
     let memory = memory.into_iter().filter(|column| shown.iter().any(|row| column.of(row).is_some()));
@@ -70,7 +73,8 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
 
 pub(super) fn throughput(first: &Row) -> Layout {
     Layout {
-        about: "the highest rate that meets the target, and the CPU time of all replicas at saturation".into(),
+        about: "the highest rate that meets the target, and the CPU time of all replicas at saturation"
+            .into(),
         short: vec![
             Column::metric(HIGHEST_RATE).headed("highest rate"),
             Column::metric(SATURATED_CPU),
@@ -104,8 +108,10 @@ pub fn is_rising(row: &Row) -> bool {
 
 /// The full table of a measured phase.
 fn phases(first: &Row) -> Layout {
-    let served = ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
-    let costs = [messages_over_floor(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
+    let served =
+        ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
+    let costs =
+        [messages_over_floor(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
     let full = served.map(Column::metric).into_iter().chain(costs).collect();
     Layout { conditions: open_loop(first), full, ..Layout::default() }
 }
@@ -118,7 +124,10 @@ fn response_times(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
         true => ("response times of reads and writes", &["read_response_ns_p50", "write_response_ns_p50"]),
         false => ("response times", &["response_ns_p50"]),
     };
-    (about(first, what), at_its_rate(medians.iter().copied().chain([P99, "success_ratio"]).map(Column::metric)))
+    (
+        about(first, what),
+        at_its_rate(medians.iter().copied().chain([P99, "success_ratio"]).map(Column::metric)),
+    )
 }
 
 /// Columns of a constant load, between its rate and the CPU use at that rate. Below saturation most CPU time goes into

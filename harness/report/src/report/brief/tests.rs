@@ -75,10 +75,7 @@ fn a_constant_load_says_its_rate_its_cpu_use_and_that_it_was_too_much() {
     let shown = brief_tables([&result]);
     let cells = cells_of(&shown, "raft-rs");
     assert!(cells[0].ends_with("/s") && cells[3..] == ["17 %", "3.40 %"], "{shown}");
-    assert!(
-        shown.contains("raft-rs does not carry") && shown.contains("17 % of the requests"),
-        "{shown}"
-    );
+    assert!(shown.contains("raft-rs does not carry") && shown.contains("17 % of the requests"), "{shown}");
 }
 
 #[test]
@@ -87,8 +84,7 @@ fn an_availability_stands_beside_each_outage_and_wide_tables_come_in_parts() {
     let mut fault = result.faults[0].clone();
     fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
     let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
-    result.faults =
-        vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
+    result.faults = vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
     result.metrics = fault_metrics_of_kind(&result.faults);
     let shown = brief_tables([&result]);
     assert_eq!(cells_of(&shown, "protocol"), ["a", "available", "b", "available"], "{shown}");

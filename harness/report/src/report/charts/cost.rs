@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{Key, Variant};
-use consensus_bench_data::results::{ExactCell};
+use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 use consensus_bench_table::read_notes;
 
@@ -33,11 +33,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
                 let chart = chart(&rows, (&topology, clients), (metric, label, unit));
                 // A cost that is zero everywhere gets no chart.
                 if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
-                    views.push(view(
-                        format!("{}: {topology}, clients {clients}", rows.title),
-                        label,
-                        chart,
-                    ));
+                    views.push(view(format!("{}: {topology}, clients {clients}", rows.title), label, chart));
                 }
             }
         }

@@ -104,9 +104,11 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     }
     for rows in material.scenarios() {
         let names = fault_names(&rows);
-        views.extend(names.iter().map(|name| {
-            view(&rows.title, format!("all outages, {}", in_words(name)), spread(&rows, name))
-        }));
+        views.extend(
+            names.iter().map(|name| {
+                view(&rows.title, format!("all outages, {}", in_words(name)), spread(&rows, name))
+            }),
+        );
     }
     card(ids::RECOVERY, "How long does recovery take?", RECOVERY, views)
 }

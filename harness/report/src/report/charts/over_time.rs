@@ -89,9 +89,7 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
 
 /// What was asked of each row; one line for all where it was the same.
 fn offered(rows: &Rows) -> Vec<Series> {
-    let rates = |result: &Row| -> Vec<f64> {
-        intervals(result).map(|(_, one)| one.offered_per_s).collect()
-    };
+    let rates = |result: &Row| -> Vec<f64> { intervals(result).map(|(_, one)| one.offered_per_s).collect() };
     let of = |result: &Row, name: String, protocol: Option<String>| Series {
         name,
         protocol,
@@ -100,8 +98,7 @@ fn offered(rows: &Rows) -> Vec<Series> {
             .map(|(at, one)| Point::at(at + one.duration_s / 2.0, one.offered_per_s))
             .collect(),
     };
-    let loaded: Vec<&Row> =
-        rows.shown().filter(|result| intervals(result).next().is_some()).collect();
+    let loaded: Vec<&Row> = rows.shown().filter(|result| intervals(result).next().is_some()).collect();
     match loaded.as_slice() {
         [first, others @ ..] if others.iter().all(|other| rates(other) == rates(first)) => {
             vec![of(first, "offered".into(), None)]

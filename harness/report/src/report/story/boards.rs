@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::metric::part_of;
 use consensus_bench_data::analysis::are_peer_rows;
+use consensus_bench_data::metric::part_of;
 use consensus_bench_data::output::printable;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::SATURATED_CPU;
@@ -47,7 +47,8 @@ impl<'a> Boards<'a> {
 
     /// The scenarios of some kinds of work, in the order of these.
     fn of_kinds(&self, kinds: &[Kind]) -> Vec<&Rows<'a>> {
-        let of = |&kind: &Kind| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
+        let of =
+            |&kind: &Kind| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
         kinds.iter().flat_map(of).collect()
     }
 
@@ -99,7 +100,8 @@ impl<'a> Boards<'a> {
             }
             let at_rate = offered_rate(rows).filter(|_| metric == "cpu_ns_per_commit");
             let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
-            let reads = read_notes(&results_of(&Vec::from_iter(rows.shown()))).into_iter().map(|note| note + ".");
+            let reads =
+                read_notes(&results_of(&Vec::from_iter(rows.shown()))).into_iter().map(|note| note + ".");
             let notes = Vec::from_iter([board.note].into_iter().chain(at_rate).chain(reads));
             board.note = notes.join(" ").trim().into();
             Some(board)

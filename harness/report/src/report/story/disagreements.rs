@@ -2,9 +2,9 @@
 //! reader has to know which difference of method is behind it.
 
 use consensus_bench_data::metric::Part;
-use consensus_bench_data::results::{Number};
-use consensus_bench_data::row::Row;
 use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::Number;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::HIGHEST_RATE;
 use consensus_bench_table::{quantity, shows_numbers};
 

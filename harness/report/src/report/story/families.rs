@@ -47,7 +47,10 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
 }
 
 /// The same of results with their work.
-pub(crate) fn families_among<'a>(rows: &[(&'a ScenarioResult, &Work)], advice: Option<&'a Advice>) -> Vec<Family<'a>> {
+pub(crate) fn families_among<'a>(
+    rows: &[(&'a ScenarioResult, &Work)],
+    advice: Option<&'a Advice>,
+) -> Vec<Family<'a>> {
     let real = || {
         let real = rows.iter().filter(|(result, work)| !work.is_virtual() && result.protocol != NO_OP);
         real.map(|(result, _)| *result)
@@ -73,10 +76,16 @@ fn under_constant_load(result: &ScenarioResult, work: &Work) -> Option<u8> {
 }
 
 impl<'a> Family<'a> {
-    fn of(rows: &[(&'a ScenarioResult, &Work)], advice: Option<&'a Advice>, first: &'a ScenarioResult) -> Family<'a> {
-        let own = || rows.iter().filter(|(result, _)| result.protocol == first.protocol && shows_numbers(result));
+    fn of(
+        rows: &[(&'a ScenarioResult, &Work)],
+        advice: Option<&'a Advice>,
+        first: &'a ScenarioResult,
+    ) -> Family<'a> {
+        let own =
+            || rows.iter().filter(|(result, _)| result.protocol == first.protocol && shows_numbers(result));
         let number = |(_, metric, order): Column| {
-            let found = own().filter_map(|&(result, work)| Some((order(result, work)?, result.number(metric)?, result)));
+            let found = own()
+                .filter_map(|&(result, work)| Some((order(result, work)?, result.number(metric)?, result)));
             found.min_by_key(|(order, ..)| *order).map(|(_, number, result)| (number, result))
         };
         let steps = steps_of(advice, &first.protocol);

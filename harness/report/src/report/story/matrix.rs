@@ -1,9 +1,7 @@
 //! Every protocol under every scenario: one number each, the one that the scenario is about.
 
 use consensus_bench_data::metric::{Key, Part, part_of};
-use consensus_bench_data::results::{
-    ExactCell, Metric, Outcome, Ranking, verdict_of,
-};
+use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::{Headline, Layout, quantity};
 

@@ -47,9 +47,7 @@ impl Targets {
             .iter()
             .copied()
             .filter(|result| shows_numbers(result))
-            .filter(|result| {
-                matches!(result.work, Work::Load | Work::Latency | Work::Resources)
-            })
+            .filter(|result| matches!(result.work, Work::Load | Work::Latency | Work::Resources))
             .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
         Targets([latency(&steady), cpu(&steady), memory(&steady)])
