@@ -8,8 +8,10 @@ use consensus_bench_data::row::Row;
 pub struct Column {
     /// Its head, on one line.
     pub head: String,
-    cell: Box<dyn Fn(&Row) -> Option<Shown>>,
+    cell: Box<CellOf>,
 }
+
+type CellOf = dyn Fn(&Row) -> Option<Shown>;
 
 /// What a cell shows.
 #[derive(Clone, Debug, PartialEq)]
