@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use consensus_bench_compare::Comparison;
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Advice, Metric, Ranking, Recommendation, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{RunRows, Store, StoreError};
+use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_history::Trend;
 use consensus_bench_table::shows_numbers;
 

@@ -3,10 +3,9 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::RunRows;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_profile::{ProfiledLoad, take_profile};
 use consensus_bench_report::report::material::Material;

@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, ScenarioResult, Status};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::RunRows;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;

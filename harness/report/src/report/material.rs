@@ -9,7 +9,8 @@ use consensus_bench_data::advice;
 use consensus_bench_data::analysis::rankings_of;
 use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{RecordedRows, RunRows, Store, StoreError};
+use consensus_bench_data::plan::{RecordedRows, RunRows};
+use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
 };

@@ -1,6 +1,6 @@
 use consensus_bench_data::analysis::{Rounds, scalability};
 use consensus_bench_data::results::{FaultResult, KneeLimit, Metric};
-use consensus_bench_run::measure::fault_metrics_of_kind;
+use consensus_bench_run::measure::fault_metrics_of_scenario;
 
 use super::*;
 use crate::report::samples;
@@ -85,7 +85,7 @@ fn an_availability_stands_beside_each_outage_and_wide_tables_come_in_parts() {
     fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
     let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
     result.faults = vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
-    result.metrics = fault_metrics_of_kind(&result.faults);
+    result.metrics = fault_metrics_of_scenario(&result.faults);
     let shown = brief_tables([&result]);
     assert_eq!(cells_of(&shown, "protocol"), ["a", "available", "b", "available"], "{shown}");
     assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
-use consensus_bench_table::read_notes;
+use consensus_bench_table::{read_notes, results_of};
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card as card_of, ids, view};
@@ -108,6 +108,6 @@ fn chart(
         Axis::of(label, unit, Scale::Log),
         series,
     );
-    chart.notes.extend(read_notes(&Vec::from_iter(rows.shown())));
+    chart.notes.extend(read_notes(&results_of(&Vec::from_iter(rows.shown()))));
     chart
 }

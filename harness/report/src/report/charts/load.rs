@@ -21,7 +21,7 @@ type Value = fn(&Row, &CurvePoint) -> Option<f64>;
 const VIEWS: [(&str, &str, Value); 3] = [
     ("p99", "p99 of the response time", |_, point| Some(point.p99_ns as f64)),
     ("p50", "p50 of the response time", |_, point| Some(point.p50_ns as f64)),
-    ("CPU time", "CPU time per commit", cpu_at),
+    ("CPU time", "CPU time per commit", |row, point| cpu_at(row, point)),
 ];
 
 fn views_of(rows: &Rows) -> Vec<View> {

@@ -1,6 +1,6 @@
 //! Where replicas stood in virtual time.
 
-use consensus_bench_data::store::RunRows;
+use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::topology::{self, Topology};
 
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
