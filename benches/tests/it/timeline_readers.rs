@@ -189,3 +189,33 @@ fn recommend_sees_faults_within_timelines() {
         assert_eq!(is_named, is_found, "{}{advice}", timeline.text());
     }
 }
+
+#[test]
+fn reports_neither_judge_nor_rank_different_timelines_of_one_name() {
+    let project = Project(Place::new());
+    let events = vec![(0, "kind = 'crash', target = 'leader', for_s = 1".to_string())];
+    let first = Timeline { seed: 1, reads: false, events };
+    let run = |timeline: &Timeline, protocol: &str| {
+        project.write(std::slice::from_ref(timeline));
+        let results = project.json(&format!("run --file s.toml --protocol {protocol} --quiet"), 0);
+        results["run_id"].as_str().unwrap().to_string()
+    };
+    let page = |arguments: String| {
+        project.says(&format!("report {arguments} --output page.html"), 0);
+        std::fs::read_to_string(project.0.path().join("page.html")).unwrap()
+    };
+    let [a, again] = [(); 2].map(|()| run(&first, "raft-rs"));
+    let (peer, later) = (run(&first, "omnipaxos"), run(&first.clone().later(), "raft-rs"));
+
+    let (equal, unequal) = (page(format!("{a} {again}")), page(format!("{a} {later}")));
+    assert!(equal.contains("No count changed") && equal.contains("seed_1: commits per second around"));
+    assert!(unequal.contains("Not compared") && unequal.contains("at_s 0.0 ≠ 0.1"));
+    assert!(!unequal.contains("Exact changes") && !unequal.contains("seed_1: commits per second around"));
+
+    let (peers, apart) = (page(format!("--together {a} {peer}")), page(format!("--together {peer} {later}")));
+    assert!(!peers.contains("seed_1 (plan 2)") && apart.contains("seed_1 (plan 2)"));
+    assert!(
+        page(format!("--together {a} {later}")).contains("seed_1 (plan 2)"),
+        "neither replaces the other"
+    );
+}

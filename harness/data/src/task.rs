@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use thiserror::Error;
 
 use crate::receipt::digest;
+use crate::results::topic::Topic;
 use crate::row::Row;
 use crate::scenario::plan::{Event, TIMELINE, Work};
 use crate::scenario::{Hooks, Procedure, Scenario, Target};
@@ -55,6 +56,29 @@ impl Row {
     pub fn has_lost_its_timeline(&self) -> bool {
         self.faults.iter().any(|fault| fault.fault == TIMELINE)
             && self.episodes().iter().all(|episode| episode.name != TIMELINE)
+    }
+
+    /// What it is about, which decides its tables.
+    pub fn topic(&self) -> Topic {
+        if self.has_lost_its_timeline() { Topic::Events } else { Topic::of_work(&self.work) }
+    }
+
+    /// Whether the same happened to both in every episode that they share, whatever their rates, sizes and repetitions.
+    pub fn had_same_events(&self, other: &Row) -> bool {
+        let events = |row: &Row| {
+            let mut work = row.work.clone();
+            if let Work::Events { faults, timeline, .. } = &mut work {
+                faults
+                    .iter_mut()
+                    .chain(timeline)
+                    .for_each(|event| (event.replicas, event.cycles) = (None, None));
+            }
+            events_of(&work)
+        };
+        let (ours, theirs) = (events(self), events(other));
+        let mut faults = ours["fault"].as_object().into_iter().flatten();
+        ours["event"] == theirs["event"]
+            && faults.all(|(name, fault)| theirs["fault"].get(name).is_none_or(|other| other == fault))
     }
 
     /// A short name for its task, for files that hold no plans. It covers the links of topology files, which `of_file` reads.

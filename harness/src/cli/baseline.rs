@@ -12,7 +12,7 @@ use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_table::scenario_table;
+use consensus_bench_table::full_tables;
 
 use super::failure::Failure;
 use super::names::Trimmed;
@@ -102,8 +102,8 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
         }
         BaselineCommand::Show { name } => {
             let rows: Vec<_> =
-                store.load_baseline(&name)?.runs.into_iter().flat_map(|run| run.results).collect();
-            say!("{}", scenario_table(&rows));
+                store.baseline_rows(&name)?.runs.into_iter().flat_map(|run| run.rows).collect();
+            say!("{}", full_tables(&rows));
         }
         BaselineCommand::Promote { name } => {
             store.promote(&name)?.iter().for_each(|path| say!("{}", path.display()));

@@ -11,6 +11,7 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::results::THROUGH_PIPE;
+use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
@@ -18,7 +19,7 @@ use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::expectation::against;
 use consensus_bench_study::subject::beyond_one_load;
-use consensus_bench_table::{ranking_table, scenario_table};
+use consensus_bench_table::{full_tables, ranking_table};
 
 use super::{Report, Session};
 use crate::advice::{self, Background, code_advice};
@@ -32,7 +33,7 @@ impl Session {
     pub(super) fn show(&mut self, folder: &RunFolder) {
         match self.options.report {
             Report::Tables if self.details => {
-                say!("\n{}", scenario_table(&self.results.results));
+                say!("\n{}", full_tables(&self.rows()));
                 let ranking = self.results.analysis.as_ref().map(ranking_table).unwrap_or_default();
                 if !ranking.is_empty() {
                     say!("\n{ranking}");
@@ -40,8 +41,8 @@ impl Session {
                 say!("results: {}", folder.path.display());
             }
             // Cargo has just named the target.
-            Report::Tables if self.options.call.is_some() => say!("{}", brief_tables(&self.results.results)),
-            Report::Tables => say!("\n{}", brief_tables(&self.results.results)),
+            Report::Tables if self.options.call.is_some() => say!("{}", brief_tables(&self.rows())),
+            Report::Tables => say!("\n{}", brief_tables(&self.rows())),
             Report::Json => match serde_json::to_string_pretty(&self.planned()) {
                 Ok(json) => say!("{json}"),
                 Err(error) => self.failed("results as JSON", &error.to_string()),
@@ -64,7 +65,8 @@ impl Session {
     /// Writes the page beside the results, and that of all targets of this `cargo bench` so far; returns what the larger
     /// one shows, and where it is. A page that can't be written fails the run, but loses nothing else.
     pub(super) fn report(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
-        let material = Material::of_run(&self.store, self.results.clone(), &folder.path);
+        let material =
+            Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
         if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
             self.failed("report", &error.to_string());

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, ScenarioResult, Status};
+use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
@@ -63,23 +64,23 @@ impl Session {
 fn candidate<'a>(
     material: &'a Material,
     protocol: &str,
-) -> Option<(&'a Recommendation, &'a RunResults, &'a ScenarioResult)> {
+) -> Option<(&'a Recommendation, &'a RunResults, &'a Row)> {
     let all = material.advice.iter().flat_map(|advice| &advice.recommendations);
     all.filter(|one| one.protocol == protocol && one.status == Status::Untested)
         .filter(|one| matches!(one.change, Change::Setting { .. }))
         .filter(|one| goal_of(&one.rule, one.cell.as_ref()).is_some())
         .find_map(|one| {
-            let mut rows = material.runs.iter().flat_map(|run| run.results.iter().map(move |row| (run, row)));
+            let mut rows =
+                material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
             let (run, row) =
                 rows.find(|(_, row)| row.protocol == protocol && row.scenario.name == one.scenario)?;
-            let is_one_load = !matches!(Work::from(&row.scenario), Work::Events { .. } | Work::Groups { .. });
+            let is_one_load = !matches!(row.work, Work::Events { .. } | Work::Groups { .. });
             (is_one_load && row.outcome == Outcome::Completed).then_some((one, run, row))
         })
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::files::read_results;
     use consensus_bench_data::results::{Advice, Confidence, Severity};
 
     use super::*;
@@ -105,7 +106,7 @@ mod tests {
     #[test]
     fn no_time_is_spent_on_advice_that_no_trial_can_confirm() {
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/report-run/results.json");
-        let mut material = Material::of_runs("", vec![read_results(stored.as_ref()).unwrap()]);
+        let mut material = Material::of_runs("", vec![RunRows::read(stored.as_ref()).unwrap()]);
         let worthwhile = setting("unbatched-commands", "raft-rs", "resources");
         let recommendations = vec![
             setting("unbatched-commands", "pbft", "resources"),

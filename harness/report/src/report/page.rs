@@ -27,7 +27,7 @@ pub const MOST_BYTES: usize = 2_000_000;
 
 /// The page of a run, of several runs as one, or of a baseline.
 pub fn page(material: &Material) -> String {
-    let story = Story::of(material);
+    let story = Story::new(material);
     fitting(|detail| {
         let cards = charts::cards(material, detail.points);
         let (leading, others) = cards.split_at(LEADING.min(cards.len()));
@@ -62,9 +62,11 @@ pub fn page(material: &Material) -> String {
 /// The page of two sides.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
     let profiled = profiles::differences(a, b);
+    let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
     fitting(|detail| {
         let looks = Looks::of(a.protocols().into_iter().chain(b.protocols()));
-        let (cards_a, cards_b) = (charts::cards(a, detail.points), charts::cards(b, detail.points));
+        let (cards_a, cards_b) =
+            (charts::cards(&drawn_a, detail.points), charts::cards(&drawn_b, detail.points));
         let sections = [
             section("differences", "What changed", compared::summary(comparison)),
             section("exact", "Exact changes", compared::exact(comparison)),

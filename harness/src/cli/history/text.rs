@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::task::Task;
-use consensus_bench_history::{Entry, History, Point, Summary, TrialEntry, timestamp};
+use consensus_bench_history::{History, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{Table, legend, scenario_table};
+use consensus_bench_table::{Table, full_tables, legend};
 
 /// Milliseconds of a minute.
 const MINUTE: i64 = 60_000;
@@ -114,7 +115,7 @@ fn number_among(known: &mut Vec<Task>, task: Task) -> usize {
 }
 
 /// An entry: where it is from, its table, and all its metrics.
-pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
+pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
     let mut text = format!(
         "entry {}: {} in namespace {}\nrecorded {} by run {}\ncommit {}, machine {}; kept: {}\n\n{}",
         summary.id,
@@ -125,7 +126,7 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
         summary.commit.as_deref().unwrap_or("unknown"),
         summary.fingerprint,
         kept(summary, now_ms),
-        scenario_table(std::slice::from_ref(result))
+        full_tables(std::slice::from_ref(result))
     );
     let metrics = consensus_bench_history::metrics_of(result);
     if !metrics.is_empty() {
@@ -265,7 +266,7 @@ mod tests {
         let history = history(&folder);
         let show = |id: &str| {
             let id: EntryId = id.parse().unwrap();
-            entry(&history.get(id).unwrap(), RECORDED + 5 * MINUTE)
+            entry(&history.get(id).unwrap().summary, &history.row(id).unwrap(), RECORDED + 5 * MINUTE)
         };
         insta::assert_snapshot!(show("1"));
         let withheld = show("5");
