@@ -49,6 +49,16 @@ fn metric(run: &Value, name: &str) -> Option<f64> {
 }
 
 #[test]
+fn a_replica_program_gets_skewed_keys() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    let manifest = consensus_bench_run::manifests::read(&place.path().join(MANIFEST)).unwrap();
+    crate::workload::assert_skew_shows(&*manifest.protocol(&[]).unwrap());
+}
+
+#[test]
 fn the_example_of_each_language_conforms_and_sends_four_messages_per_commit() {
     for (language, tool, package) in [
         ("go", ["go", "version"], "golang-go"),

@@ -38,3 +38,4 @@ mod tune;
 mod tune_command;
 mod tutorial;
 mod whose_numbers;
+mod workload;

@@ -1,9 +1,9 @@
 //! What clients ask for. Every load of the harness takes its commands from one `Workload`, on both clocks.
 //!
-//! A command's id decides whether it reads or writes, and which key (see [`protocol_core::Operation`]). Generators,
+//! A command's id decides whether it reads or writes, which key, and how large it is (see [`Operation`]). Generators,
 //! replicas, the clients of servers and the safety check therefore agree on a command without communicating.
 
-use protocol_core::{Command, CommandId, CommandSource, Descriptor, Settings};
+use protocol_core::{Command, CommandId, CommandSource, Descriptor, Operation, Settings};
 
 use crate::safety::Registers;
 
@@ -14,18 +14,39 @@ const FILLER: u8 = 0x5A;
 #[derive(Clone, Debug)]
 pub struct Workload {
     payload: Vec<u8>,
+    sizes: Sizes,
     registers: Option<Registers>,
+}
+
+/// How much of the largest payload each command has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Sizes {
+    Equal,
+    Varied,
+}
+
+impl Sizes {
+    #[inline]
+    pub(crate) fn payload_of(self, id: CommandId, largest: &[u8]) -> &[u8] {
+        match self {
+            Sizes::Equal => largest,
+            Sizes::Varied => Operation::payload_of(id, largest),
+        }
+    }
 }
 
 impl Workload {
     /// The commands that these settings ask of a protocol.
     pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> Workload {
-        Workload::plain(payload_bytes).checked_by(Registers::of(protocol, settings))
+        // The clients of servers cut payloads by the same rule, also for programs that submit commands themselves.
+        let varies = settings.get(&Operation::SIZES) != 0.0 && !protocol.lists(&Operation::SIZES);
+        let sizes = if varies { Sizes::Varied } else { Sizes::Equal };
+        Workload { sizes, registers: Registers::of(protocol, settings), ..Workload::plain(payload_bytes) }
     }
 
     /// Commands of one size, whose answers nobody checks.
     pub fn plain(payload_bytes: usize) -> Workload {
-        Workload { payload: vec![FILLER; payload_bytes], registers: None }
+        Workload { payload: vec![FILLER; payload_bytes], sizes: Sizes::Equal, registers: None }
     }
 
     /// The same commands with another payload.
@@ -42,6 +63,10 @@ impl Workload {
         &self.payload
     }
 
+    pub(crate) fn sizes(&self) -> Sizes {
+        self.sizes
+    }
+
     /// Empty registers, which check what clients read; none where no command reads.
     pub fn registers(&self) -> Option<Registers> {
         self.registers.clone()
@@ -49,12 +74,42 @@ impl Workload {
 
     /// The command with this id, in a buffer of its own.
     pub fn command(&self, id: CommandId) -> Command {
-        Command::new(id, &self.payload)
+        Command::new(id, self.sizes.payload_of(id, &self.payload))
     }
 
     /// The same command in a shared buffer, for loads that send many.
     #[inline]
     pub fn command_from(&self, source: &mut CommandSource, id: CommandId) -> Command {
-        source.command(id, &self.payload)
+        source.command(id, self.sizes.payload_of(id, &self.payload))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_core::Family;
+
+    use super::*;
+
+    /// How many of 10,000 commands have each size of payload, from 0 to 4 bytes.
+    fn sizes(protocol: &Descriptor, flag: f64) -> [u32; 5] {
+        let settings = Settings::checked([(Operation::SIZES.name.into(), flag)].into(), protocol).unwrap();
+        let (workload, mut source) = (Workload::of(protocol, &settings, 4), CommandSource::default());
+        let mut counts = [0; 5];
+        for id in (0..10_000).map(CommandId) {
+            let command = workload.command(id);
+            assert_eq!((command.id(), &command), (id, &workload.command_from(&mut source, id)));
+            counts[command.payload().len()] += 1;
+        }
+        counts
+    }
+
+    #[test]
+    fn payloads_of_all_sizes_come_alike_and_are_cut_once() {
+        let library = Descriptor::new("toy", Family::Raft);
+        let varied = sizes(&library, 1.0);
+        assert!(varied.iter().all(|count| (1_900..2_100).contains(count)), "{varied:?}");
+        assert_eq!(sizes(&library, 0.0), [0, 0, 0, 0, 10_000]);
+        let server = Descriptor { tunables: &[Operation::SIZES], ..library };
+        assert_eq!(sizes(&server, 1.0), [0, 0, 0, 0, 10_000]);
     }
 }

@@ -28,14 +28,13 @@ impl Reading {
 
 /// All that a protocol has, the usual one first; none when its commands only write.
 pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
-    let lists = |tunable: &Tunable| protocol.tunables.iter().any(|listed| listed.name == tunable.name);
-    if protocol.order == Order::Set || !lists(&Operation::READ_PERCENT) {
+    if protocol.order == Order::Set || !protocol.lists(&Operation::READ_PERCENT) {
         return Vec::new();
     }
-    let is_choice = lists(&Operation::LOG_READS);
+    let is_choice = protocol.lists(&Operation::LOG_READS);
     let usual = if protocol.order == Order::Total && !is_choice { "log" } else { "quorum" };
     let others = [("lease", Operation::LEASE_READS), ("log", Operation::LOG_READS)];
-    let others: Vec<_> = others.into_iter().filter(|(_, flag)| lists(flag)).collect();
+    let others: Vec<_> = others.into_iter().filter(|(_, flag)| protocol.lists(flag)).collect();
     let names = [usual].into_iter().chain(others.iter().map(|(name, _)| *name));
     // Each says no to the others, whatever was set before.
     let settings = |chosen| {
@@ -67,7 +66,7 @@ pub(crate) fn only_reads(protocol: &Descriptor, settings: &Settings) -> bool {
 
 /// Whether a protocol with a log has reads that it answers without a place in the log.
 pub(crate) fn reads_bypass_log(protocol: &Descriptor, settings: &Settings) -> bool {
-    let has_choice = protocol.tunables.iter().any(|tunable| tunable.name == Operation::LOG_READS.name);
+    let has_choice = protocol.lists(&Operation::LOG_READS);
     let reads = protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
     reads && has_choice && settings.get(&Operation::LOG_READS) == 0.0
 }

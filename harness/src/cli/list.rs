@@ -74,7 +74,7 @@ fn print_protocol(registration: &Registration) {
     if !quorums.is_empty() {
         say!("{}", labelled("  quorums, in replicas: ", &quorums_in_words(&quorums)));
     }
-    for tunable in protocol.tunables {
+    for tunable in protocol.settings() {
         let (low, high) = tunable.range;
         let live = if tunable.live { "; changes live" } else { "" };
         let setting =
@@ -99,8 +99,7 @@ fn list_json(suite: &Suite, scenarios: &[Scenario]) -> serde_json::Value {
         .map(|registration| {
             let protocol = registration.protocol.descriptor();
             let tunables: Vec<_> = protocol
-                .tunables
-                .iter()
+                .settings()
                 .map(|tunable| {
                     serde_json::json!({
                         "name": tunable.name, "about": tunable.about, "low": tunable.range.0,

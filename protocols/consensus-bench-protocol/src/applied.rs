@@ -64,7 +64,7 @@ pub struct AppliedLog {
     ids: IdSet,
     duplicates: u64,
     violations: Vec<String>,
-    /// What commands read and write, where some of them read.
+    /// What commands read and write, where they have keys.
     #[serde(default)]
     registers: Option<Registers>,
 }

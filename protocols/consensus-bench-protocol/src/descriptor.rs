@@ -201,6 +201,33 @@ impl Descriptor {
         self.order == Order::Total || (self.quorums)(replicas, settings).is_ok_and(makes_one)
     }
 
+    /// All that can be set: its tunables, and then the settings of the workload that it does not list itself.
+    #[doc(hidden)]
+    pub fn settings(&self) -> impl Iterator<Item = &'static Tunable> + '_ {
+        let of_keys: &[Tunable] = if self.has_keys() { &[Operation::KEYS, Operation::SKEW] } else { &[] };
+        let of_workload = of_keys.iter().chain(const { &[Operation::SIZES] });
+        self.tunables.iter().chain(of_workload.filter(|tunable| !self.lists(tunable)))
+    }
+
+    /// Whether one of its own tunables has this one's name.
+    #[doc(hidden)]
+    pub fn lists(&self, tunable: &Tunable) -> bool {
+        self.tunables.iter().any(|listed| listed.name == tunable.name)
+    }
+
+    /// Whether the workload chooses the keys of its commands. The application keeps the registers of a log; any other
+    /// protocol may choose keys in a way of its own, which would ignore the settings.
+    fn has_keys(&self) -> bool {
+        const PROBES: u64 = 16;
+        if self.order == Order::Total {
+            return self.lists(&Operation::READ_PERCENT_OF_LOG);
+        }
+        let skewed = Settings::default().or(&Operation::KEYS, 77.0).or(&Operation::SKEW, 0.5);
+        (0..PROBES)
+            .map(CommandId)
+            .all(|id| (self.operation)(id, &skewed) == Operation::on_register(id, &skewed))
+    }
+
     /// What clients are promised, and against whom: only protocols that promise the same are ranked
     /// against each other.
     pub fn promise(&self) -> &'static str {
@@ -215,20 +242,15 @@ impl Descriptor {
 }
 
 impl Settings {
-    /// Checks names and ranges against the descriptor's tunables. What values have to keep to together
+    /// Checks names and ranges against the descriptor's tunables, and those of the workload. What values have to keep to together
     /// depends on more than them: see [`Situation::check`].
     pub fn checked(values: BTreeMap<String, f64>, protocol: &Descriptor) -> Result<Settings, LaunchError> {
         for (name, &value) in &values {
-            let Some(tunable) = protocol.tunables.iter().find(|tunable| tunable.name == name) else {
+            let Some(tunable) = protocol.settings().find(|tunable| tunable.name == name) else {
                 return Err(LaunchError::UnknownSetting {
                     protocol: protocol.name,
                     name: name.clone(),
-                    known: protocol
-                        .tunables
-                        .iter()
-                        .map(|tunable| tunable.name)
-                        .collect::<Vec<_>>()
-                        .join(", "),
+                    known: protocol.settings().map(|tunable| tunable.name).collect::<Vec<_>>().join(", "),
                 });
             };
             tunable.check(value)?;

@@ -32,16 +32,17 @@ impl Operation {
     /// Registers that commands are spread over; 1,000 are the records of a YCSB table by default (Cooper
     /// et al., 2010).
     pub const KEYS: Tunable = Tunable::logarithmic("keys", (1.0, 1e6), 1_000.0)
-        .about("registers that reads and writes are spread over, evenly")
+        .about("registers that reads and writes are spread over")
         .trades("the load itself");
     /// Share of reads; half is YCSB's workload A. Without any write there would be nothing to read.
     pub const READ_PERCENT: Tunable = Tunable::linear("read_percent", (0.0, 99.0), 50.0)
         .about("share of requests that are reads; the others are writes")
         .trades("the load itself");
     /// The same for a protocol whose commands are entries of a log. Its replicas then also keep registers, which commands
-    /// read and write; without reads, commands are just entries.
+    /// read and write. Without reads, commands are just entries, unless [`KEYS`](Operation::KEYS) or
+    /// [`SKEW`](Operation::SKEW) is set.
     pub const READ_PERCENT_OF_LOG: Tunable = Tunable::linear("read_percent", (0.0, 100.0), 0.0)
-        .about("share of requests that read a register; the others write one. 0: commands are entries of the log")
+        .about("share of requests that read a register; the others write one. 0: commands are entries of the log, unless keys are set")
         .trades("the load itself");
     /// For protocols that can answer reads without a place in the log, but need not ([`Replica::read`]).
     ///
@@ -54,10 +55,25 @@ impl Operation {
         .about("1: the leader answers reads alone while its lease lasts, by its own clock")
         .trades("safety: reads may be stale after a pause, a drift of clocks or, with some libraries, a partition");
 
-    /// How uneven the registers are used; YCSB's usual value is 0.99.
+    /// How uneven the registers are used; YCSB's usual value is 0.99. It can be set for every protocol with reads, as
+    /// [`KEYS`](Operation::KEYS) can, whether or not the protocol lists it.
     pub const SKEW: Tunable = Tunable::linear("keys_skew", (0.0, 3.0), 0.0)
         .about("0: keys are uniform; 0.99: keys follow a Zipf distribution with this exponent")
         .trades("the load itself");
+
+    /// Whether commands differ in size. It can be set for every protocol, and the load then makes such commands. A protocol
+    /// that lists it gets whole payloads, and [cuts them](Operation::payload_of) itself.
+    #[doc(hidden)]
+    pub const SIZES: Tunable = Tunable::flag("payload_sizes_flag", false)
+        .about("1: payloads of all sizes up to the scenario's, evenly; 0: all of that size")
+        .trades("the load itself");
+
+    /// The payload of a command where sizes differ: as many of the first bytes as its id says, so that all sizes come alike.
+    #[doc(hidden)]
+    pub fn payload_of(id: CommandId, largest: &[u8]) -> &[u8] {
+        let spread = id.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
+        &largest[..((spread * (largest.len() as u64 + 1)) >> 32) as usize]
+    }
 
     /// What every command of an ordered log does.
     pub fn append(_: CommandId, _: &Settings) -> Operation {
@@ -91,16 +107,18 @@ impl Mix {
     /// That of a protocol of registers.
     pub fn of_registers(settings: &Settings) -> Mix {
         Mix {
-            keys: settings.get(&Operation::KEYS) as u64,
+            keys: (settings.get(&Operation::KEYS) as u64).max(1),
             skew: settings.get(&Operation::SKEW),
             read_percent: settings.get(&Operation::READ_PERCENT),
         }
     }
 
-    /// That of a protocol whose commands are entries of a log; none when no command reads.
+    /// That of a protocol whose commands are entries of a log; none when no command reads and no keys are set.
     pub fn of_log(settings: &Settings) -> Option<Mix> {
         let read_percent = settings.get(&Operation::READ_PERCENT_OF_LOG);
-        (read_percent > 0.0).then(|| Mix { read_percent, ..Mix::of_registers(settings) })
+        let is_set = |tunable: &Tunable| settings.values().contains_key(tunable.name);
+        let has_keys = read_percent > 0.0 || is_set(&Operation::KEYS) || is_set(&Operation::SKEW);
+        has_keys.then(|| Mix { read_percent, ..Mix::of_registers(settings) })
     }
 
     /// What a command does.

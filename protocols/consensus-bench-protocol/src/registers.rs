@@ -1,4 +1,4 @@
-//! The registers that a replica keeps beside its log, where some commands read.
+//! The registers that a replica keeps beside its log, where commands have keys.
 
 use std::collections::BTreeMap;
 

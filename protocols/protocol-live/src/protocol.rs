@@ -24,9 +24,7 @@ use crate::servers::Installed;
 use crate::service::{DiskStall, Product, Service, Usual};
 use crate::start::{Origin, Plan};
 use crate::traffic_recorder::{Overheard, overhear};
-use crate::tunables::{
-    CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, LIMIT, LIMIT_MB, PROXY, SIZES, WHOLE_UNITS,
-};
+use crate::tunables::{CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, LIMIT, LIMIT_MB, PROXY, WHOLE_UNITS};
 use crate::write_mode::MANNERS;
 
 /// A product whose program was found.
@@ -313,5 +311,5 @@ fn tunables_of(product: &Product, is_running: bool, registers: bool) -> &'static
     let of_servers: &[Tunable] =
         if is_running { &[LIMIT, LIMIT_MB] } else { &[PROXY, ENDS_IN_ORDER, COUNT_FLUSHES] };
     let of_product = if is_running { &[] } else { product.tunables };
-    Vec::leak([&[CONNECTIONS, SIZES], of_servers, of_product, of_clients, of_registers].concat())
+    Vec::leak([&[CONNECTIONS, Operation::SIZES], of_servers, of_product, of_clients, of_registers].concat())
 }

@@ -13,7 +13,6 @@ use crate::members::Members;
 use crate::refusals::Refusals;
 use crate::running::Limit;
 use crate::service::Failure;
-use crate::tunables::SIZES;
 
 /// Between two attempts at what failed.
 pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(5);
@@ -60,7 +59,10 @@ impl Serving {
     /// `words` are the latest of a node that did not.
     async fn ask(&self, command: Command, words: &mut Option<String>) -> Result<Committed, SubmitError> {
         let operation = (self.operation)(command.id(), &self.settings);
-        let command = if self.settings.get(&SIZES) == 0.0 { command } else { of_some_size(&command) };
+        let command = match self.settings.get(&Operation::SIZES) == 0.0 {
+            true => command,
+            false => Command::new(command.id(), Operation::payload_of(command.id(), command.payload())),
+        };
         let is_admitted =
             self.allowance.as_ref().is_none_or(|allowance| allowance.admits(operation, &command));
         while is_admitted && self.refusals.end().is_none() {
@@ -88,29 +90,5 @@ impl Serving {
             tokio::time::sleep(AGAIN_AFTER).await;
         }
         Err(SubmitError::Unavailable)
-    }
-}
-
-/// The command with the first bytes of its payload: as many as its id says, so that all sizes come alike.
-fn of_some_size(command: &Command) -> Command {
-    let payload = command.payload();
-    let spread = command.id().0.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-    let length = (spread * (payload.len() as u64 + 1)) >> 32;
-    Command::new(command.id(), &payload[..length as usize])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn payloads_of_all_sizes_come_alike() {
-        let mut counts = [0; 5];
-        for id in 0..10_000 {
-            let command = of_some_size(&Command::new(CommandId(id), &[7; 4]));
-            assert_eq!(command.id(), CommandId(id));
-            counts[command.payload().len()] += 1;
-        }
-        assert!(counts.iter().all(|count| (1_900..2_100).contains(count)), "{counts:?}");
     }
 }

@@ -20,11 +20,6 @@ pub const ENDS_IN_ORDER: Tunable = Tunable::flag("orderly_end_flag", false)
     .about("1: a crash asks the server to end (SIGTERM), as an upgrade does; 0: it is killed")
     .trades("whether a crash models a failure or a graceful shutdown");
 
-/// How large commands are.
-pub(crate) const SIZES: Tunable = Tunable::flag("payload_sizes_flag", false)
-    .about("1: payloads of all sizes up to the scenario's, evenly; 0: all of that size")
-    .trades("the load itself");
-
 /// What a cluster that others run may be asked.
 pub(crate) const LIMIT: Tunable = Tunable::logarithmic("limit_per_s", (1.0, 10_000_000.0), 1_000.0)
     .about("maximum requests per second sent to an externally managed cluster; further ones fail without being sent")

@@ -72,6 +72,18 @@ fn a_stale_read_is_found() {
 }
 
 #[test]
+fn skewed_keys_reach_a_server() {
+    let keys_used = |skew| {
+        let result =
+            run_with(Mock::registers(Slip::None), &[("keys", 1e6), ("keys_skew", skew)], &load(200, 1.0));
+        assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
+        let registers = result.safety.registers.unwrap();
+        registers.keys as f64 / registers.operations as f64
+    };
+    assert!(keys_used(0.0) > 0.9 && keys_used(3.0) < 0.5);
+}
+
+#[test]
 fn registers_promise_what_an_acknowledgement_is_worth() {
     let (more, less) = (Mock::registers(Slip::ReadsStale), Mock::registers(Slip::PromisesLittle));
     assert_ne!(more.promise(), less.promise(), "they would be ranked together");

@@ -17,7 +17,7 @@ use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, response_times};
 use crate::safety::Registers;
 use crate::spin::Spin;
-use crate::workload::Workload;
+use crate::workload::{Sizes, Workload};
 
 /// Times of the requests in flight, by dense id.
 #[derive(Debug, Default)]
@@ -124,6 +124,7 @@ pub struct Book {
     share: Option<Share>,
     spin: Mutex<Option<Arc<Spin>>>,
     records_parts: bool,
+    sizes: Sizes,
 }
 
 impl Book {
@@ -149,13 +150,20 @@ impl Book {
             share: None,
             spin: Mutex::default(),
             records_parts: true,
+            sizes: Sizes::Equal,
         }
     }
 
     /// The book of these commands, which checks what they read.
     #[doc(hidden)]
     pub fn of_workload(self, workload: &Workload) -> Self {
-        self.watched(workload.registers())
+        Book { sizes: workload.sizes(), ..self }.watched(workload.registers())
+    }
+
+    /// The part of the largest payload that a command has.
+    #[doc(hidden)]
+    pub fn payload_of<'a>(&self, id: CommandId, largest: &'a [u8]) -> &'a [u8] {
+        self.sizes.payload_of(id, largest)
     }
 
     /// The book of one generator of several, which sends only its share.
@@ -174,6 +182,10 @@ impl Book {
     /// Has the next phases spin before each request, or not.
     pub fn spin_with(&self, spin: Option<Arc<Spin>>) {
         *locked(&self.spin) = spin;
+    }
+
+    pub(super) fn sizes(&self) -> Sizes {
+        self.sizes
     }
 
     pub(super) fn spin(&self) -> Option<Arc<Spin>> {

@@ -324,7 +324,8 @@ impl Sending<'_> {
         let Sending { pacer, load, commands, schedule, origin_ns, due, ask_at_ns, is_refused, lateness } =
             self;
         let answers: Arc<dyn Answers> = load.book.clone();
-        let spin = load.book.spin();
+        // The book is in the cache of the core that answers, so it is not read for every command.
+        let (spin, sizes) = (load.book.spin(), load.book.sizes());
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
         let (mut burst, mut ids) = (Vec::with_capacity(BURST), Vec::with_capacity(BURST));
         let mut requests = Vec::with_capacity(BURST);
@@ -373,7 +374,7 @@ impl Sending<'_> {
             // stay in this core's cache meanwhile.
             requests.extend(ids.drain(..).map(|id| {
                 Request::new(
-                    commands.command(id, load.payload),
+                    commands.command(id, sizes.payload_of(id, load.payload)),
                     sent,
                     deadline,
                     Reply::new(id, answers.clone()),

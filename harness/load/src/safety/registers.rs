@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol_core::{CommandId, Descriptor, Mix, Operation, Order, Settings};
+use protocol_core::{CommandId, Descriptor, Operation, Order, Settings};
 
 use super::check::{RegisterCheck, Safety};
 use super::linearizable::{Broken, Register, Value};
@@ -29,7 +29,8 @@ pub struct Registers {
 impl Registers {
     /// The registers of a protocol; none when its commands are not reads and writes.
     pub fn of(protocol: &Descriptor, settings: &Settings) -> Option<Registers> {
-        let beside_log = protocol.order == Order::Total && Mix::of_log(settings).is_some();
+        let beside_log =
+            protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
         let by_reads = beside_log || !protocol.order.shows_in_logs();
         by_reads.then(|| Registers {
             operation: if beside_log { Operation::in_log } else { protocol.operation },

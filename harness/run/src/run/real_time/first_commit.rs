@@ -33,7 +33,7 @@ pub fn await_first_commit(
         let now = pacer.now_ns();
         if let Some(id) = book.send(now, now) {
             let answers: Arc<dyn Answers> = book.clone();
-            let command = Command::new(id, payload);
+            let command = Command::new(id, book.payload_of(id, payload));
             cluster.submit(Request::new(command, Instant::now(), deadline, Reply::new(id, answers)));
         }
         let next = deadline.min(Instant::now() + FIRST_COMMANDS_APART);
