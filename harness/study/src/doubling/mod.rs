@@ -5,7 +5,7 @@ mod knobs;
 
 use std::path::Path;
 
-use consensus_bench_data::metric::{Key, Kind, Part, Variant};
+use consensus_bench_data::metric::{Key, Kind, Part, Variant, part_of};
 use consensus_bench_data::results::{
     Better, Class, Knob, Metric, Number, NumberKind, Outcome, ScenarioResult, shown_as,
 };
@@ -95,10 +95,10 @@ fn name_cells_as(base: &ScenarioResult, other: &mut ScenarioResult) {
     // Metrics are listed in the order of their cells.
     let mut listed = other.metrics.iter_mut();
     for (own, cell) in of_base.cells.iter().zip(&mut of_other.cells) {
-        let prefix = base.prefix_of(own);
+        let part = part_of(base, own);
         cell.offered_per_s = own.offered_per_s;
         for (metric, listed) in cell.metrics.iter().zip(&mut listed) {
-            listed.name = format!("{prefix}_{}", metric.name);
+            *listed = part.listed(metric);
         }
     }
 }
