@@ -1,7 +1,6 @@
 //! The command line: everything that is not `cargo bench`.
 
 mod accuracy;
-mod admit;
 mod baseline;
 mod block;
 mod calibrate;
@@ -14,7 +13,6 @@ mod exit_code;
 mod explain;
 mod explore;
 mod export;
-mod failure;
 mod gate;
 mod help;
 mod history;
@@ -26,7 +24,6 @@ mod mcp;
 mod model;
 mod names;
 mod new;
-mod overrides;
 mod profile;
 mod prove;
 mod quorums;
@@ -36,29 +33,25 @@ mod record;
 mod report;
 mod reproduce;
 mod run;
-mod settings;
 mod tune;
 mod validate;
 
 #[cfg(test)]
 mod tests;
 
-use std::io::IsTerminal;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use indicatif::ProgressBar;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use baseline::BaselineCommand;
 use calibrate::CalibrateCommand;
+use consensus_bench_command::{
+    Format, Source, admit, age, budget, failure, lists, overrides, settings, step_line, store,
+};
+use consensus_bench_data::child;
 use consensus_bench_data::output::{printable, with_own_command};
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::scenario::{self, ScenarioError};
-use consensus_bench_data::store::Store;
-use consensus_bench_data::{child, machine};
+use consensus_bench_data::scenario;
 use consensus_bench_gate::answer;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_run::run::stoppable;
@@ -232,40 +225,6 @@ enum Subcommands {
     Block(block::MeasureBlock),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    /// Tables
-    Text,
-    /// Machine-readable JSON
-    Json,
-}
-
-#[derive(clap::Args)]
-struct Source {
-    /// Built-in set of scenarios: quick (seconds), full (minutes), calibrated (virtual time with this machine's
-    /// costs), or servers
-    #[arg(long, alias = "profile", default_value = scenario::usual_profile(), help_heading = help::SELECTION)]
-    preset: String,
-    /// A file with your own scenarios, instead of a preset
-    #[arg(long, value_name = "TOML", conflicts_with = "preset", help_heading = help::SELECTION)]
-    file: Option<PathBuf>,
-}
-
-impl Source {
-    /// The same flags again, to be written into a command.
-    fn flags(&self) -> String {
-        match &self.file {
-            Some(path) => format!(" --file {}", path.display()),
-            None if self.preset == scenario::usual_profile() => String::new(),
-            None => format!(" --preset {}", self.preset),
-        }
-    }
-
-    fn plans(&self) -> Result<Plans, ScenarioError> {
-        self.file.as_deref().map_or_else(|| Plans::of_profile(&self.preset), Plans::read)
-    }
-}
-
 /// Runs the command line of a suite of protocols.
 pub fn main(suite: &Suite) -> ExitCode {
     let run = || {
@@ -394,28 +353,4 @@ fn with_own_examples(mut command: clap::Command) -> clap::Command {
     }
     let names: Vec<String> = command.get_subcommands().map(|one| one.get_name().to_string()).collect();
     names.into_iter().fold(command, |command, name| command.mut_subcommand(name, with_own_examples))
-}
-
-/// A line on standard error that says what runs now; hidden when standard error is not a terminal.
-fn step_line() -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let line = ProgressBar::new_spinner();
-    line.enable_steady_tick(Duration::from_millis(200));
-    line
-}
-
-/// The value of `--budget`.
-fn budget(text: &str, least: Duration) -> Result<Duration, Failure> {
-    let budget = humantime::parse_duration(text).ok().filter(|budget| *budget >= least);
-    budget.ok_or_else(|| {
-        Failure::usage(format!(
-            "`--budget {text}` is not a valid duration: write a number with its unit, as in 90s or 5m"
-        ))
-    })
-}
-
-fn store() -> Store {
-    Store::from_environment(&machine::describe().fingerprint)
 }

@@ -7,8 +7,9 @@ use super::Frame;
 const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 
 /// Packages whose folder is not called as they are, by the end of its path.
-const FOLDERS: [(&str, &str); 22] = [
+const FOLDERS: [(&str, &str); 23] = [
     ("/harness", "consensus-bench"),
+    ("/harness/command", "consensus-bench-command"),
     ("/harness/compare", "consensus-bench-compare"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),

@@ -14,7 +14,7 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_table::scenario_table;
 
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{step_line, store};
 use crate::session::print_saved;
 

@@ -23,7 +23,7 @@ use serde::Serialize;
 use super::accuracy::Accuracy;
 use super::calibrate_gate::CalibrateGate;
 use super::failure::{Failure, NOT_SIMULATED};
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::validate::Validate;
 use super::{Format, step_line};
 

@@ -27,7 +27,7 @@ use consensus_bench_table::{Table, quantity};
 
 use super::failure::Failure;
 use super::gate::workspace_policy;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{Format, step_line};
 use crate::place::is_server;
 use protocol_core::Order;

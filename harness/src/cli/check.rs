@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::Format;
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use crate::place::{Place, survey_hosts, use_hosts};
 
 /// etcd's documents ask for a p99 of flushes below this.

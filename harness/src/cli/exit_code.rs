@@ -1,12 +1,9 @@
 //! The exit code of every error that a command hands on.
 
+use consensus_bench_command::exit_codes;
 use consensus_bench_data::exit::{
     EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of, exit_code_of_file,
 };
-use consensus_bench_data::files::FileError;
-use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_data::store::StoreError;
-use consensus_bench_data::topology::TopologyError;
 use consensus_bench_gate::gate::output::OutputError;
 use consensus_bench_gate::gate::policy::PolicyError;
 use consensus_bench_gate::gate::{GateError, ProveError};
@@ -16,68 +13,26 @@ use consensus_bench_import::ImportError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_profile::{HeapProfileError, ProfileError};
 use consensus_bench_report::export::ExportError;
-use consensus_bench_run::run::RunError;
-use consensus_bench_run::suite::SuiteError;
-use consensus_bench_study::calibration::CalibrationError;
 use consensus_bench_study::explore::ExploreError;
 use consensus_bench_study::model::{FitError, PredictError};
 use consensus_bench_study::quorum_choice::QuorumError;
 use consensus_bench_study::trial::{TargetError, TrialError};
 use consensus_bench_study::tune::TuneError;
-use protocol_core::LaunchError;
 
 use crate::session::SessionError;
 
-/// An error that ends a command with a code of its own.
-pub(super) trait ExitCode {
-    fn exit_code(&self) -> u8;
-}
-
-/// Each type with its errors and their codes.
-macro_rules! exit_codes {
-    ($($type:ty { $($error:pat => $code:expr),+ $(,)? })+) => {
-        $(impl ExitCode for $type {
-            fn exit_code(&self) -> u8 {
-                match self {
-                    $($error => $code),+
-                }
-            }
-        })+
-    };
-}
-
 exit_codes! {
     PolicyError { _ => EXIT_USAGE }
-    ScenarioError { _ => EXIT_USAGE }
-    SuiteError { _ => EXIT_USAGE }
     TargetError { _ => EXIT_USAGE }
-    TopologyError { _ => EXIT_USAGE }
     FitError { _ => EXIT_BASELINE }
     PredictError { _ => EXIT_BASELINE }
     OutputError { _ => EXIT_TOOL }
-    FileError { error => exit_code_of_file(error) }
-    StoreError { error => exit_code_of(error) }
     SessionError { SessionError::Baseline(error) | SessionError::Folder(error) => exit_code_of(error) }
     GateError { error => GateError::exit_code(error) }
     ProveError { error => ProveError::exit_code(error) }
-    CalibrationError {
-        CalibrationError::File(error) => exit_code_of_file(error),
-        _ => EXIT_BASELINE,
-    }
     NoiseError {
         NoiseError::File(error) => exit_code_of_file(error),
         NoiseError::OtherMachine { .. } => EXIT_BASELINE,
-    }
-    LaunchError {
-        LaunchError::Storage { .. } | LaunchError::Network { .. } | LaunchError::Library(_) => EXIT_TOOL,
-        _ => EXIT_USAGE,
-    }
-    RunError {
-        RunError::Unsafe(_) => EXIT_UNSAFE,
-        RunError::Topology(error) => error.exit_code(),
-        RunError::Settings(error) => error.exit_code(),
-        RunError::Calibration(error) => error.exit_code(),
-        _ => EXIT_TOOL,
     }
     ExploreError {
         ExploreError::Launch(error) => error.exit_code(),
@@ -132,6 +87,8 @@ exit_codes! {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_command::ExitCode;
+
     use super::*;
 
     #[test]

@@ -20,7 +20,7 @@ use protocol_core::{Descriptor, FaultModel, LaunchError, Protocol, Settings};
 use serde::Serialize;
 
 use super::failure::{Failure, NOT_SIMULATED};
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{Format, help, settings};
 
 /// Runs that shrinking one schedule may take: seconds.

@@ -11,8 +11,8 @@ use consensus_bench_data::output::say;
 use consensus_bench_report::export::{ToolFormat, export};
 use serde_json::json;
 
+use super::age;
 use super::failure::Failure;
-use super::history::age;
 use super::{mcp, store};
 
 #[derive(Args)]

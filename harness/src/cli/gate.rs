@@ -19,7 +19,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{help, step_line};
 use crate::place::{is_program, typed_arguments};
 

@@ -1,20 +1,7 @@
-//! The layout of `--help`: commands in groups, and the headings that flags are listed under.
+//! The layout of `--help`: commands in groups.
 
 use clap::Command;
-
-pub(super) const SELECTION: &str = "What to run";
-pub(super) const OVERRIDES: &str = "Scenario overrides";
-pub(super) const PLACEMENT: &str = "Where to run";
-pub(super) const SETTINGS: &str = "Protocol settings";
-pub(super) const MEASUREMENT: &str = "Measurement";
-pub(super) const SCHEDULES: &str = "Fault schedules";
-pub(super) const SEARCH: &str = "Search";
-pub(super) const ADAPTATION: &str = "Adapting a running cluster";
-pub(super) const BASE: &str = "What to compare with";
-pub(super) const VERDICT: &str = "Verdict";
-pub(super) const BASELINES: &str = "Baselines";
-pub(super) const HISTORY: &str = "History";
-pub(super) const OUTPUT: &str = "Output";
+pub(super) use consensus_bench_command::help::*;
 
 /// The group that only programs with servers list. Its commands work in every program.
 const SERVERS: &str = "Servers";

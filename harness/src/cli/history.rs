@@ -10,14 +10,13 @@ use clap::Subcommand;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{FileError, Writing, has_no_reader};
 use consensus_bench_data::output::say;
-use consensus_bench_data::text::parse_age;
 use consensus_bench_history::{
     DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
     check_namespace, now_unix_ms,
 };
 
 use super::failure::Failure;
-use super::{Format, store};
+use super::{Format, age, store};
 
 #[derive(Subcommand)]
 pub(super) enum HistoryCommand {
@@ -287,14 +286,6 @@ fn nothing_recorded(path: &Path) -> String {
         "no run was recorded yet ({} is not there); `cargo consensus-bench run` records one",
         path.display()
     )
-}
-
-pub(super) fn age(flag: &str, text: &str) -> Result<Duration, Failure> {
-    parse_age(text).ok_or_else(|| {
-        Failure::usage(format!(
-            "`{flag} {text}` is not a valid age: write a number with its unit, as in 7d, 12h, 30min or 3months"
-        ))
-    })
 }
 
 /// What there is, when what was asked for is not.

@@ -1,37 +1,11 @@
-//! Lists on the command line as people type them: with blanks after commas, and with `all`.
+//! The arguments of every command that name protocols.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 
-use clap::builder::{PossibleValue, TypedValueParser};
-use clap::{Arg, Command, Error};
+use consensus_bench_command::lists::unless_all;
 use consensus_bench_run::suite::Suite;
 
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
-
-const ALL: &str = "all";
-
-/// Reads a value without the blanks around it.
-#[derive(Clone)]
-pub(super) struct Trimmed<P>(pub(super) P);
-
-impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
-    type Value = P::Value;
-
-    fn parse_ref(
-        &self,
-        command: &Command,
-        argument: Option<&Arg>,
-        value: &OsStr,
-    ) -> Result<Self::Value, Error> {
-        let trimmed = value.to_str().map_or(value, |text| OsStr::new(text.trim()));
-        self.0.parse_ref(command, argument, trimmed)
-    }
-
-    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
-        self.0.possible_values()
-    }
-}
 
 /// Makes `all` what no name at all means: everything that can be done so. A protocol of that name is meant itself. What is
 /// named twice is meant once: results, logs and baselines go by names.
@@ -94,11 +68,6 @@ pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
 fn keep_first(names: &mut Vec<String>) {
     let mut known = BTreeSet::new();
     names.retain(|name| known.insert(name.clone()));
-}
-
-/// The names of a list; none when it says `all` and nothing is called so.
-pub(super) fn unless_all(names: &[String], is_known: impl Fn(&str) -> bool) -> &[String] {
-    if names.iter().any(|name| name == ALL) && !is_known(ALL) { &[] } else { names }
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
 use super::gate::{Output, make_folders, workspace_policy};
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{step_line, store};
 
 #[derive(Args)]

@@ -17,7 +17,7 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_study::trial::{Plan, try_out};
 
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{step_line, store};
 use crate::advice::{
     Background, CODE_RULES, advise, background_of, carry_over, code_advice, markdown, on_code, pair_of, rank,

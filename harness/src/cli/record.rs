@@ -13,8 +13,8 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_stats::zipf_exponent;
 use protocol_core::Operation;
 
+use super::age;
 use super::failure::Failure;
-use super::history::age;
 use crate::place::{Overheard, Unknown, overhear_all};
 
 /// More phases would be more than anyone reads.

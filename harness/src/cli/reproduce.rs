@@ -23,7 +23,7 @@ use consensus_bench_study::calibration::check_costs;
 use super::admit::{admit, estimate, time_of};
 use super::budget;
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use crate::session::{Session, SessionOptions};
 
 /// The programs that we recommend for a receipt. The command that a receipt names is a stranger's text, and never advice.

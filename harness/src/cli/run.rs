@@ -17,7 +17,7 @@ use protocol_core::check_size;
 
 use super::admit::{admit, estimate};
 use super::failure::Failure;
-use super::names::{Trimmed, unless_all};
+use super::lists::{Trimmed, unless_all};
 use super::overrides::Overrides;
 use super::{Format, Source, help, history, live, settings};
 use crate::place::Place;

@@ -15,7 +15,7 @@ use consensus_bench_study::calibration::{self, costs_path, read_for};
 use consensus_bench_study::validate::{Effort, Load, Validation, loads, markdown, text, validate};
 
 use super::failure::Failure;
-use super::names::{Trimmed, unless_all};
+use super::lists::{Trimmed, unless_all};
 use super::step_line;
 
 /// The results of a validation, within its run's folder.

@@ -10,7 +10,7 @@ use super::failure::Failure;
 use super::store;
 
 /// Checks jobs before anything starts. It is an error when none of them can run.
-pub(super) fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
+pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
     let admission = Admission::of(jobs.into_iter().map(|job| (job.pair.id(), job)), &store().home);
     match &admission.refusals()[..] {
         _ if !admission.admitted.is_empty() => Ok(admission),
@@ -23,7 +23,7 @@ pub(super) fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
 }
 
 /// The least time and memory that the admitted jobs take, in words.
-pub(super) fn estimate(admission: &Admission) -> String {
+pub fn estimate(admission: &Admission) -> String {
     let (time, bytes) = (time_of(admission), admission.needs.memory_bytes);
     let memory =
         if bytes < 1e6 { "little".into() } else { format!("at least {} of", in_unit(bytes, "bytes")) };
@@ -31,12 +31,12 @@ pub(super) fn estimate(admission: &Admission) -> String {
 }
 
 /// The least time that they take, in whole seconds.
-pub(super) fn time_of(admission: &Admission) -> std::time::Duration {
+pub fn time_of(admission: &Admission) -> std::time::Duration {
     std::time::Duration::from_secs(admission.needs.seconds.ceil() as u64)
 }
 
 /// The one job of a command that studies one protocol under one plan.
-pub(super) fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
+pub fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
     plan.check("command line")?;
     if plan.placement.generators.is_some() {
         return Err(Failure::usage(

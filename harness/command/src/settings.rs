@@ -7,9 +7,9 @@ use std::fmt::Display;
 use std::path::Path;
 
 use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::results::SettingValues;
 use consensus_bench_data::text;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::SettingValues;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ struct SettingsFile {
 }
 
 /// The values of `--set`.
-pub(super) fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
+pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
     let parse = |setting: &String| {
         let (name, value) = setting.split_once('=')?;
         Some((name.trim().to_string(), value.trim().parse().ok()?))
@@ -39,7 +39,7 @@ fn read(path: &Path) -> Result<SettingsFile, Failure> {
 }
 
 /// The same of a file that is about to be written: nothing when there is none yet.
-pub(super) fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failure> {
+pub fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failure> {
     match path.try_exists() {
         Ok(false) => Ok(BTreeMap::new()),
         _ => Ok(read(path)?.settings),
@@ -47,7 +47,7 @@ pub(super) fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failu
 }
 
 /// The protocols of these names, or all, with the settings of a file and those of `--set` on top.
-pub(super) fn applied(
+pub fn applied(
     suite: &Suite,
     names: &[String],
     file: Option<&Path>,
@@ -69,7 +69,7 @@ fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
 
 /// Writes a protocol's settings to a file that [`from_file`] reads. Those of other protocols stay; its own go, for
 /// what was proven is these settings and no mixture.
-pub(super) fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Result<(), Failure> {
+pub fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Result<(), Failure> {
     let mut all = kept(path)?;
     all.insert(protocol.into(), settings.clone());
     let file = SettingsFile { settings: all };

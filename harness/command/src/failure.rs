@@ -8,39 +8,40 @@ use consensus_bench_data::store::StoreError;
 use super::exit_code::ExitCode;
 
 /// Of commands that need simulations.
-pub(super) const NOT_SIMULATED: &str =
-    "none of the protocols can be simulated; `--protocol NAME` shows the reason";
+pub const NOT_SIMULATED: &str = "none of the protocols can be simulated; `--protocol NAME` shows the reason";
 
 /// What a command says on standard error, and the exit code that goes with it.
 #[derive(Debug)]
-pub(super) struct Failure {
-    pub(super) message: String,
-    pub(super) code: u8,
+pub struct Failure {
+    /// The cause and the remedy, in one line.
+    pub message: String,
+    /// The exit code.
+    pub code: u8,
 }
 
 impl Failure {
     /// The command line, or a file that it names, is wrong.
-    pub(super) fn usage(message: impl Into<String>) -> Failure {
+    pub fn usage(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), code: EXIT_USAGE }
     }
 
     /// This program or the system failed.
-    pub(super) fn tool(message: impl Into<String>) -> Failure {
+    pub fn tool(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), code: EXIT_TOOL }
     }
 
     /// What there is to compare with is missing or unusable.
-    pub(super) fn baseline(message: impl Into<String>) -> Failure {
+    pub fn baseline(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), code: EXIT_BASELINE }
     }
 
     /// An error with what it is about in front.
-    pub(super) fn of(what: impl Display, error: impl ExitCode + Display) -> Failure {
+    pub fn of(what: impl Display, error: impl ExitCode + Display) -> Failure {
         Failure { message: format!("{what}: {error}"), code: error.exit_code() }
     }
 
     /// A run to show: one that is not there is a mistake on the command line, as nothing is compared with it.
-    pub(super) fn no_run(error: StoreError) -> Failure {
+    pub fn no_run(error: StoreError) -> Failure {
         match error {
             StoreError::UnknownReference { .. } | StoreError::NoRuns { .. } => {
                 Failure::usage(error.to_string())

@@ -9,37 +9,38 @@ use consensus_bench_run::run::Pair;
 
 use super::failure::Failure;
 use super::help;
-use crate::place::is_server;
+use consensus_bench_run::place::is_server;
 
+/// The flags that replace values of a scenario.
 #[derive(Args, Default)]
-pub(super) struct Overrides {
+pub struct Overrides {
     /// Transport between replicas
     #[arg(long, value_enum, help_heading = help::OVERRIDES)]
-    pub(super) network: Option<TransportKind>,
+    pub network: Option<TransportKind>,
     /// One-way delay of every link in milliseconds
     #[arg(long, allow_negative_numbers = true, help_heading = help::OVERRIDES)]
-    pub(super) delay_ms: Option<f64>,
+    pub delay_ms: Option<f64>,
     /// First TCP port: replica i listens on this port plus i
     #[arg(long, help_heading = help::OVERRIDES)]
-    pub(super) base_port: Option<u16>,
+    pub base_port: Option<u16>,
     /// Log storage
     #[arg(long, value_enum, help_heading = help::OVERRIDES)]
-    pub(super) storage: Option<StorageConfig>,
+    pub storage: Option<StorageConfig>,
     /// Number of replicas
     #[arg(long, help_heading = help::OVERRIDES)]
-    pub(super) replicas: Option<usize>,
+    pub replicas: Option<usize>,
     /// Random seed
     #[arg(long, help_heading = help::OVERRIDES)]
-    pub(super) seed: Option<u64>,
+    pub seed: Option<u64>,
     /// Speeds up the load phases by this factor, from 0.01 to 100
     #[arg(long, value_name = "TIMES", value_parser = speed, help_heading = help::OVERRIDES)]
-    pub(super) speed: Option<f64>,
+    pub speed: Option<f64>,
     /// Injections per fault; in virtual time, the number of seeds
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = help::OVERRIDES)]
-    pub(super) cycles: Option<u32>,
+    pub cycles: Option<u32>,
     /// Megabytes of state in `joining`, or the number of groups in `groups`
     #[arg(long, value_name = "NUMBER", help_heading = help::OVERRIDES)]
-    pub(super) size: Option<u64>,
+    pub size: Option<u64>,
 }
 
 fn speed(text: &str) -> Result<f64, String> {
@@ -48,7 +49,8 @@ fn speed(text: &str) -> Result<f64, String> {
 }
 
 impl Overrides {
-    pub(super) fn apply(&self, plan: &mut Plan) {
+    /// Writes the given values into a plan.
+    pub fn apply(&self, plan: &mut Plan) {
         if let Some(cycles) = self.cycles {
             repeat_events(plan, cycles as usize);
         }
@@ -88,7 +90,7 @@ impl Overrides {
     }
 
     /// Refuses flags that change nothing for any of these, and says it of those for which they don't.
-    pub(super) fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
+    pub fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
         let pairs = Vec::from_iter(pairs);
         let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.idle(pair)?));
         let idle: Vec<String> = pairs.iter().filter_map(of_pair).collect();
@@ -116,7 +118,7 @@ impl Overrides {
     }
 
     /// The same flags again, to be written into a command.
-    pub(super) fn flags(&self) -> String {
+    pub fn flags(&self) -> String {
         let mut flags = String::new();
         let mut flag = |name: &str, value: Option<String>| {
             if let Some(value) = value {

@@ -1,0 +1,56 @@
+//! The exit codes of the core's errors. Each tool gives those of its own errors beside its command.
+
+use consensus_bench_data::exit::{
+    EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of, exit_code_of_file,
+};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_data::store::StoreError;
+use consensus_bench_data::topology::TopologyError;
+use consensus_bench_run::costs::CalibrationError;
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::SuiteError;
+use protocol_core::LaunchError;
+
+/// An error that ends a command with a code of its own.
+pub trait ExitCode {
+    /// One of the codes in [`consensus_bench_data::exit`].
+    fn exit_code(&self) -> u8;
+}
+
+/// Implements [`ExitCode`] for each type, from its errors and their codes.
+#[macro_export]
+macro_rules! exit_codes {
+    ($($type:ty { $($error:pat => $code:expr),+ $(,)? })+) => {
+        $(impl $crate::ExitCode for $type {
+            fn exit_code(&self) -> u8 {
+                match self {
+                    $($error => $code),+
+                }
+            }
+        })+
+    };
+}
+
+exit_codes! {
+    ScenarioError { _ => EXIT_USAGE }
+    SuiteError { _ => EXIT_USAGE }
+    TopologyError { _ => EXIT_USAGE }
+    FileError { error => exit_code_of_file(error) }
+    StoreError { error => exit_code_of(error) }
+    CalibrationError {
+        CalibrationError::File(error) => exit_code_of_file(error),
+        _ => EXIT_BASELINE,
+    }
+    LaunchError {
+        LaunchError::Storage { .. } | LaunchError::Network { .. } | LaunchError::Library(_) => EXIT_TOOL,
+        _ => EXIT_USAGE,
+    }
+    RunError {
+        RunError::Unsafe(_) => EXIT_UNSAFE,
+        RunError::Topology(error) => error.exit_code(),
+        RunError::Settings(error) => error.exit_code(),
+        RunError::Calibration(error) => error.exit_code(),
+        _ => EXIT_TOOL,
+    }
+}

@@ -1,0 +1,97 @@
+//! What the commands of the tools and of the program share: failures with their exit codes, and common flags.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
+
+pub mod admit;
+mod exit_code;
+pub mod failure;
+pub mod help;
+pub mod lists;
+pub mod overrides;
+pub mod settings;
+
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ValueEnum;
+use consensus_bench_data::machine;
+use consensus_bench_data::plan::Plans;
+use consensus_bench_data::scenario::{self, ScenarioError};
+use consensus_bench_data::store::Store;
+use consensus_bench_data::text::parse_age;
+use indicatif::ProgressBar;
+
+pub use exit_code::ExitCode;
+use failure::Failure;
+
+/// The value of `--format` for a command that prints tables.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Tables
+    Text,
+    /// Machine-readable JSON
+    Json,
+}
+
+/// Where a command takes its scenarios from.
+#[derive(clap::Args)]
+pub struct Source {
+    /// Built-in set of scenarios: quick (seconds), full (minutes), calibrated (virtual time with this machine's
+    /// costs), or servers
+    #[arg(long, alias = "profile", default_value = scenario::usual_profile(), help_heading = help::SELECTION)]
+    pub preset: String,
+    /// A file with your own scenarios, instead of a preset
+    #[arg(long, value_name = "TOML", conflicts_with = "preset", help_heading = help::SELECTION)]
+    pub file: Option<PathBuf>,
+}
+
+impl Source {
+    /// The same flags again, to be written into a command.
+    pub fn flags(&self) -> String {
+        match &self.file {
+            Some(path) => format!(" --file {}", path.display()),
+            None if self.preset == scenario::usual_profile() => String::new(),
+            None => format!(" --preset {}", self.preset),
+        }
+    }
+
+    /// The plans of the file or the preset.
+    pub fn plans(&self) -> Result<Plans, ScenarioError> {
+        self.file.as_deref().map_or_else(|| Plans::of_profile(&self.preset), Plans::read)
+    }
+}
+
+/// A line on standard error that says what runs now; hidden when standard error is not a terminal.
+pub fn step_line() -> ProgressBar {
+    if !std::io::stderr().is_terminal() {
+        return ProgressBar::hidden();
+    }
+    let line = ProgressBar::new_spinner();
+    line.enable_steady_tick(Duration::from_millis(200));
+    line
+}
+
+/// The value of `--budget`.
+pub fn budget(text: &str, least: Duration) -> Result<Duration, Failure> {
+    let budget = humantime::parse_duration(text).ok().filter(|budget| *budget >= least);
+    budget.ok_or_else(|| {
+        Failure::usage(format!(
+            "`--budget {text}` is not a valid duration: write a number with its unit, as in 90s or 5m"
+        ))
+    })
+}
+
+/// The runs and baselines of this machine.
+pub fn store() -> Store {
+    Store::from_environment(&machine::describe().fingerprint)
+}
+
+/// The value of a flag that takes an age.
+pub fn age(flag: &str, text: &str) -> Result<Duration, Failure> {
+    parse_age(text).ok_or_else(|| {
+        Failure::usage(format!(
+            "`{flag} {text}` is not a valid age: write a number with its unit, as in 7d, 12h, 30min or 3months"
+        ))
+    })
+}
