@@ -11,7 +11,6 @@ mod completions;
 mod conformance;
 mod exit_code;
 mod explain;
-mod explore;
 mod export;
 mod gate;
 mod help;
@@ -52,6 +51,7 @@ use consensus_bench_command::{
 use consensus_bench_data::child;
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::scenario;
+use consensus_bench_explore::command as explore;
 use consensus_bench_gate::answer;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_run::run::stoppable;

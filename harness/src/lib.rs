@@ -32,6 +32,7 @@ pub use consensus_bench_compare as compare;
 pub use consensus_bench_data::{
     analysis, behaviour, exit, files, machine, output, receipt, results, scenario, store, threshold, topology,
 };
+pub use consensus_bench_explore as explore;
 pub use consensus_bench_gate::{gate, pair};
 pub use consensus_bench_history as history;
 pub use consensus_bench_import as import;
@@ -42,7 +43,7 @@ pub use consensus_bench_run::{
     expectation, histogram_log, hooks, host, measure, resources, run, safety, suite,
 };
 pub use consensus_bench_stats as stats;
-pub use consensus_bench_study::{calibration, explore, model, quorum_choice, trial, tune, validate};
+pub use consensus_bench_study::{calibration, model, quorum_choice, trial, tune, validate};
 pub use consensus_bench_table as table;
 
 pub mod bench;

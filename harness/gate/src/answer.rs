@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::output::say;
+use consensus_bench_explore::ExploreError;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Suite, SuiteError};
-use consensus_bench_study::explore::ExploreError;
 use thiserror::Error;
 
 use crate::gate::explore_part;

@@ -7,7 +7,7 @@ use super::Frame;
 const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 
 /// Packages whose folder is not called as they are, by the end of its path.
-const FOLDERS: [(&str, &str); 23] = [
+const FOLDERS: [(&str, &str); 24] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/compare", "consensus-bench-compare"),
@@ -24,6 +24,7 @@ const FOLDERS: [(&str, &str); 23] = [
     ("/harness/stats", "consensus-bench-stats"),
     ("/harness/study", "consensus-bench-study"),
     ("/harness/table", "consensus-bench-table"),
+    ("/harness/tools/explore", "consensus-bench-explore"),
     ("/benches", "consensus-bench-suite"),
     ("/benches/bugs", "consensus-bench-bugs"),
     ("/benches/comparison", "consensus-bench-comparison"),

@@ -13,7 +13,6 @@ use consensus_bench_import::ImportError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_profile::{HeapProfileError, ProfileError};
 use consensus_bench_report::export::ExportError;
-use consensus_bench_study::explore::ExploreError;
 use consensus_bench_study::model::{FitError, PredictError};
 use consensus_bench_study::quorum_choice::QuorumError;
 use consensus_bench_study::trial::{TargetError, TrialError};
@@ -33,10 +32,6 @@ exit_codes! {
     NoiseError {
         NoiseError::File(error) => exit_code_of_file(error),
         NoiseError::OtherMachine { .. } => EXIT_BASELINE,
-    }
-    ExploreError {
-        ExploreError::Launch(error) => error.exit_code(),
-        ExploreError::Fault(_) => EXIT_TOOL,
     }
     QuorumError {
         QuorumError::Run(error) => error.exit_code(),

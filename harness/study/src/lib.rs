@@ -3,7 +3,6 @@
 pub mod accuracy;
 pub mod calibration;
 pub mod doubling;
-pub mod explore;
 pub mod interleave;
 pub mod model;
 pub mod quorum_choice;

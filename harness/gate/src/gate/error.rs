@@ -6,9 +6,9 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::store::StoreError;
+use consensus_bench_explore::ExploreError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_run::suite::SuiteError;
-use consensus_bench_study::explore::ExploreError;
 use thiserror::Error;
 
 use super::instructions_error::InstructionsError;

@@ -10,11 +10,11 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
+use consensus_bench_explore::not_deterministic;
 use consensus_bench_gate::gate::{Counted, scenarios_of};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::explore::not_deterministic;
 use protocol_core::Settings;
 
 use super::super::failure::Failure;

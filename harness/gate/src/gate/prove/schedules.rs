@@ -1,7 +1,7 @@
 //! The schedules of a proof. The head's own program runs them, and the base's shows whether a violation is the change's.
 
+use consensus_bench_explore::ExploreError;
 use consensus_bench_run::suite::Registration;
-use consensus_bench_study::explore::ExploreError;
 
 use super::{Proof, ProveError, unsafe_base};
 use crate::gate::error::GateError;

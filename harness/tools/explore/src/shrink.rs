@@ -88,7 +88,7 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
 
 #[cfg(test)]
 mod tests {
-    use crate::explore::{Action, Plan, Schedule, shrink};
+    use crate::{Action, Plan, Schedule, shrink};
 
     fn crashes(schedule: &Schedule) -> usize {
         schedule.steps.iter().filter(|step| matches!(step.action, Action::Crash { .. })).count()

@@ -1,6 +1,9 @@
 //! Safety sweeps: many seeded schedules of faults in virtual time, each followed by a check of what
 //! clients were promised. A schedule that breaks a promise is made smaller until a person can read it.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
+pub mod command;
 mod draw;
 mod event;
 mod legacy;

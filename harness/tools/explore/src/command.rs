@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
+use crate::{
+    ExploreError, Plan, Schedule, Survey, Sweep, SweepReport, Violation, differs_again, survey,
+    survey_varied, varied_differs_again,
+};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE};
@@ -10,29 +14,26 @@ use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::explore::{
-    ExploreError, Plan, Schedule, Survey, Sweep, SweepReport, Violation, differs_again, survey,
-    survey_varied, varied_differs_again,
-};
 use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
 use protocol_core::{Descriptor, FaultModel, LaunchError, Protocol, Settings};
 use serde::Serialize;
 
-use super::failure::{Failure, NOT_SIMULATED};
 use super::lists::Trimmed;
-use super::{Format, help, settings};
+use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
+use consensus_bench_command::{Format, exit_codes, help, settings};
 
 /// Runs that shrinking one schedule may take: seconds.
 const SHRINK_BUDGET: usize = 1_500;
 /// Failing seeds that are named when they are not shown in full.
 const NAMED_SEEDS: usize = 10;
 
+/// The arguments of `explore`.
 #[derive(Args)]
-pub(super) struct Explore {
+pub struct Explore {
     /// Protocols to explore, by name; by default all that can be simulated
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
-    pub(super) protocol: Vec<String>,
+    pub protocol: Vec<String>,
     /// Schedules to run per protocol
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..), help_heading = help::SCHEDULES)]
     seeds: u64,
@@ -94,7 +95,8 @@ struct Explored {
 }
 
 impl Explore {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let suite = suite.select(&self.protocol)?.with_settings(&settings::parse(&self.settings)?)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose the findings: {error}");
@@ -322,4 +324,11 @@ fn print_findings(report: &SweepReport, Explored { replay, shrunk_varied, .. }: 
 fn first_of(seeds: &[u64]) -> String {
     let named: Vec<String> = seeds.iter().take(NAMED_SEEDS).map(u64::to_string).collect();
     named.join(", ") + if seeds.len() > NAMED_SEEDS { ", …" } else { "" }
+}
+
+exit_codes! {
+    ExploreError {
+        ExploreError::Launch(error) => error.exit_code(),
+        ExploreError::Fault(_) => EXIT_TOOL,
+    }
 }
