@@ -10,7 +10,6 @@ const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 const FOLDERS: [(&str, &str); 24] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
-    ("/harness/compare", "consensus-bench-compare"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),
     ("/harness/gate", "consensus-bench-gate"),
@@ -24,6 +23,7 @@ const FOLDERS: [(&str, &str); 24] = [
     ("/harness/stats", "consensus-bench-stats"),
     ("/harness/study", "consensus-bench-study"),
     ("/harness/table", "consensus-bench-table"),
+    ("/harness/tools/compare", "consensus-bench-compare"),
     ("/harness/tools/explore", "consensus-bench-explore"),
     ("/benches", "consensus-bench-suite"),
     ("/benches/bugs", "consensus-bench-bugs"),

@@ -30,6 +30,7 @@ pub mod run;
 pub mod safety;
 mod scaling;
 pub mod serve;
+pub mod subject;
 pub mod suite;
 
 // Paths that released programs use.

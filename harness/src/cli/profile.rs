@@ -17,8 +17,8 @@ use consensus_bench_profile::{
 };
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::run::Pair;
+use consensus_bench_run::subject::{at_its_own_size, beyond_one_load};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use consensus_bench_study::subject::{at_its_own_size, beyond_one_load};
 use protocol_core::{Counters, MessageKind, Order, check_size};
 use serde::Serialize;
 

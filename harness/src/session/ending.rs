@@ -16,7 +16,7 @@ use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::expectation::against;
-use consensus_bench_study::subject::beyond_one_load;
+use consensus_bench_run::subject::beyond_one_load;
 use consensus_bench_table::{ranking_table, scenario_table};
 
 use super::{Report, Session};

@@ -3,10 +3,8 @@
 pub mod accuracy;
 pub mod calibration;
 pub mod doubling;
-pub mod interleave;
 pub mod model;
 pub mod quorum_choice;
-pub mod subject;
 pub mod trial;
 pub mod tune;
 pub mod validate;

@@ -8,11 +8,11 @@ mod unmeasured;
 use std::path::Path;
 use std::process::Command;
 
+use consensus_bench_compare::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
 use consensus_bench_run::run::{stoppable, time_limit};
-use consensus_bench_study::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
 
 use self::judging::{Bench, benches_of, judge_rounds, pairs_to_confirm, suspects_of};
 pub use self::unmeasured::blocked_unmeasured;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use consensus_bench_compare::interleave::{self, Sides, Stage, interleave};
 use consensus_bench_data::child::{PartError, needed_to_start, run_to_end};
 use consensus_bench_data::exit::{EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_stats::median;
-use consensus_bench_study::interleave::{self, Sides, Stage, interleave};
 use thiserror::Error;
 
 use super::block::{BLOCK_VERSION, Block, BlockSpec};

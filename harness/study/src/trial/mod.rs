@@ -36,7 +36,7 @@ use consensus_bench_run::run::{Pair, RunError};
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
 
-use crate::subject::{at_its_own_size, beyond_one_load};
+use consensus_bench_run::subject::{at_its_own_size, beyond_one_load};
 
 #[doc(hidden)]
 pub use advised::try_out;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blocks::{BASE, Blocks, CHANGED, median_of, p99_beyond};
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
-use crate::interleave::{Round, Sides, Stage, interleave};
+use consensus_bench_compare::interleave::{Round, Sides, Stage, interleave};
 
 /// A metric that gets worse by less than this factor is not a price.
 const NOTICEABLE: f64 = 1.05;

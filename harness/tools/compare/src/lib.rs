@@ -1,5 +1,7 @@
 //! Two sets of results, row by row and metric by metric: which exact counts changed, and, where the programs of both
 //! are here, which numbers of the clock. What can't be compared is refused with its reason.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +17,7 @@ const THROUGHPUT: &str = "throughput_per_s";
 const ONLY_IN_A: &str = "only A has it";
 
 mod exact;
+pub mod interleave;
 mod judged;
 mod refusal;
 mod text;
