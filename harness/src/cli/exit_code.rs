@@ -8,7 +8,6 @@ use consensus_bench_gate::gate::output::OutputError;
 use consensus_bench_gate::gate::policy::PolicyError;
 use consensus_bench_gate::gate::{GateError, ProveError};
 use consensus_bench_gate::pair::{NoiseError, PairError};
-use consensus_bench_history::HistoryError;
 use consensus_bench_import::ImportError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_profile::{HeapProfileError, ProfileError};
@@ -51,14 +50,6 @@ exit_codes! {
         TuneError::Space(_) => EXIT_USAGE,
         TuneError::Trial(error) => error.exit_code(),
         _ => EXIT_TOOL,
-    }
-    HistoryError {
-        HistoryError::Folder { .. }
-        | HistoryError::Busy { .. }
-        | HistoryError::Database { .. }
-        | HistoryError::Json(_)
-        | HistoryError::Csv(_) => EXIT_TOOL,
-        _ => EXIT_USAGE,
     }
     ExportError {
         ExportError::Nothing { .. } => EXIT_BASELINE,

@@ -1,8 +1,8 @@
 use std::path::Path;
 
+use crate::{Filter, History, Retention};
 use consensus_bench_data::files;
 use consensus_bench_data::results::{Outcome, RunResults};
-use consensus_bench_history::{Filter, History, Retention};
 
 use super::*;
 

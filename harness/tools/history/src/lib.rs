@@ -5,6 +5,8 @@
 //! so that the database does not grow for ever; one that is pinned stays. Each entry is written in one
 //! transaction: whenever a process is killed, the database opens again and holds every entry that was
 //! recorded, whole.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 use std::fmt::{Display, Formatter};
 use std::path::{Path, PathBuf};
@@ -19,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use consensus_bench_table::shows_numbers;
 
+pub mod command;
 mod error;
 mod export;
 mod query;

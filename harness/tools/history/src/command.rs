@@ -6,20 +6,21 @@ mod trend;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Subcommand;
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::files::{FileError, Writing, has_no_reader};
-use consensus_bench_data::output::say;
-use consensus_bench_history::{
+use crate::{
     DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
     check_namespace, now_unix_ms,
 };
+use clap::Subcommand;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_data::files::{FileError, Writing, has_no_reader};
+use consensus_bench_data::output::say;
 
-use super::failure::Failure;
-use super::{Format, age, store};
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{Format, age, exit_codes, store};
 
+/// The arguments of `history`.
 #[derive(Subcommand)]
-pub(super) enum HistoryCommand {
+pub enum HistoryCommand {
     /// Lists entries, newest first
     #[command(after_help = "Example: cargo consensus-bench history list --namespace default --limit 10")]
     List {
@@ -121,8 +122,9 @@ pub(super) enum HistoryCommand {
     },
 }
 
+/// Which entries a command is about.
 #[derive(clap::Args)]
-pub(super) struct Filters {
+pub struct Filters {
     /// Only entries of this namespace
     #[arg(long, value_name = "NAME")]
     namespace: Option<String>,
@@ -137,7 +139,8 @@ pub(super) struct Filters {
     since: Option<String>,
 }
 
-pub(super) fn run(command: HistoryCommand) -> Result<u8, Failure> {
+/// Runs the command, and gives its exit code.
+pub fn run(command: HistoryCommand) -> Result<u8, Failure> {
     match command {
         HistoryCommand::List { filters, limit, format } => list(&filters.filter(Some(limit))?, format)?,
         HistoryCommand::Show { id, format } => show(id.parse()?, format)?,
@@ -301,4 +304,15 @@ fn no_match(history: &History) -> Result<String, HistoryError> {
         protocols.join(", "),
         scenarios.join(", ")
     ))
+}
+
+exit_codes! {
+    HistoryError {
+        HistoryError::Folder { .. }
+        | HistoryError::Busy { .. }
+        | HistoryError::Database { .. }
+        | HistoryError::Json(_)
+        | HistoryError::Csv(_) => EXIT_TOOL,
+        _ => EXIT_USAGE,
+    }
 }

@@ -1,11 +1,11 @@
 //! `consensus-bench history trend`: what crept in over many runs.
 
-use consensus_bench_compare::same_scenario;
-use consensus_bench_data::output::say;
-use consensus_bench_history::{
+use crate::{
     Change, DEFAULT_SIGNIFICANCE, Direction, MOST_OBSERVATIONS, Observation, Series, SeriesOptions, Trend,
     Trends,
 };
+use consensus_bench_compare::same_scenario;
+use consensus_bench_data::output::say;
 use consensus_bench_stats::median;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -21,8 +21,9 @@ const LEVELS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█
 /// What `--significance` may be: the permutations resolve no less.
 const SIGNIFICANCES: std::ops::RangeInclusive<f64> = 0.001..=0.1;
 
+/// The arguments of `history trend`.
 #[derive(clap::Args)]
-pub(in crate::cli) struct TrendArguments {
+pub struct TrendArguments {
     /// Only this metric, named as `show` prints it; also shows series without a change
     #[arg(long, value_name = "NAME")]
     metric: Option<String>,

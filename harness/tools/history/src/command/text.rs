@@ -1,7 +1,7 @@
 //! The history as terminal tables.
 
+use crate::{Entry, History, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_data::results::{Number, ScenarioResult};
-use consensus_bench_history::{Entry, History, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, legend, scenario_table};
 
@@ -55,7 +55,7 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
     for trial in trials {
         let settings: Vec<String> =
             trial.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let metric = |of: fn(&consensus_bench_study::trial::Sample) -> Option<String>| {
+        let metric = |of: fn(&consensus_bench_data::results::Sample) -> Option<String>| {
             trial.sample.as_ref().and_then(of).unwrap_or_else(|| NOTHING.into())
         };
         table.add_row([
@@ -109,7 +109,7 @@ pub(super) fn entry(Entry { summary, result }: &Entry, now_ms: i64) -> String {
         kept(summary, now_ms),
         scenario_table(std::slice::from_ref(result))
     );
-    let metrics = consensus_bench_history::metrics_of(result);
+    let metrics = crate::metrics_of(result);
     if !metrics.is_empty() {
         let mut table =
             Table::new(&["metric", "value", "interval or range", "observations"]).right_aligned(&[1, 2, 3]);
@@ -183,9 +183,9 @@ pub(super) fn base(name: &str) -> &str {
 mod tests {
     use std::path::Path;
 
+    use crate::{EntryId, ExportFormat, Filter, Retention};
     use consensus_bench_data::files;
     use consensus_bench_data::results::{Outcome, RunResults};
-    use consensus_bench_history::{EntryId, ExportFormat, Filter, Retention};
 
     use super::*;
 
