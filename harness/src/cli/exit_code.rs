@@ -10,7 +10,6 @@ use consensus_bench_gate::gate::{GateError, ProveError};
 use consensus_bench_gate::pair::{NoiseError, PairError};
 use consensus_bench_import::ImportError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
-use consensus_bench_profile::{HeapProfileError, ProfileError};
 use consensus_bench_report::export::ExportError;
 use consensus_bench_study::model::{FitError, PredictError};
 use consensus_bench_study::quorum_choice::QuorumError;
@@ -59,15 +58,6 @@ exit_codes! {
     ImportError {
         ImportError::Unreadable { .. } => EXIT_TOOL,
         _ => EXIT_USAGE,
-    }
-    ProfileError {
-        ProfileError::Run(error) => error.exit_code(),
-        // The command line names profiles, and has to name usable ones.
-        ProfileError::File(error) => if exit_code_of_file(error) == EXIT_TOOL { EXIT_TOOL } else { EXIT_USAGE },
-        ProfileError::Unknown { .. }
-        | ProfileError::Folded { .. }
-        | ProfileError::Heap(HeapProfileError::NotBuilt) => EXIT_USAGE,
-        _ => EXIT_TOOL,
     }
 }
 

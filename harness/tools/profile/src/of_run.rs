@@ -117,7 +117,7 @@ mod tests {
     fn a_result_gets_the_profile_of_its_own_work_at_its_own_commit_made_nearest_in_time() {
         let home = tempfile::tempdir().unwrap();
         let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
-        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/it/report-run/results.json");
+        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/it/report-run/results.json");
         let mut run = read_results(Path::new(stored)).unwrap();
         run.manifest.commit = Some("a".into());
         run.started_unix_s = 1_795_262_400; // 2026-11-21T12:00:00Z

@@ -4,12 +4,16 @@
 //! whose it is and what kind of work it did, by one table of rules, and [`ProfileFiles`] keeps all of it in a
 //! folder: `profile.pb`, `stacks.folded`, `flamegraph.svg`, `profile.json` and, for the author's own functions,
 //! `places.json`. The only crate that sees pprof, inferno and dhat.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod allocations;
 mod attribution;
 mod authors;
 pub mod code_advice;
+pub mod command;
 mod difference;
+mod exit_code;
 mod files;
 mod flame_graph;
 mod floors;

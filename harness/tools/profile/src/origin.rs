@@ -16,7 +16,6 @@ const FOLDERS: [(&str, &str); 24] = [
     ("/harness/import", "consensus-bench-import"),
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
-    ("/harness/profile", "consensus-bench-profile"),
     ("/harness/report", "consensus-bench-report"),
     ("/harness/run", "consensus-bench-run"),
     ("/harness/stats", "consensus-bench-stats"),
@@ -25,6 +24,7 @@ const FOLDERS: [(&str, &str); 24] = [
     ("/harness/tools/compare", "consensus-bench-compare"),
     ("/harness/tools/explore", "consensus-bench-explore"),
     ("/harness/tools/history", "consensus-bench-history"),
+    ("/harness/tools/profile", "consensus-bench-profile"),
     ("/benches", "consensus-bench-suite"),
     ("/benches/bugs", "consensus-bench-bugs"),
     ("/benches/comparison", "consensus-bench-comparison"),
@@ -195,9 +195,9 @@ mod tests {
     /// A package that is not known by its folder would be taken for somebody's protocol.
     #[test]
     fn the_folders_of_this_workspace_are_known() {
-        let workspace = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let workspace = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let mut seen = 0;
-        for folder in ["harness", "benches"] {
+        for folder in ["harness", "harness/tools", "benches"] {
             let inner = std::fs::read_dir(workspace.join(folder)).unwrap().map(|entry| entry.unwrap().path());
             for package in inner.chain([workspace.join(folder)]) {
                 let Ok(manifest) = std::fs::read_to_string(package.join("Cargo.toml")) else { continue };

@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn the_harnesss_own_allocator_is_where_its_rule_looks() {
         let allocator =
-            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../load/src/resources/allocator.rs");
+            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../load/src/resources/allocator.rs");
         // It fails where there is no such file.
         let allocator = allocator.canonicalize().unwrap();
         assert_eq!(kind("alloc", &allocator.display().to_string()), Some(Kind::Allocation));

@@ -3,18 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::{
+    AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
+    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
+    Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
+    watch_load,
+};
 use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
-use consensus_bench_profile::{
-    AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
-    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
-    Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
-    watch_load,
-};
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::run::Pair;
 use consensus_bench_run::subject::{at_its_own_size, beyond_one_load};
@@ -22,10 +22,10 @@ use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{Counters, MessageKind, Order, check_size};
 use serde::Serialize;
 
-use super::admit::single_job;
-use super::failure::Failure;
-use super::overrides::Overrides;
-use super::{Format, Source, help, settings, step_line, store};
+use consensus_bench_command::admit::single_job;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::overrides::Overrides;
+use consensus_bench_command::{Format, Source, help, settings, step_line, store};
 
 /// How long it is counted what functions cause.
 const CAUSES_TIME: Duration = Duration::from_millis(300);
@@ -39,13 +39,15 @@ const NOTHING: &str =
 /// The difference's flame graph, in the folder of the second profile.
 const DIFFERENCE_GRAPH: &str = "flamegraph-diff.svg";
 
+/// The arguments of `profile`.
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub(super) struct Profile {
+pub struct Profile {
     #[command(subcommand)]
     command: Option<ProfileCommand>,
+    /// What to profile, without a subcommand.
     #[command(flatten)]
-    pub(super) make: MakeProfile,
+    pub make: MakeProfile,
 }
 
 #[derive(Subcommand)]
@@ -56,12 +58,13 @@ enum ProfileCommand {
     Diff(ProfileDifference),
 }
 
+/// What to profile.
 #[derive(Args)]
-pub(super) struct MakeProfile {
+pub struct MakeProfile {
     /// Scenario that defines the cluster and its commands
     scenario: Option<String>,
     /// Protocol to profile
-    pub(super) protocol: Option<String>,
+    pub protocol: Option<String>,
     #[command(flatten)]
     source: Source,
     /// How long to profile: 500ms, 3s, 1m; extended up to five times while there are too few samples
@@ -108,7 +111,8 @@ struct ProfileDifference {
 }
 
 impl Profile {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         match &self.command {
             Some(ProfileCommand::Diff(compared)) => compared.run(),
             None => self.make.run(suite),

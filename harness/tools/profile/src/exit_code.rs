@@ -1,0 +1,18 @@
+//! The exit codes of what a profile can fail with.
+
+use consensus_bench_command::exit_codes;
+use consensus_bench_data::exit::{EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
+
+use crate::{HeapProfileError, ProfileError};
+
+exit_codes! {
+    ProfileError {
+        ProfileError::Run(error) => error.exit_code(),
+        // The command line names profiles, and has to name usable ones.
+        ProfileError::File(error) => if exit_code_of_file(error) == EXIT_TOOL { EXIT_TOOL } else { EXIT_USAGE },
+        ProfileError::Unknown { .. }
+        | ProfileError::Folded { .. }
+        | ProfileError::Heap(HeapProfileError::NotBuilt) => EXIT_USAGE,
+        _ => EXIT_TOOL,
+    }
+}
