@@ -1,11 +1,9 @@
 //! The command line: everything that is not `cargo bench`.
 
-mod accuracy;
 mod baseline;
 mod block;
 mod calibrate;
 mod calibrate_gate;
-mod check;
 mod compare;
 mod completions;
 mod conformance;
@@ -19,11 +17,9 @@ mod list;
 mod live;
 mod manifests;
 mod mcp;
-mod model;
 mod names;
 mod new;
 mod prove;
-mod quorums;
 mod receipt;
 mod recommend;
 mod record;
@@ -31,7 +27,6 @@ mod report;
 mod reproduce;
 mod run;
 mod tune;
-mod validate;
 
 #[cfg(test)]
 mod tests;
@@ -53,6 +48,7 @@ use consensus_bench_explore::command as explore;
 use consensus_bench_gate::answer;
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
 use consensus_bench_profile::command as profile;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::Suite;

@@ -37,13 +37,12 @@ pub use consensus_bench_gate::{gate, pair};
 pub use consensus_bench_history as history;
 pub use consensus_bench_import as import;
 pub use consensus_bench_load::{interrupt, load, progress, quantity};
+pub use consensus_bench_model::{calibration, expectation, model, quorum_choice, validate};
 pub use consensus_bench_profile as profile;
 pub use consensus_bench_report::{export, report};
-pub use consensus_bench_run::{
-    expectation, histogram_log, hooks, host, measure, resources, run, safety, suite,
-};
+pub use consensus_bench_run::{histogram_log, hooks, host, measure, resources, run, safety, suite};
 pub use consensus_bench_stats as stats;
-pub use consensus_bench_study::{calibration, model, quorum_choice, trial, tune, validate};
+pub use consensus_bench_study::{trial, tune};
 pub use consensus_bench_table as table;
 
 pub mod bench;

@@ -7,7 +7,6 @@ pub mod block {
     pub use crate::run::block::*;
 }
 pub mod costs;
-pub mod expectation;
 mod gossip;
 pub mod histogram_log;
 pub mod hooks;

@@ -10,12 +10,12 @@ use consensus_bench_data::machine::{self, run_delay_ns};
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::Store;
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
-use consensus_bench_run::run::RunError;
-use consensus_bench_run::suite::Suite;
-use consensus_bench_study::calibration::{
+use consensus_bench_model::calibration::{
     self, Calibration, CalibrationError, Design, ProtocolCosts, SCHEMA_VERSION, costs_path, is_not_simulated,
     make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
 };
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::Suite;
 use consensus_bench_table::quantity;
 use protocol_core::Order;
 use serde::Serialize;

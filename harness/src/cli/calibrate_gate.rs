@@ -20,9 +20,9 @@ use consensus_bench_gate::pair::{
     Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
 };
 use consensus_bench_load::interrupt;
+use consensus_bench_model::calibration::{make_room, reason_to_replace};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::median;
-use consensus_bench_study::calibration::{make_room, reason_to_replace};
 use consensus_bench_table::{Table, quantity};
 
 use super::failure::Failure;

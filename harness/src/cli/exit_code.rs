@@ -11,8 +11,6 @@ use consensus_bench_gate::pair::{NoiseError, PairError};
 use consensus_bench_import::ImportError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_report::export::ExportError;
-use consensus_bench_study::model::{FitError, PredictError};
-use consensus_bench_study::quorum_choice::QuorumError;
 use consensus_bench_study::trial::{TargetError, TrialError};
 use consensus_bench_study::tune::TuneError;
 
@@ -21,8 +19,6 @@ use crate::session::SessionError;
 exit_codes! {
     PolicyError { _ => EXIT_USAGE }
     TargetError { _ => EXIT_USAGE }
-    FitError { _ => EXIT_BASELINE }
-    PredictError { _ => EXIT_BASELINE }
     OutputError { _ => EXIT_TOOL }
     SessionError { SessionError::Baseline(error) | SessionError::Folder(error) => exit_code_of(error) }
     GateError { error => GateError::exit_code(error) }
@@ -30,10 +26,6 @@ exit_codes! {
     NoiseError {
         NoiseError::File(error) => exit_code_of_file(error),
         NoiseError::OtherMachine { .. } => EXIT_BASELINE,
-    }
-    QuorumError {
-        QuorumError::Run(error) => error.exit_code(),
-        _ => EXIT_USAGE,
     }
     PairError {
         PairError::Interrupted => EXIT_INTERRUPTED,

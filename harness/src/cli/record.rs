@@ -46,7 +46,7 @@ impl Record {
         let refused = |reason: String| Failure::tool(format!("{}: {reason}", self.protocol));
         let lasts = self.lasts.as_ref().map(|text| age("--for", text)).transpose()?;
         // What was recorded must have somewhere to go.
-        consensus_bench_study::calibration::make_room(&self.output)?;
+        consensus_bench_model::calibration::make_room(&self.output)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose what was recorded: {error}");
         }

@@ -15,10 +15,10 @@ use consensus_bench_data::receipt::{Finding, Receipt, ReceiptRow};
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
+use consensus_bench_model::calibration::check_costs;
 use consensus_bench_run::job::{Admission, Job, jobs_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::calibration::check_costs;
 
 use super::admit::{admit, estimate, time_of};
 use super::budget;

@@ -9,10 +9,10 @@ use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
+use consensus_bench_model::calibration::check_costs;
 use consensus_bench_run::job::{Job, floor_of, jobs_of, suite_for};
 use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair};
 use consensus_bench_run::suite::{Suite, SuiteError};
-use consensus_bench_study::calibration::check_costs;
 use protocol_core::check_size;
 
 use super::admit::{admit, estimate};

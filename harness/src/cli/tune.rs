@@ -10,8 +10,8 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::calibration::{self, CalibrationError, check_costs};
 use consensus_bench_study::trial::{Goal, LoadKind, Trial};
 use consensus_bench_study::tune::{
     LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,

@@ -4,8 +4,8 @@ use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
 use consensus_bench_data::store::RunFolder;
 use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_model::doubling::mark_followers;
 use consensus_bench_run::job::Job;
-use consensus_bench_study::doubling::mark_followers;
 use consensus_bench_table::{labelled, shows_numbers};
 
 use super::Session;

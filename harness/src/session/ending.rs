@@ -11,11 +11,11 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::store::{RunFolder, StoreError};
+use consensus_bench_model::expectation::against;
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
-use consensus_bench_run::expectation::against;
 use consensus_bench_run::subject::beyond_one_load;
 use consensus_bench_table::{ranking_table, scenario_table};
 

@@ -8,7 +8,7 @@ use consensus_bench_stats::Spread;
 use protocol_core::{SharedCores, SimulationSpec};
 
 use super::{LoadKind, Trial};
-use crate::calibration::{Calibration, WorkCosts};
+use consensus_bench_model::calibration::{Calibration, WorkCosts};
 
 /// Costs of work in nanoseconds where none were measured: in the order of what `calibrate` finds on a machine
 /// of today, so that work is scarce and what saves some shows. They show which of two settings is better, and

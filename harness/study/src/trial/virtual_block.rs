@@ -7,7 +7,7 @@ use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, SimulationSpec};
 
 use super::{LoadKind, Sample, Trial};
-use crate::calibration::{CostModel, FittedCell, WorkCosts};
+use consensus_bench_model::calibration::{CostModel, FittedCell, WorkCosts};
 
 /// Measures one.
 pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {

@@ -1,7 +1,7 @@
 //! The tuner: finds settings that serve a goal better than those that are set, and proves it.
 //!
 //! It proposes by the performance model of settings, the simulator with this machine's costs
-//! ([`by_simulation`](crate::model::by_simulation) is the same for predictions), because there a trial is
+//! ([`by_simulation`](consensus_bench_model::model::by_simulation) is the same for predictions), because there a trial is
 //! exact and takes milliseconds; drops from the best settings what does not matter; and then runs the few
 //! that are left side by side with the current settings, in the scenario's own clock. A change is kept only
 //! when its interval excludes no change: each of the best settings by itself, and all together on blocks that
@@ -25,8 +25,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::calibration::Calibration;
 use crate::trial::{Goal, LoadKind, P99Target, Sample, SettingValues, Trial, TrialError, Verdict, twin};
+use consensus_bench_model::calibration::Calibration;
 
 pub use conditions::{conditions, this_program};
 pub use live::{LiveOptions, LiveRun, live};

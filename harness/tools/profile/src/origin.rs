@@ -7,7 +7,7 @@ use super::Frame;
 const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 
 /// Packages whose folder is not called as they are, by the end of its path.
-const FOLDERS: [(&str, &str); 24] = [
+const FOLDERS: [(&str, &str); 25] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
@@ -24,6 +24,7 @@ const FOLDERS: [(&str, &str); 24] = [
     ("/harness/tools/compare", "consensus-bench-compare"),
     ("/harness/tools/explore", "consensus-bench-explore"),
     ("/harness/tools/history", "consensus-bench-history"),
+    ("/harness/tools/model", "consensus-bench-model"),
     ("/harness/tools/profile", "consensus-bench-profile"),
     ("/benches", "consensus-bench-suite"),
     ("/benches/bugs", "consensus-bench-bugs"),

@@ -14,8 +14,8 @@ use protocol_core::{Protocol, Settings, Timing};
 use protocol_live::{DiskStall, Server, Usual};
 use serde::{Deserialize, Serialize};
 
-use crate::pair::Limits;
-use crate::suite::{Registration, job_of};
+use consensus_bench_run::pair::Limits;
+use consensus_bench_run::suite::{Registration, job_of};
 
 pub use protocol_live::{HostSurvey, Survey, Times};
 

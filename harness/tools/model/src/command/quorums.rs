@@ -1,28 +1,29 @@
 //! `consensus-bench quorums`: which read and write quorums to set.
 
+use crate::model::by_simulation::spec_at;
+use crate::model::quorum_latency::Sites;
+use crate::quorum_choice::{
+    Choice, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text, verify,
+};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
 use consensus_bench_data::topology;
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::model::by_simulation::spec_at;
-use consensus_bench_study::model::quorum_latency::Sites;
-use consensus_bench_study::quorum_choice::{
-    Choice, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text, verify,
-};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;
 
-use super::Format;
-use super::failure::Failure;
+use consensus_bench_command::Format;
+use consensus_bench_command::failure::Failure;
 
 /// Of a topology with one region.
 const USUAL_REPLICAS: usize = 3;
 
+/// The arguments of `quorums`.
 #[derive(Args)]
-pub(super) struct QuorumsCommand {
+pub struct QuorumsCommand {
     /// Protocol whose quorums can be set: omnipaxos, abd or dynamo
-    pub(super) protocol: String,
+    pub protocol: String,
     /// Built-in topology, or a topology file
     #[arg(long)]
     topology: String,
@@ -76,7 +77,8 @@ impl Wanted<'_> {
 }
 
 impl QuorumsCommand {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let descriptor = registration.protocol.descriptor();
         if !(0.0..=1.0).contains(&self.read_share) {

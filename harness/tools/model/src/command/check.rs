@@ -4,23 +4,24 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::expectation::{
+    Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
+};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::Store;
-use consensus_bench_run::expectation::{
-    Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
-};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::{Table, quantity};
 use serde_json::json;
 
-use super::Format;
-use super::failure::Failure;
-use super::lists::Trimmed;
-use crate::place::{Place, survey_hosts, use_hosts};
+use consensus_bench_command::Format;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_run::place::{Place, use_hosts};
+use consensus_bench_run::serve::survey_hosts;
 
 /// etcd's documents ask for a p99 of flushes below this.
 const FLUSH: Duration = Duration::from_millis(10);
@@ -31,8 +32,9 @@ const LATE: Duration = Duration::from_millis(100);
 /// Each client's connection is an open file.
 const OPEN_FILES: u64 = 10_000;
 
+/// The arguments of `check`.
 #[derive(Args)]
-pub(super) struct Check {
+pub struct Check {
     /// Protocols to make predictions for; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     protocol: Vec<String>,
@@ -54,7 +56,8 @@ pub(super) struct Check {
 }
 
 impl Check {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if let Some(hosts) = &self.hosts {
             use_hosts(hosts);
         }
@@ -186,7 +189,7 @@ fn findings(name: &str, host: &HostSurvey) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_run::expectation::Times;
+    use crate::expectation::Times;
 
     use super::*;
 

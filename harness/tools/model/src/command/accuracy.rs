@@ -1,17 +1,18 @@
 //! `consensus-bench calibrate accuracy`: the summary's numbers against known answers.
 
+use crate::accuracy::{AccuracyError, Finding, experiments, text};
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
 use consensus_bench_load::interrupt;
-use consensus_bench_study::accuracy::{AccuracyError, Finding, experiments, text};
 
-use super::failure::Failure;
-use super::{settings, step_line};
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{settings, step_line};
 
+/// The arguments of `calibrate accuracy`.
 #[derive(Args)]
-pub(super) struct Accuracy {
+pub struct Accuracy {
     /// Plants another value, as NAME=VALUE: work_us, delay_us, tail_us, tail_percent, kept_bytes, silence_ms or
     /// silence_period_ms
     #[arg(long, value_name = "NAME=VALUE")]
@@ -19,7 +20,8 @@ pub(super) struct Accuracy {
 }
 
 impl Accuracy {
-    pub(super) fn run(&self) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
         let experiments = experiments(&settings::parse(&self.set)?).map_err(failure)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose results: {error}");

@@ -5,6 +5,12 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::model::by_simulation::{self, Simulator, spec_at};
+use crate::model::quorum_latency::{Pattern, Sites};
+use crate::model::{
+    CommitCost, Load, Model, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
+    predictions, text,
+};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{FileError, file_name};
@@ -13,26 +19,21 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::results::RunResults;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::model::by_simulation::{self, Simulator, spec_at};
-use consensus_bench_study::model::quorum_latency::{Pattern, Sites};
-use consensus_bench_study::model::{
-    CommitCost, Load, Model, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
-    predictions, text,
-};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;
 
-use super::failure::Failure;
-use super::{Format, step_line, store};
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{Format, step_line, store};
 
 /// Models, within the home.
 const MODELS: &str = "models";
 const SEED: u64 = 1;
 
+/// The arguments of `model`.
 #[derive(Args)]
-pub(super) struct ModelCommand {
+pub struct ModelCommand {
     /// Protocol to model
-    pub(super) protocol: String,
+    pub protocol: String,
     /// Runs to fit the model to: ids, `latest`, baselines or paths
     #[arg(default_value = "latest")]
     runs: Vec<String>,
@@ -116,7 +117,8 @@ fn setting(text: &str) -> Result<(String, f64), String> {
 }
 
 impl ModelCommand {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         if let (Some((name, _)), true) = (self.set.first(), self.predict.is_empty()) {
             return Err(Failure::usage(format!("--set {name}: give --predict too, to name the load")));

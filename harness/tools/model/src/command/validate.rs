@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::calibration::{self, costs_path, read_for};
+use crate::validate::{Effort, Load, Validation, loads, markdown, text, validate};
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::EXIT_OK;
@@ -11,23 +13,22 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::calibration::{self, costs_path, read_for};
-use consensus_bench_study::validate::{Effort, Load, Validation, loads, markdown, text, validate};
 
-use super::failure::Failure;
-use super::lists::{Trimmed, unless_all};
-use super::step_line;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::{Trimmed, unless_all};
+use consensus_bench_command::step_line;
 
 /// The results of a validation, within its run's folder.
 const VALIDATION_FILE: &str = "validation.json";
 const VALIDATION: Document = Document { what: "validation", version: 1 };
 const BRIEF: Effort = Effort { blocks: 2, block_s: 0.2 };
 
+/// The arguments of `calibrate validate`.
 #[derive(Args)]
-pub(super) struct Validate {
+pub struct Validate {
     /// Protocols to validate, by name; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
-    pub(super) protocol: Vec<String>,
+    pub protocol: Vec<String>,
     /// Loads, by name; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     load: Vec<String>,
@@ -59,7 +60,8 @@ enum ReportFormat {
 }
 
 impl Validate {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let suite = suite.select(&self.protocol)?;
         let loads = self.chosen_loads()?;
         let effort = match self.brief {
