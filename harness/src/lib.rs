@@ -30,16 +30,16 @@ pub mod place {
 }
 pub use consensus_bench_compare as compare;
 pub use consensus_bench_data::{
-    analysis, behaviour, exit, files, machine, output, receipt, results, scenario, store, threshold, topology,
+    analysis, behaviour, exit, files, machine, output, results, scenario, store, threshold, topology,
 };
+pub use consensus_bench_exchange::{export, import, receipt};
 pub use consensus_bench_explore as explore;
 pub use consensus_bench_gate::{gate, pair};
 pub use consensus_bench_history as history;
-pub use consensus_bench_import as import;
 pub use consensus_bench_load::{interrupt, load, progress, quantity};
 pub use consensus_bench_model::{calibration, expectation, model, quorum_choice, validate};
 pub use consensus_bench_profile as profile;
-pub use consensus_bench_report::{export, report};
+pub use consensus_bench_report::report;
 pub use consensus_bench_run::{histogram_log, hooks, host, measure, resources, run, safety, suite};
 pub use consensus_bench_stats as stats;
 pub use consensus_bench_study::{trial, tune};

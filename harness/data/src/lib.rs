@@ -22,7 +22,6 @@ pub mod plan {
     pub use crate::scenario::plan::*;
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
 }
-pub mod receipt;
 mod released;
 pub mod results;
 pub mod row;

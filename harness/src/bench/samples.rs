@@ -158,7 +158,7 @@ fn home() -> PathBuf {
 
 // The exports ask the same tool.
 #[cfg(test)]
-#[path = "../../report/src/export/installed.rs"]
+#[path = "../../tools/exchange/src/export/installed.rs"]
 mod installed;
 
 #[cfg(test)]

@@ -8,9 +8,7 @@ use consensus_bench_gate::gate::output::OutputError;
 use consensus_bench_gate::gate::policy::PolicyError;
 use consensus_bench_gate::gate::{GateError, ProveError};
 use consensus_bench_gate::pair::{NoiseError, PairError};
-use consensus_bench_import::ImportError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
-use consensus_bench_report::export::ExportError;
 use consensus_bench_study::trial::{TargetError, TrialError};
 use consensus_bench_study::tune::TuneError;
 
@@ -41,15 +39,6 @@ exit_codes! {
         TuneError::Space(_) => EXIT_USAGE,
         TuneError::Trial(error) => error.exit_code(),
         _ => EXIT_TOOL,
-    }
-    ExportError {
-        ExportError::Nothing { .. } => EXIT_BASELINE,
-        ExportError::Twice { .. } => EXIT_USAGE,
-        ExportError::Json(_) => EXIT_TOOL,
-    }
-    ImportError {
-        ImportError::Unreadable { .. } => EXIT_TOOL,
-        _ => EXIT_USAGE,
     }
 }
 

@@ -5,8 +5,8 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
+use consensus_bench_exchange::export::escaped;
 use consensus_bench_load::progress::{Seen, now};
-use consensus_bench_report::export::escaped;
 
 /// A reader that is slower than this is left alone.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -8,7 +8,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
 use consensus_bench_data::output::say;
 use consensus_bench_data::store::{Recorded, Store};
-use consensus_bench_report::export::{ToolFormat, export};
+use consensus_bench_exchange::export::{ToolFormat, export};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::{compare_page, page};
 use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};

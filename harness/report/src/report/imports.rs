@@ -1,6 +1,6 @@
 //! What other tools measured, in a section of its own.
 
-use consensus_bench_import::{HEADS, beside, cells, safety};
+use consensus_bench_exchange::import::{HEADS, beside, cells, safety};
 use consensus_bench_table::Table;
 use maud::{Markup, html};
 

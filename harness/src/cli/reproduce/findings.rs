@@ -1,8 +1,8 @@
 //! What a new run showed of a receipt's numbers, and what difference it would have noticed.
 
 use consensus_bench_data::output::{printable, quoted, say};
-use consensus_bench_data::receipt::{Bounded, Compared, Comparison, Finding, Kind, Value};
-use consensus_bench_data::receipt::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
+use consensus_bench_exchange::receipt::{Bounded, Compared, Comparison, Finding, Kind, Value};
+use consensus_bench_exchange::receipt::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{NOTHING, count};
 

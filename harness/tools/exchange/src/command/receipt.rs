@@ -2,20 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::receipt::{Receipt, digest};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::plan::{StoredWork, Work};
-use consensus_bench_data::receipt::{Receipt, digest};
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_run::histogram_log::{TAGS, read_encoded};
 
-use super::failure::Failure;
-use super::store;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::store;
 
+/// The arguments of `receipt`.
 #[derive(Args)]
-pub(super) struct WriteReceipt {
+pub struct WriteReceipt {
     /// A run id, `latest` (after `cargo bench`, its last target), or a path
     #[arg(default_value = "latest")]
     run: String,
@@ -25,7 +26,8 @@ pub(super) struct WriteReceipt {
 }
 
 impl WriteReceipt {
-    pub(super) fn run(&self) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
         let store = store();
         let (recorded, folder) = store.locate(&self.run).map_err(Failure::no_run)?;
         let [run] = &recorded.runs[..] else {

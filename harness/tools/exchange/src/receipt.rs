@@ -18,11 +18,11 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use file::digest;
 pub use verdicts::Tally;
 
-use crate::released::stored_work::StoredWork;
-use crate::results::{
+use consensus_bench_data::released::stored_work::StoredWork;
+use consensus_bench_data::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
 };
-use crate::scenario::{Hooks, Scenario};
+use consensus_bench_data::scenario::{Hooks, Scenario};
 
 /// Metrics whose ratio between protocols that ran in turns should hold elsewhere.
 const IN_RATIOS: [&str; 4] =

@@ -2,20 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::import::{Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::{printable, say, with_own_command};
-use consensus_bench_import::{
-    Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside,
-};
 use consensus_bench_run::safety::transactions::Promise;
 
-use super::failure::Failure;
-use super::store;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::store;
 
+/// The arguments of `import`.
 #[derive(Args)]
-pub(super) struct Import {
+pub struct Import {
     /// An HdrHistogram log, a history of operations (JSON, or what Jepsen writes), or a result of etcd's benchmark, k6,
     /// the OpenMessaging Benchmark or YCSB; also compressed with gzip
     #[arg(required = true)]
@@ -69,7 +68,8 @@ enum Promised {
 }
 
 impl Import {
-    pub(super) fn run(&self) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
         if self.name.is_some() && self.files.len() > 1 {
             let count = self.files.len();
             return Err(Failure::usage(format!("--name applies to one file, but {count} were given")));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Receipt;
-use crate::results::Outcome;
+use consensus_bench_data::results::Outcome;
 
 impl Receipt {
     /// Leaves the last part of each.

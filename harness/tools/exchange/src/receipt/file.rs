@@ -7,7 +7,7 @@ use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::Receipt;
-use crate::files::{Document, FileError, RECEIPT, write_atomically};
+use consensus_bench_data::files::{Document, FileError, RECEIPT, write_atomically};
 
 const DIGEST: &str = "digest";
 const NO_DIGEST: &str = "it has no digest, so it is another kind of file; `cargo consensus-bench receipt RUN` makes a receipt of a run";

@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::{files, scenario, text};
+use consensus_bench_data::{files, scenario, text};
 
 /// Two protocols in turns: the second takes so long, and sends so many messages.
 fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
@@ -162,7 +162,7 @@ fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
     let result = &mut run.results[0];
     (result.timing.election_min_ms, result.timing.election_max_ms) = (300.0, 600.0);
     result.metrics.clear();
-    result.faults = vec![crate::results::FaultResult::empty("crash_leader".into(), true)];
+    result.faults = vec![consensus_bench_data::results::FaultResult::empty("crash_leader".into(), true)];
     result.faults[0].cycles = outages_ms.iter().map(cycle).collect();
     Receipt::of(&run)
 }
@@ -195,7 +195,7 @@ fn it_holds_no_absolute_path() {
     let maps = ["/home/ann/a/map.toml", "/home/ann/b/map.toml"];
     run.manifest.command = vec!["/home/ann/my bin/suite".into(), "/home/ann/s.toml".into()];
     run.manifest.topologies =
-        maps.map(|path| (path.into(), crate::topology::built_in("lan").unwrap())).into();
+        maps.map(|path| (path.into(), consensus_bench_data::topology::built_in("lan").unwrap())).into();
     let measure = serde_json::json!({ "kind": "exact", "topologies": maps });
     run.results[0].scenario.measure = serde_json::from_value(measure).unwrap();
     run.results[0].outcome = Outcome::Failed { reason: "`/home/ann/run/replica-0.wal`: 5 MB/s".into() };
@@ -230,7 +230,7 @@ fn files_of_other_kinds_are_not_taken_for_later_versions() {
         Receipt::read(file.path()).unwrap_err().to_string()
     };
     let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-    let run = RunResults { schema_version: crate::results::SCHEMA_VERSION, ..run };
+    let run = RunResults { schema_version: consensus_bench_data::results::SCHEMA_VERSION, ..run };
     for results in [serde_json::to_string(&run).unwrap(), String::from_utf8_lossy(files::SAMPLE).into()] {
         let error = said(&results);
         assert!(error.contains("the results of a run") && error.contains("receipt FILE`"), "{error}");

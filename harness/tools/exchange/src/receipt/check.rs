@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Bounded, Receipt, ReceiptRow};
-use crate::output::quoted;
+use consensus_bench_data::output::quoted;
 use consensus_bench_load::quantity::in_unit;
 
 /// How a number should behave on another machine.

@@ -4,19 +4,20 @@ mod memory;
 
 use std::path::PathBuf;
 
+use crate::export::{ToolFormat, export};
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE};
 use consensus_bench_data::files::{file_name, is_written_into, write_atomically};
 use consensus_bench_data::output::say;
-use consensus_bench_report::export::{ToolFormat, export};
 use serde_json::json;
 
-use super::age;
-use super::failure::Failure;
-use super::{mcp, store};
+use super::mcp;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{age, store};
 
+/// The arguments of `export`.
 #[derive(Args)]
-pub(super) struct Export {
+pub struct Export {
     /// A run id, `latest` (after `cargo bench`, its last target), a baseline, or a path
     run: String,
     /// Tool to export for
@@ -52,7 +53,8 @@ struct Memory {
 }
 
 impl Export {
-    pub(super) fn run(&self) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
         match (&self.mcp, self.format, &self.output) {
             (Some(command), ..) => self.remember(command),
             (None, Some(format), Some(output)) => self.write(format, output),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::number;
-use crate::results::{ELECTION_WINDOW, FaultCycle, ScenarioResult};
+use consensus_bench_data::results::{ELECTION_WINDOW, FaultCycle, ScenarioResult};
 
 /// Faults after which time-outs decide the outage, and not the speed of the machine.
 const LOST_LEADER: [&str; 3] = ["crash_leader", "pause_leader", "cut_leader"];

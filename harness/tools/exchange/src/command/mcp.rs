@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL};
 
-use super::failure::Failure;
+use consensus_bench_command::failure::Failure;
 
 const PROGRAM: &str = "consensus-bench-mcp";
 
@@ -29,7 +29,7 @@ fn failed(error: io::Error) -> Failure {
 }
 
 /// Serves this program to an assistant, until that is gone.
-pub(super) fn serve() -> Result<u8, Failure> {
+pub fn serve() -> Result<u8, Failure> {
     let itself = std::env::current_exe().map_err(failed)?;
     let status = Command::new(program()?).arg::<&OsStr>(itself.as_ref()).status().map_err(failed)?;
     Ok(if status.success() { EXIT_OK } else { EXIT_TOOL })
