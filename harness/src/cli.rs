@@ -8,7 +8,6 @@ mod compare;
 mod completions;
 mod conformance;
 mod exit_code;
-mod explain;
 mod gate;
 mod help;
 mod list;
@@ -22,7 +21,6 @@ mod record;
 mod report;
 mod reproduce;
 mod run;
-mod tune;
 
 #[cfg(test)]
 mod tests;
@@ -34,6 +32,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use baseline::BaselineCommand;
 use calibrate::CalibrateCommand;
+use consensus_bench_advise::command::{explain, tune};
 use consensus_bench_command::{
     Format, Source, admit, age, budget, failure, lists, overrides, settings, step_line, store,
 };

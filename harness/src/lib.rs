@@ -17,17 +17,20 @@
 /// From results to advice: rules look at the facts of every result, and what they find is ranked by what fixing it could
 /// bring.
 pub mod advice {
-    pub use consensus_bench_data::advice::*;
-    pub use consensus_bench_profile::code_advice;
-    pub use consensus_bench_report::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
-    pub use consensus_bench_study::trial::{goal_of, pair_of, verify};
-    pub use consensus_bench_table::advice::{markdown, text};
+    pub use consensus_bench_advise::advice::*;
+    pub use consensus_bench_advise::code_advice;
+    pub use consensus_bench_advise::explain::{page, pages};
+    pub use consensus_bench_advise::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
+    pub use consensus_bench_advise::text::{markdown, text};
+    pub use consensus_bench_advise::trial::{goal_of, pair_of, verify};
+    pub use consensus_bench_data::findings::*;
 }
 /// Where replicas run, and what other hosts are asked.
 pub mod place {
     pub use consensus_bench_run::place::*;
     pub use consensus_bench_run::serve::{HostPart, ReplicaPart, survey_hosts};
 }
+pub use consensus_bench_advise::{trial, tune};
 pub use consensus_bench_compare as compare;
 pub use consensus_bench_data::{
     analysis, behaviour, exit, files, machine, output, results, scenario, store, threshold, topology,
@@ -42,7 +45,6 @@ pub use consensus_bench_profile as profile;
 pub use consensus_bench_report::report;
 pub use consensus_bench_run::{histogram_log, hooks, host, measure, resources, run, safety, suite};
 pub use consensus_bench_stats as stats;
-pub use consensus_bench_study::{trial, tune};
 pub use consensus_bench_table as table;
 
 pub mod bench;

@@ -1,7 +1,6 @@
-//! Scenarios, results, their files and advice of consensus-bench: data, and pure functions on it. Programs use it through
+//! Plans, results and their files: data, and pure functions on it. Programs use it through
 //! `consensus_bench`.
 
-pub mod advice;
 pub mod analysis;
 pub mod behaviour;
 pub mod caller;
@@ -9,6 +8,7 @@ pub mod child;
 pub mod codes;
 pub mod exit;
 pub mod files;
+pub mod findings;
 pub mod machine;
 pub mod named_manifests;
 pub mod output;

@@ -1,5 +1,4 @@
 //! What is written beside the results of a run: report pages, files for other tools, and advice. Programs use it through
 //! `consensus_bench`.
 
-pub mod kept_advice;
 pub mod report;

@@ -34,8 +34,8 @@ pub mod suite;
 
 // Paths that released programs use.
 pub use consensus_bench_data::{
-    advice, analysis, behaviour, caller, child, codes, exit, files, machine, output, results, scenario,
-    store, text, threshold, topology,
+    analysis, behaviour, caller, child, codes, exit, files, machine, output, results, scenario, store, text,
+    threshold, topology,
 };
 pub use consensus_bench_load::{interrupt, load, progress, quantity};
 pub use consensus_bench_stats as stats;

@@ -9,14 +9,11 @@ use consensus_bench_gate::gate::policy::PolicyError;
 use consensus_bench_gate::gate::{GateError, ProveError};
 use consensus_bench_gate::pair::{NoiseError, PairError};
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
-use consensus_bench_study::trial::{TargetError, TrialError};
-use consensus_bench_study::tune::TuneError;
 
 use crate::session::SessionError;
 
 exit_codes! {
     PolicyError { _ => EXIT_USAGE }
-    TargetError { _ => EXIT_USAGE }
     OutputError { _ => EXIT_TOOL }
     SessionError { SessionError::Baseline(error) | SessionError::Folder(error) => exit_code_of(error) }
     GateError { error => GateError::exit_code(error) }
@@ -28,30 +25,5 @@ exit_codes! {
     PairError {
         PairError::Interrupted => EXIT_INTERRUPTED,
         _ => EXIT_TOOL,
-    }
-    TrialError {
-        TrialError::Base(_) | TrialError::Unsuitable(_) => EXIT_USAGE,
-        TrialError::UnsafeBase(_) => EXIT_UNSAFE,
-        TrialError::Interrupted => EXIT_INTERRUPTED,
-        _ => EXIT_TOOL,
-    }
-    TuneError {
-        TuneError::Space(_) => EXIT_USAGE,
-        TuneError::Trial(error) => error.exit_code(),
-        _ => EXIT_TOOL,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use consensus_bench_command::ExitCode;
-
-    use super::*;
-
-    #[test]
-    fn ctrl_c_is_told_from_a_failure_by_the_exit_code() {
-        assert_eq!(TuneError::from(TrialError::Interrupted).exit_code(), 130);
-        let full = TrialError::Folder(std::io::ErrorKind::StorageFull.into());
-        assert_eq!(TuneError::from(full).exit_code(), EXIT_TOOL);
     }
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
+use consensus_bench_advise::trial::{Plan, try_out};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
@@ -14,7 +15,6 @@ use consensus_bench_load::interrupt;
 use consensus_bench_profile::ProfileFiles;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::{Plan, try_out};
 
 use super::failure::Failure;
 use super::lists::Trimmed;

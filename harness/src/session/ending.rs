@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::advice::measured::is_measured;
+use consensus_bench_advise::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;

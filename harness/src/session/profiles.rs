@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use consensus_bench_advise::trial::pair_of;
 use consensus_bench_data::plan::placement_of;
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::scenario::Measure;
@@ -13,7 +14,6 @@ use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::pair_of;
 use protocol_core::Order;
 
 use super::Session;

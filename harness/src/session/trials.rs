@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use consensus_bench_advise::trial::{Plan, TrialError, goal_of, pair_of, try_out};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, ScenarioResult, Status};
 use consensus_bench_load::progress::{Line, Progress};
@@ -10,7 +11,6 @@ use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::{Plan, TrialError, goal_of, pair_of, try_out};
 
 use super::Session;
 use crate::advice::{self, rank};

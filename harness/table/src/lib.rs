@@ -7,7 +7,6 @@ use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Outcome, ScenarioResult, head_of, verdict_of};
 use consensus_bench_data::scenario::{Arrivals, Measure, Scenario};
 
-pub mod advice;
 mod disks;
 mod dissemination;
 mod exact;

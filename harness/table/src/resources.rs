@@ -122,8 +122,8 @@ fn notes(result: &ScenarioResult) -> Vec<String> {
 mod tests {
     use std::path::Path;
 
-    use consensus_bench_data::advice::{Facts, Finding, find};
     use consensus_bench_data::files;
+    use consensus_bench_data::findings::{Facts, Finding, find};
     use consensus_bench_data::results::{Better, Class, Metric, Outcome, ResourceUse};
 
     use super::*;

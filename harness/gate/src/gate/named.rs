@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
+use consensus_bench_advise::trial::LoadKind;
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
-use consensus_bench_study::trial::LoadKind;
 
 use super::error::GateError;
 use super::options::GateOptions;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use consensus_bench_advise::trial::LoadKind;
 use consensus_bench_compare::{
     Change, JudgedComparison, RanMetric, RanRow, Row, Verdict, compare, paired_rows,
 };
@@ -13,7 +14,6 @@ use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ProgramError, Recorded, Store};
 use consensus_bench_run::place::are_servers;
-use consensus_bench_study::trial::LoadKind;
 use protocol_core::{Descriptor, Order};
 
 use super::programs::Programs;

@@ -4,11 +4,11 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use consensus_bench_advise::trial::open_loop;
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_load::load::burn;
 use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_study::trial::open_loop;
 
 use super::block::{BLOCK_VERSION, Block, closed_block};
 use crate::part::{BlockLoad, RowBlock};

@@ -1,7 +1,7 @@
 //! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
 
-use consensus_bench_data::advice::is_defect;
-use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
+use consensus_bench_advise::advice::is_defect;
+use consensus_bench_advise::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_table::quantity;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::kept_advice;
-use consensus_bench_data::advice;
+use consensus_bench_advise::advice;
+use consensus_bench_advise::kept_advice;
 use consensus_bench_data::analysis::{is_same_scenario, rankings};
 use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
 use consensus_bench_data::store::{Recorded, Store, StoreError};

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use consensus_bench_data::advice::measured::{change_in_words, gain_and_price, is_measured};
+use consensus_bench_advise::measured::{change_in_words, gain_and_price, is_measured};
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::results::{Recommendation, ScenarioResult, Status};
 use consensus_bench_data::scenario::Measure;

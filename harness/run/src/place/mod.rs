@@ -159,13 +159,13 @@ pub(crate) fn starting(protocol: String) -> Arc<Start> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::advice;
+    use consensus_bench_data::findings;
     use protocol_live::CONNECTIONS;
 
     use super::*;
 
     #[test]
     fn advice_knows_the_tunables_of_the_bench() {
-        assert_eq!([advice::CONNECTIONS, advice::PROXY], [CONNECTIONS.name, PROXY.name]);
+        assert_eq!([findings::CONNECTIONS, findings::PROXY], [CONNECTIONS.name, PROXY.name]);
     }
 }

@@ -270,7 +270,7 @@ pub fn complete(result: ScenarioResult) -> Result<ScenarioResult, RunError> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::advice::NOT_SERVED;
+    use consensus_bench_data::findings::NOT_SERVED;
 
     use super::*;
 

@@ -10,7 +10,6 @@
 mod allocations;
 mod attribution;
 mod authors;
-pub mod code_advice;
 pub mod command;
 mod difference;
 mod exit_code;

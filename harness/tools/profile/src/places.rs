@@ -264,7 +264,7 @@ impl Places {
 
     /// Functions whose cost is spread over many that they call, so that `least` of the CPU time is reached by none of these
     /// but by the function with all that it calls. Each has that cost as its own, and none calls another one.
-    pub(crate) fn with_spread_cost(&self, least: f64) -> Vec<CodePlace> {
+    pub fn with_spread_cost(&self, least: f64) -> Vec<CodePlace> {
         let is_costly = |place: &&CodePlace| place.inclusive.share.value >= least;
         let calls = |outer: &CodePlace, inner: &CodePlace| {
             inner.path.contains(&outer.name) || outer.passes_on_to.as_ref() == Some(&inner.name)

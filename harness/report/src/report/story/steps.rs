@@ -1,9 +1,7 @@
 //! The next steps of a protocol, which the summary and the page show below the table of families. A step was measured: it
 //! is a place in the code with its cost, or a setting that a trial has confirmed.
 
-use consensus_bench_data::advice::measured::{
-    change_in_words, gain_and_price, hotspot_in_words, is_measured,
-};
+use consensus_bench_advise::measured::{change_in_words, gain_and_price, hotspot_in_words, is_measured};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Change, Recommendation, Status, THROUGH_PIPE};
 use consensus_bench_table::quantity;

@@ -1,6 +1,6 @@
 //! The summary as a reader meets it.
 
-use consensus_bench_data::advice::measured::{CPU_SHARE, Shift, enter_trial};
+use consensus_bench_advise::measured::{CPU_SHARE, Shift, enter_trial};
 use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
 use consensus_bench_data::scenario::StorageConfig;
 

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::advice::bottlenecks;
 use consensus_bench_data::files::file_name;
+use consensus_bench_data::findings::bottlenecks;
 use consensus_bench_data::machine::{Side, keep_to_cores_of};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{

@@ -1,0 +1,71 @@
+//! What held a result back: rules look at its facts, and each finds a bottleneck or nothing. Pure.
+//!
+//! The rules are in the core because every result stores its bottlenecks. Advice, which ranks and tries the changes that they
+//! suggest, is a tool.
+
+mod facts;
+mod finding;
+mod rules;
+mod tunables;
+
+use std::cmp::Reverse;
+
+use protocol_core::Descriptor;
+
+pub use facts::{Background, Facts, NOT_SERVED, Places};
+pub use finding::Finding;
+pub use rules::{
+    CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, UNBATCHED,
+    explains_disturbance, find,
+};
+pub use tunables::Knob;
+
+use rules::{idle_after_failure, is_affordable_linger, quota, stalled_leader, unbatched};
+
+use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
+
+/// What held a result back, the gravest first; nothing of one whose generator did not keep up, but that.
+pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
+    let mut found: Vec<Bottleneck> =
+        findings(result, descriptor, &Background::default()).iter().map(Finding::bottleneck).collect();
+    // Stable: within a severity, in the order of the rules.
+    found.sort_by_key(|found| Reverse(found.severity));
+    found
+}
+
+/// What the rules find in a result: of each rule and change once, where it matters most.
+pub fn findings(
+    result: &ScenarioResult,
+    descriptor: Option<&Descriptor>,
+    background: &Background,
+) -> Vec<Finding> {
+    let mut kept: Vec<Finding> = Vec::new();
+    let facts = Facts::of_result(result, descriptor, background);
+    let of_result = [quota, stalled_leader, idle_after_failure].into_iter().filter_map(|rule| rule(result));
+    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, &result.scenario));
+    let all = facts.iter().flat_map(find).chain(of_result).chain(of_cost);
+    for found in all.filter(|found| !is_affordable_linger(found, &result.scenario)) {
+        match kept.iter_mut().find(|other| is_same(other, &found)) {
+            Some(other) if other.impact < found.impact => *other = found,
+            Some(_) => {}
+            None => kept.push(found),
+        }
+    }
+    // A guess is left out next to a certain cause of the same shortage.
+    let sure: Vec<_> = kept
+        .iter()
+        .filter(|found| found.change.is_some() && found.confidence == Confidence::High)
+        .map(|found| found.resource)
+        .collect();
+    kept.retain(|found| found.confidence != Confidence::Low || !sure.contains(&found.resource));
+    kept
+}
+
+/// Whether two findings are of the same rule, about the same.
+fn is_same(a: &Finding, b: &Finding) -> bool {
+    let tunable = |found: &Finding| match &found.change {
+        Some(Change::Setting { name, .. }) => Some(name.clone()),
+        _ => None,
+    };
+    a.rule == b.rule && a.resource == b.resource && tunable(a) == tunable(b)
+}

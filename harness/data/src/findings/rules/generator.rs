@@ -1,0 +1,26 @@
+//! The load generator as the limit: then nothing is known of the protocol.
+
+use crate::findings::facts::Facts;
+use crate::findings::finding::Finding;
+use crate::results::{Change, Confidence, Resource, Severity};
+use crate::threshold::ACHIEVED_AT_LEAST;
+
+/// Its name; when it applies, no other rule does.
+pub const GENERATOR_LIMITED: &str = "generator-limited";
+
+pub(super) fn generator_limited(facts: &Facts) -> Option<Finding> {
+    let achieved = facts.achieved_over_offered.filter(|&achieved| achieved < ACHIEVED_AT_LEAST)?;
+    let reason = format!(
+        "the generator sent {:.1} % of the offered load, so the generator was the bottleneck, not the system",
+        achieved * 100.0
+    );
+    let action = "offer less than the generator can send, or give it a dedicated core; until then these \
+                  numbers do not measure the protocol";
+    Some(
+        Finding::new(GENERATOR_LIMITED, Resource::Generator, Severity::High, reason)
+            .impact(1.0)
+            .confidence(Confidence::High)
+            .seen(facts, "achieved_over_offered", achieved, Some(ACHIEVED_AT_LEAST), "1")
+            .change(Change::Surroundings { action: action.into() }),
+    )
+}

@@ -1,0 +1,47 @@
+//! More messages than a commit needs.
+
+use protocol_core::{Order, Role};
+
+use crate::findings::facts::Facts;
+use crate::findings::finding::{Finding, at_best};
+use crate::results::{Change, Confidence, Resource, Severity};
+
+/// Times the floor. Healthy protocols have 1 to 2: some announce commits to followers by separate messages.
+const OVER_FLOOR: f64 = 3.0;
+/// Submissions sent again, per commit, that explain it.
+const RESENT: f64 = 0.05;
+
+pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
+    let over = facts.messages_over_floor.filter(|&over| over.is_finite() && over >= OVER_FLOOR)?;
+    // A set has no proposals to share, and its repairs are what keeps it whole.
+    if facts.order == Some(Order::Set) {
+        return None;
+    }
+    let reason = format!("a commit takes {over:.1} times the messages of the protocol's floor");
+    let found = Finding::new("message-amplification", Resource::Network, Severity::Medium, reason)
+        .impact(1.0 - 2.0 / over)
+        .confidence(Confidence::Low)
+        .seen(facts, "messages_per_commit_over_floor", over, Some(OVER_FLOOR), "1");
+    let commits = facts.commits_per_s.zip(facts.measured_s).map(|(rate, seconds)| rate * seconds);
+    let resent = facts.conduct.as_ref().zip(commits).map(|(conduct, all)| conduct.resubmissions as f64 / all);
+    if let Some(resent) = resent.filter(|&resent| resent > RESENT) {
+        let action = "find out why clients resend commands, such as a time-out shorter than the response time, or leader changes";
+        return Some(
+            found
+                .seen(facts, "resubmissions_per_commit", resent, Some(RESENT), "1")
+                .confidence(Confidence::Medium)
+                .change(Change::Surroundings { action: action.into() }),
+        );
+    }
+    if let Some(knob) = facts.knobs_of(Role::Fanout).find(|knob| knob.value > knob.default) {
+        return Some(
+            found
+                .confidence(Confidence::Medium)
+                .set(&knob.name, knob.value)
+                .change(knob.change_to(knob.default))
+                .expected(at_best("messages_per_commit", 1.0 / over, "the count falls to the floor")),
+        );
+    }
+    let action = "check which of its messages the protocol needs".into();
+    Some(found.change(Change::Code { place: facts.implementation.clone(), action }))
+}

@@ -1,0 +1,103 @@
+//! Settings of servers that hardly anyone wants: their makers chose the defaults for most clusters.
+
+use protocol_core::Role;
+
+use crate::findings::facts::Facts;
+use crate::findings::finding::Finding;
+use crate::findings::tunables::Knob;
+use crate::results::{Confidence, Resource, Severity};
+
+/// Tunables of the bench's own connections to servers, which all servers have.
+pub const CONNECTIONS: &str = "connections";
+/// The same of its proxy between nodes.
+pub const PROXY: &str = "proxy_flag";
+/// A server is busy with more snapshots than this.
+const SNAPSHOTS_PER_S: f64 = 1.0;
+/// What is this many times the default, or this part of it, was not set by feel.
+const FAR: f64 = 5.0;
+/// What changing such a setting may bring is not known before it is tried.
+const GUESS: f64 = 0.1;
+
+pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
+    let rate = facts.commits_per_s.filter(|_| is_server(facts))?;
+    let knob = facts.knobs_of(Role::SnapshotInterval).find(|knob| knob.value < knob.default)?;
+    let snapshots_per_s = rate / knob.value;
+    if snapshots_per_s <= SNAPSHOTS_PER_S {
+        return None;
+    }
+    let reason = format!(
+        "a snapshot after every {:.0} commands means {snapshots_per_s:.0} snapshots per second, and each one delays \
+         concurrent requests; the server's default is {:.0}",
+        knob.value, knob.default
+    );
+    let found = Finding::new("snapshot-storm", Resource::Fsync, Severity::High, reason)
+        .impact(0.5)
+        .confidence(Confidence::High)
+        .seen(facts, "snapshots_per_s", snapshots_per_s, Some(SNAPSHOTS_PER_S), "1/s")
+        .set(&knob.name, knob.value);
+    Some(found.change(knob.change_to(knob.default)))
+}
+
+pub(super) fn far_from_default(facts: &Facts) -> Option<Finding> {
+    let of_the_bench = [CONNECTIONS, PROXY];
+    // A flag is a decision, and is not compared with the default; so is a time or a number of 0.
+    let is_amount = |knob: &&Knob| knob.default >= 1.0 && knob.value > 0.0 && !knob.name.ends_with("_flag");
+    // That of too many snapshots is named already.
+    let is_named = |knob: &Knob| knob.role == Role::SnapshotInterval && snapshot_storm(facts).is_some();
+    let own = facts.knobs.iter().filter(|_| is_server(facts)).filter(is_amount);
+    let distance = |knob: &Knob| (knob.value.max(f64::MIN_POSITIVE) / knob.default).ln().abs();
+    let knob = own
+        .filter(|knob| !of_the_bench.contains(&knob.name.as_str()) && !is_named(knob))
+        .filter(|knob| distance(knob) >= FAR.ln())
+        .max_by(|a, b| distance(a).total_cmp(&distance(b)))?;
+    let reason = format!(
+        "{} is {}, and the server's default {}: unless you measured that it helps, try the default",
+        knob.name, knob.value, knob.default
+    );
+    let found = Finding::new("far-from-default", Resource::System, Severity::Low, reason)
+        .impact(GUESS)
+        .confidence(Confidence::Low)
+        .set(&knob.name, knob.value);
+    Some(found.change(knob.change_to(knob.default)))
+}
+
+/// Only clusters of servers have a proxy.
+fn is_server(facts: &Facts) -> bool {
+    facts.knobs.iter().any(|knob| knob.name == PROXY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::Change;
+
+    fn knob(name: &str, role: Role, value: f64, default: f64) -> Knob {
+        Knob { name: name.into(), role, value, default, range: (0.0, 1e9) }
+    }
+
+    fn server(own: Knob) -> Facts {
+        let knobs = vec![knob(PROXY, Role::Other, 1.0, 1.0), own];
+        Facts { knobs, commits_per_s: Some(1_000.0), ..Facts::default() }
+    }
+
+    #[test]
+    fn snapshots_matter_only_when_they_are_many() {
+        let with =
+            |entries| server(knob("snapshot_count_entries", Role::SnapshotInterval, entries, 100_000.0));
+        let found = snapshot_storm(&with(10.0)).unwrap();
+        let Some(Change::Setting { to, .. }) = found.change else { panic!("no change") };
+        assert_eq!((to, found.evidence[0].value), (100_000.0, 100.0));
+        assert!(snapshot_storm(&with(50_000.0)).is_none() && snapshot_storm(&with(100_000.0)).is_none());
+        let library = Facts { knobs: with(10.0).knobs.split_off(1), ..with(10.0) };
+        assert!(snapshot_storm(&library).is_none(), "libraries keep theirs in memory");
+    }
+
+    #[test]
+    fn only_amounts_far_from_the_default_are_questioned() {
+        let found = |value, default| far_from_default(&server(knob("x_ms", Role::Other, value, default)));
+        assert!(found(10.0, 100.0).is_some() && found(900.0, 100.0).is_some());
+        assert!(found(50.0, 100.0).is_none() && found(1.0, 0.0).is_none() && found(0.0, 100.0).is_none());
+        assert!(far_from_default(&server(knob("always_flag", Role::Other, 0.0, 1.0))).is_none());
+        assert!(far_from_default(&server(knob(CONNECTIONS, Role::Other, 500.0, 4.0))).is_none());
+    }
+}

@@ -1,0 +1,488 @@
+//! Each rule on facts that it must find, on those of healthy runs, and at its threshold.
+
+use protocol_core::{Order, Role};
+
+use super::*;
+use crate::findings::tunables::Knob;
+use crate::results::{Change, ClusterConduct, Evidence, ReplicaConduct, Resource, Severity, TimingUsed};
+
+fn knob(name: &str, role: Role, value: f64, default: f64) -> Knob {
+    Knob { name: name.into(), role, value, default, range: (0.0, 1e9) }
+}
+
+/// A healthy cluster in one data centre: 64 clients, whose commands share batches.
+fn healthy() -> Facts {
+    let replica =
+        |behind_commands| ReplicaConduct { messages: 1_000, bytes: 100_000, syncs: 1_000, behind_commands };
+    Facts {
+        source: "lan, 3 replicas, 64 clients".into(),
+        implementation: "some library".into(),
+        replicas: 3,
+        payload_bytes: 128.0,
+        has_log: true,
+        order: Some(Order::Total),
+        knobs: vec![
+            knob("largest_proposal_commands", Role::BatchSize, 1_024.0, 1_024.0),
+            knob("batch_commands", Role::MinimumBatch, 1.0, 1.0),
+            knob("linger_us", Role::Linger, 0.0, 0.0),
+            knob("window_messages", Role::Window, 256.0, 256.0),
+            knob("heartbeat_ms", Role::Heartbeat, 0.0, 0.0),
+            knob("election_min_ms", Role::ElectionMin, 0.0, 0.0),
+            knob("election_max_ms", Role::ElectionMax, 0.0, 0.0),
+            knob("group_commit_flag", Role::GroupCommit, 1.0, 1.0),
+            knob("fanout_replicas", Role::Fanout, 3.0, 3.0),
+        ],
+        timing: Some(TimingUsed { heartbeat_ms: 50.0, election_min_ms: 300.0, election_max_ms: 600.0 }),
+        round_trip_ns_max: Some(5e5),
+        consensus_floor_ns: Some(5e5),
+        client_round_trip_ns: 5e5,
+        commits_per_s: Some(64_000.0),
+        in_flight: Some(64.0),
+        measured_s: Some(1.0),
+        response_ns_p50: Some(1.05e6),
+        response_ns_p99: Some(2e6),
+        consensus_ns: Some(5.5e5),
+        commands_per_proposal: Some(32.0),
+        messages_per_commit: Some(0.25),
+        messages_over_floor: Some(2.0),
+        syncs_per_commit: Some(0.1),
+        heartbeats_per_s: Some(80.0),
+        allocations_per_commit: Some(4.0),
+        conduct: Some(ClusterConduct {
+            view_changes: 0,
+            resubmissions: 0,
+            leader: Some(0),
+            timing: TimingUsed { heartbeat_ms: 50.0, election_min_ms: 300.0, election_max_ms: 600.0 },
+            round_trip_ns_max: 5e5,
+            consensus_floor_ns: Some(5e5),
+            client_round_trip_ns: 5e5,
+            replicas: vec![replica(0.0), replica(30.0), replica(35.0)],
+        }),
+        ..Facts::default()
+    }
+}
+
+fn with(change: impl FnOnce(&mut Facts)) -> Facts {
+    let mut facts = healthy();
+    change(&mut facts);
+    facts
+}
+
+fn set(facts: &mut Facts, name: &str, value: f64) {
+    facts.knobs.iter_mut().find(|knob| knob.name == name).unwrap().value = value;
+}
+
+/// The names of the rules that find something, and that each calls itself what it is.
+fn found(facts: &Facts) -> Vec<&'static str> {
+    let found = find(facts);
+    for rule in RULES {
+        assert!((rule.find)(facts).is_none_or(|finding| finding.rule == rule.name), "{}", rule.name);
+    }
+    for one in &found {
+        assert!(!one.evidence.is_empty() && one.evidence[0].value.is_finite(), "{one:?}");
+        assert!((0.0..=1.0).contains(&one.impact), "{one:?}");
+        let effect =
+            one.expected.iter().all(|effect| effect.lower <= effect.ratio && effect.ratio <= effect.upper);
+        assert!(effect, "{one:?}");
+        let is_code = matches!(one.change, Some(Change::Code { .. }));
+        assert!(!is_code || one.expected.is_none(), "nothing predicts a change of code: {one:?}");
+        assert!(one.bottleneck().value.is_finite());
+    }
+    found.iter().map(|finding| finding.rule).collect()
+}
+
+fn setting(facts: &Facts, rule: &str) -> (String, f64, f64) {
+    let found = find(facts).into_iter().find(|finding| finding.rule == rule).unwrap();
+    match found.change {
+        Some(Change::Setting { name, from, to }) => (name, from, to),
+        other => panic!("{rule}: {other:?}"),
+    }
+}
+
+#[test]
+fn a_healthy_cluster_and_one_of_which_nothing_is_known_get_nothing() {
+    assert_eq!(found(&healthy()), [""; 0]);
+    assert_eq!(found(&Facts::default()), [""; 0]);
+}
+
+#[test]
+fn a_generator_that_did_not_keep_up_leaves_nothing_else_to_say() {
+    let facts = with(|facts| {
+        facts.achieved_over_offered = Some(0.9949);
+        facts.response_ns_p99 = Some(1e9);
+    });
+    assert_eq!(found(&facts), [GENERATOR_LIMITED]);
+    assert_eq!(found(&with(|facts| facts.achieved_over_offered = Some(0.995))), [""; 0]);
+}
+
+#[test]
+fn a_limit_on_batches_is_felt_when_more_requests_are_under_way() {
+    let limited = |limit, in_flight, batch| {
+        with(|facts| {
+            set(facts, "largest_proposal_commands", limit);
+            (facts.in_flight, facts.commands_per_proposal) = (Some(in_flight), Some(batch));
+        })
+    };
+    let one_by_one = limited(1.0, 64.0, 1.0);
+    assert_eq!(found(&one_by_one), ["batch-too-small"]);
+    assert_eq!(setting(&one_by_one, "batch-too-small"), ("largest_proposal_commands".into(), 1.0, 1_024.0));
+    assert_eq!(found(&limited(1.0, 1.9, 1.0)), [""; 0], "no one waits");
+    assert_eq!(
+        found(&limited(1_024.0, 100_000.0, 1_024.0)),
+        [""; 0],
+        "larger batches would save next to nothing"
+    );
+    assert_eq!(found(&limited(8.0, 64.0, 32.0)), [""; 0], "it is not what limits batches");
+}
+
+#[test]
+fn a_limit_in_bytes_cuts_proposals_into_messages() {
+    let facts = with(|facts| {
+        facts.knobs.push(knob("max_message_bytes", Role::BatchSize, 0.0, 1_048_576.0));
+        facts.messages_over_floor = Some(64.0);
+    });
+    // Advice drops the second, which is a guess, beside the first, which is sure.
+    assert_eq!(found(&facts), ["batch-too-small", "message-amplification"]);
+    assert_eq!(setting(&facts, "batch-too-small"), ("max_message_bytes".into(), 0.0, 1_048_576.0));
+}
+
+#[test]
+fn waiting_for_a_batch_shows_in_the_response() {
+    let unfilled = with(|facts| {
+        set(facts, "batch_commands", 1_000.0);
+        facts.response_ns_p50 = Some(4e8);
+        facts.response_ns_p99 = Some(4e8);
+        facts.commits_per_s = Some(160.0);
+    });
+    assert_eq!(found(&unfilled), ["linger-too-long"]);
+    assert_eq!(setting(&unfilled, "linger-too-long"), ("batch_commands".into(), 1_000.0, 1.0));
+    let lingering = |linger_us, response| {
+        with(|facts| {
+            set(facts, "linger_us", linger_us);
+            facts.response_ns_p50 = Some(response);
+            facts.response_ns_p99 = Some(response);
+        })
+    };
+    assert_eq!(setting(&lingering(20_000.0, 2.1e7), "linger-too-long"), ("linger_us".into(), 20_000.0, 0.0));
+    assert_eq!(found(&lingering(20_000.0, 1.1e6)), [""; 0], "no one waited");
+    assert_eq!(found(&lingering(100.0, 2.1e7)), [""; 0], "it is something else that takes the time");
+}
+
+#[test]
+fn a_full_window_makes_commands_wait() {
+    let wan = |window, response| {
+        with(|facts| {
+            set(facts, "window_messages", window);
+            (facts.round_trip_ns_max, facts.consensus_floor_ns) = (Some(1.5e8), Some(1.4e8));
+            facts.timing =
+                Some(TimingUsed { heartbeat_ms: 300.0, election_min_ms: 2e3, election_max_ms: 4e3 });
+            (facts.commits_per_s, facts.commands_per_proposal) = (Some(200.0), Some(28.0));
+            (facts.response_ns_p50, facts.response_ns_p99) = (Some(response), Some(response));
+            facts.conduct = None;
+        })
+    };
+    assert!(found(&wan(1.0, 2e8)).contains(&"window-too-small"));
+    assert_eq!(setting(&wan(1.0, 2e8), "window-too-small"), ("window_messages".into(), 1.0, 256.0));
+    assert!(
+        !found(&wan(1.0, 1.41e8)).contains(&"window-too-small"),
+        "in lockstep a window of one costs nothing"
+    );
+    assert!(!found(&wan(2.0, 2e8)).contains(&"window-too-small"), "it is not full");
+}
+
+#[test]
+fn flushes_that_no_one_shares_are_seen() {
+    let alone = |flag, in_flight, syncs| {
+        with(|facts| {
+            set(facts, "group_commit_flag", flag);
+            (facts.in_flight, facts.syncs_per_commit) = (Some(in_flight), Some(syncs));
+        })
+    };
+    assert_eq!(found(&alone(0.0, 64.0, 3.0)), ["group-commit-off"]);
+    assert_eq!(setting(&alone(0.0, 64.0, 3.0), "group-commit-off"), ("group_commit_flag".into(), 0.0, 1.0));
+    assert_eq!(found(&alone(1.0, 64.0, 3.0)), [""; 0]);
+    assert_eq!(found(&alone(0.0, 1.0, 3.0)), [""; 0], "nothing to share");
+    let bound = |fsync| with(|facts| (facts.fsync_ns, facts.consensus_ns) = (Some(fsync), Some(1e6)));
+    assert_eq!(found(&bound(5e5)), [""; 0]);
+    assert_eq!(found(&bound(5.1e5)), ["fsync-bound"]);
+    assert_eq!(find(&bound(8.1e5))[0].severity, Severity::High);
+    assert!(find(&bound(8.1e5))[0].change.is_none(), "there is no setting for a disk");
+}
+
+#[test]
+fn elections_have_to_fit_the_links() {
+    let timed = |heartbeat_ms, election_min_ms, view_changes| {
+        with(|facts| {
+            facts.timing =
+                Some(TimingUsed { heartbeat_ms, election_min_ms, election_max_ms: 2.0 * election_min_ms });
+            facts.round_trip_ns_max = Some(1e8);
+            facts.consensus_floor_ns = None;
+            facts.response_ns_p50 = Some(5e8);
+            facts.conduct.as_mut().unwrap().view_changes = view_changes;
+        })
+    };
+    let twitchy = timed(20.0, 60.0, 3);
+    assert_eq!(found(&twitchy), ["election-too-twitchy"]);
+    assert_eq!(setting(&twitchy, "election-too-twitchy"), ("election_min_ms".into(), 60.0, 1_200.0));
+    let also = find(&twitchy).remove(0).with;
+    assert_eq!(also, [("heartbeat_ms".into(), 200.0), ("election_max_ms".into(), 2_400.0)].into());
+    assert_eq!(found(&timed(20.0, 60.0, 0)), [""; 0], "nothing happened");
+    assert_eq!(found(&timed(20.0, 200.0, 3)), [""; 0], "the links are not why");
+    let dead = Facts { not_served: Some("nothing was committed".into()), ..timed(20.0, 60.0, 0) };
+    assert_eq!(found(&dead), ["election-too-twitchy"]);
+
+    let slow = |election_min_ms, recovery_ns: f64| {
+        let mut facts = timed(50.0, election_min_ms, 0);
+        facts.round_trip_ns_max = Some(5e5);
+        facts.recovery_ns = Some(recovery_ns);
+        facts.heartbeats_per_s = None;
+        facts
+    };
+    assert_eq!(found(&slow(10_000.0, 1.5e10)), ["election-too-slow"]);
+    assert_eq!(setting(&slow(10_000.0, 1.5e10), "election-too-slow").2, 300.0);
+    assert_eq!(found(&slow(300.0, 5e8)), [""; 0]);
+    assert_eq!(found(&slow(10_000.0, 1e9)), [""; 0], "it was not waited for");
+}
+
+#[test]
+fn elections_have_to_outlast_an_entry_on_its_way() {
+    let narrow = |election_min_ms, view_changes, leader| {
+        with(|facts| {
+            facts.payload_bytes = 1_048_576.0;
+            facts.bandwidth_bytes_per_s = Some(1.5e6);
+            facts.round_trip_ns_max = Some(0.0);
+            facts.achieved_over_offered = Some(0.9);
+            facts.timing = Some(TimingUsed {
+                heartbeat_ms: 50.0,
+                election_min_ms,
+                election_max_ms: 2.0 * election_min_ms,
+            });
+            let conduct = facts.conduct.as_mut().unwrap();
+            (conduct.view_changes, conduct.leader, conduct.resubmissions) = (view_changes, leader, 9);
+        })
+    };
+    // The generator fell behind because no one led, so it is not what is spoken of.
+    for facts in [narrow(300.0, 33, Some(0)), narrow(300.0, 0, None)] {
+        assert_eq!(found(&facts), ["election-too-twitchy"]);
+        // An entry takes 699 ms.
+        assert_eq!(setting(&facts, "election-too-twitchy"), ("election_min_ms".into(), 300.0, 2_797.0));
+        assert!(explains_disturbance(&find(&facts)[0]));
+    }
+    assert_eq!(found(&narrow(300.0, 0, Some(0))), ["generator-limited"], "nothing happened");
+    assert_eq!(found(&narrow(2_797.0, 3, Some(0))), ["generator-limited"], "the time-outs are not why");
+    let registers = Facts { order: Some(Order::Reads), ..narrow(300.0, 0, None) };
+    assert_eq!(found(&registers), ["generator-limited"], "they have no leader to lose");
+}
+
+#[test]
+fn views_that_end_by_time_out_are_seen_where_nobody_failed_and_nobody_is_busy() {
+    // A quarter of the views wait for votes that were dropped, and leaders take turns.
+    let waiting = |view_changes, response| {
+        with(|facts| {
+            facts.response_ns_p50 = Some(response / 2.0);
+            facts.response_ns_p99 = Some(response);
+            facts.cluster_thread_cores = Some(0.1);
+            facts.conduct.as_mut().unwrap().view_changes = view_changes;
+        })
+    };
+    let timed_out = waiting(12, 3.1e8);
+    assert_eq!(found(&timed_out), ["needless-view-change"]);
+    let finding = find(&timed_out).remove(0);
+    assert!(finding.reason.starts_with("12 views ended in a run without a fault"), "{}", finding.reason);
+    let evidence: Vec<(&str, f64)> =
+        finding.evidence.iter().map(|one| (one.what.as_str(), one.value)).collect();
+    assert_eq!(evidence, [("response_ns_p99", 3.1e8), ("view_changes", 12.0), ("cluster_thread_cores", 0.1)]);
+    assert!(matches!(finding.change, Some(Change::Code { .. })));
+
+    assert_eq!(found(&waiting(0, 3.1e8)), [""; 0], "no view ended");
+    assert_eq!(found(&waiting(1_000, 2.9e8)), [""; 0], "nobody waited for a time-out: leaders take turns");
+    let busy = Facts { cluster_thread_cores: Some(0.6), ..timed_out.clone() };
+    assert_eq!(found(&busy), [""; 0], "requests may wait for work");
+    let busy_elsewhere = Facts { cpu_machine_share: Some(0.8), ..timed_out.clone() };
+    assert_eq!(found(&busy_elsewhere), [""; 0], "the library's own threads may have too much to do");
+    let far = Facts { round_trip_ns_max: Some(2e8), consensus_floor_ns: None, ..timed_out.clone() };
+    assert_eq!(found(&far), ["resource-constraint"], "the links take as long");
+    // Advice on less work would not help one that waits.
+    let both = Facts { allocations_per_commit: Some(60.0), ..timed_out.clone() };
+    assert_eq!(found(&both), ["needless-view-change", "allocation-heavy"]);
+    let in_virtual_time = Facts { cluster_thread_cores: None, ..timed_out };
+    assert_eq!(found(&in_virtual_time), ["needless-view-change"]);
+    assert_eq!(found(&Facts { is_open_loop: true, ..in_virtual_time }), [""; 0], "the load may be too much");
+}
+
+#[test]
+fn heartbeats_are_a_storm_when_many_fit_into_an_election() {
+    let beating = |heartbeat_ms, heartbeats| {
+        with(|facts| {
+            facts.timing = Some(TimingUsed { heartbeat_ms, election_min_ms: 300.0, election_max_ms: 600.0 });
+            (facts.heartbeats_per_s, facts.commits_per_s) = (Some(heartbeats), Some(100.0));
+            facts.conduct = None;
+        })
+    };
+    assert_eq!(found(&beating(1.0, 8_000.0)), ["heartbeat-storm"]);
+    assert_eq!(setting(&beating(1.0, 8_000.0), "heartbeat-storm"), ("heartbeat_ms".into(), 1.0, 50.0));
+    assert_eq!(found(&beating(50.0, 8_000.0)), [""; 0], "an idle cluster sends little else");
+    assert_eq!(found(&beating(1.0, 5.0)), [""; 0], "they are few");
+}
+
+#[test]
+fn more_messages_than_needed_are_a_guess_unless_something_explains_them() {
+    let facts = with(|facts| facts.messages_over_floor = Some(4.0));
+    assert_eq!(found(&facts), ["message-amplification"]);
+    assert!(matches!(find(&facts)[0].change, Some(Change::Code { .. })));
+    let mut wide = facts.clone();
+    set(&mut wide, "fanout_replicas", 9.0);
+    assert_eq!(setting(&wide, "message-amplification"), ("fanout_replicas".into(), 9.0, 3.0));
+    let mut resent = facts;
+    resent.conduct.as_mut().unwrap().resubmissions = 32_000;
+    assert!(matches!(find(&resent)[0].change, Some(Change::Surroundings { .. })));
+    assert_eq!(found(&with(|facts| facts.messages_over_floor = Some(2.9))), [""; 0]);
+}
+
+#[test]
+fn a_replica_is_slow_when_it_is_behind_by_more_than_the_others_and_the_links() {
+    let behind =
+        |commands| with(|facts| facts.conduct.as_mut().unwrap().replicas[2].behind_commands = commands);
+    assert_eq!(found(&behind(1_500.0)), ["slow-replica"]);
+    assert!(find(&behind(1_500.0))[0].reason.starts_with("replica 2 is "));
+    assert_eq!(found(&behind(120.0)), [""; 0], "a batch or two");
+    let everyone = with(|facts| {
+        let replicas = &mut facts.conduct.as_mut().unwrap().replicas;
+        replicas[1..].iter_mut().for_each(|replica| replica.behind_commands = 1_500.0);
+    });
+    assert_eq!(found(&everyone), [""; 0], "all alike");
+    let unordered = Facts { order: Some(Order::Set), ..behind(1_500.0) };
+    assert_eq!(found(&unordered), [""; 0]);
+}
+
+#[test]
+fn without_a_leader_no_replica_does_more_than_its_share() {
+    let busy = |messages| {
+        with(|facts| {
+            facts.order = Some(Order::Reads);
+            facts.conduct.as_mut().unwrap().replicas[1].messages = messages;
+        })
+    };
+    assert_eq!(found(&busy(3_100)), ["imbalance"]);
+    assert_eq!(found(&busy(2_900)), [""; 0]);
+}
+
+#[test]
+fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
+    let taking = |count| with(|facts| facts.allocations_per_commit = Some(count));
+    // 0.25 messages and three replicas explain 37.5.
+    assert_eq!(found(&taking(38.0)), ["allocation-heavy"]);
+    assert_eq!(found(&taking(37.0)), [""; 0]);
+    let profiled = |kind: &str, share| with(|facts| facts.work_shares = [(kind.to_string(), share)].into());
+    assert_eq!(found(&profiled("allocation", 0.26)), ["allocation-heavy"]);
+    assert_eq!(found(&profiled("allocation", 0.25)), [""; 0]);
+    assert_eq!(found(&profiled("encoding", 0.31)), ["serialisation-heavy"]);
+    assert_eq!(found(&profiled("encoding", 0.3)), [""; 0]);
+    let place = |what: &str| Evidence {
+        what: what.into(),
+        value: 0.2,
+        threshold: None,
+        unit: "of the CPU time".into(),
+        source: "profile 1".into(),
+    };
+    let mut known = profiled("allocation", 0.26);
+    known.places.protocol = vec![place("raft/src/raft.rs: step"), place("raft/src/log.rs: append")];
+    let change = |facts: &Facts| match &find(facts)[0] {
+        Finding { change: Some(Change::Code { place, action }), evidence, .. } => {
+            (place.clone(), action.clone(), evidence[1..].to_vec())
+        }
+        other => panic!("{other:?}"),
+    };
+    let (at, action, evidence) = change(&known);
+    assert_eq!(at, "some library");
+    assert!(action.starts_with("find the allocation sites with an allocation profile"), "{action}");
+    assert_eq!(evidence, known.places.protocol);
+    // A profile of allocations knows it better.
+    known.places.allocations = vec![place("raft/src/log.rs: grow")];
+    let (at, action, _) = change(&known);
+    assert_eq!(at, "some library, first raft/src/log.rs: grow");
+    assert_eq!(action, "look at its allocations");
+    let mut encoding = profiled("encoding", 0.31);
+    encoding.places.encoding = vec![place("protobuf/src/rt.rs: bytes")];
+    assert_eq!(change(&encoding).0, "some library, first protobuf/src/rt.rs: bytes");
+    let than_usual = |usual| {
+        with(|facts| {
+            facts.messages_per_commit = Some(24.0);
+            (facts.allocations_per_commit, facts.allocations_usual) = (Some(120.0), Some(usual));
+        })
+    };
+    assert_eq!(found(&than_usual(60.0)), ["allocation-heavy"]);
+    assert_eq!(found(&than_usual(90.0)), [""; 0]);
+}
+
+/// What to set, a value at the threshold, one beyond it, and what is short then.
+type Threshold = (fn(&mut Facts, f64), f64, f64, Resource, Severity);
+
+#[test]
+fn a_resource_is_short_beyond_its_threshold_and_not_at_it() {
+    use Resource::{ClusterThread, Cpu, Memory, Network, RunQueue};
+    let rules: [Threshold; 7] = [
+        (|facts, value| facts.cpu_machine_share = Some(value), 0.8, 0.81, Cpu, Severity::High),
+        (|facts, value| facts.cluster_thread_cores = Some(value), 0.8, 0.81, ClusterThread, Severity::High),
+        (|facts, value| facts.run_delay_share = Some(value), 0.02, 0.021, RunQueue, Severity::Medium),
+        (|facts, value| facts.run_delay_share = Some(value), 0.02, 0.11, RunQueue, Severity::High),
+        (
+            |facts, value| facts.memory_growth_lower_bytes_per_s = Some(value),
+            1_048_576.0,
+            1_048_577.0,
+            Memory,
+            Severity::Medium,
+        ),
+        (|facts, value| facts.round_trip_ns_max = Some(value), 5e5, 6e5, Network, Severity::Medium),
+        // 100,000 bytes over two links in a second.
+        (|facts, value| facts.bandwidth_bytes_per_s = Some(1e5 / value), 1.6, 1.61, Network, Severity::High),
+    ];
+    for (set, at, beyond, resource, severity) in rules {
+        let facts = |value| with(|facts| set(facts, value));
+        assert_eq!(found(&facts(at)), [""; 0], "{resource:?} at {at}");
+        assert_eq!(found(&facts(f64::NAN)), [""; 0], "{resource:?} of no number");
+        let short = find(&facts(beyond));
+        assert_eq!(short.len(), 1, "{short:#?}");
+        assert_eq!((short[0].resource, short[0].severity), (resource, severity));
+    }
+}
+
+#[test]
+fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
+    let queue = with(|facts| (facts.submission_ns, facts.consensus_ns) = (Some(3e6), Some(1e6)));
+    let degraded = with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(79.0), Some(100.0)));
+    let tail = with(|facts| facts.response_ns_p99 = Some(1.06e7));
+    for (facts, rule) in
+        [(queue, "queueing-before-leader"), (degraded, "throughput-degradation"), (tail, "latency-tail")]
+    {
+        assert_eq!(found(&facts), [rule]);
+        assert!(find(&facts)[0].change.is_none());
+    }
+    assert_eq!(found(&with(|facts| facts.response_ns_p99 = Some(1.05e7))), [""; 0]);
+    let held = with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(80.0), Some(100.0)));
+    assert_eq!(found(&held), [""; 0]);
+}
+
+#[test]
+fn a_linger_is_recommended_only_where_cost_is_measured_and_is_not_taken_back_there() {
+    use crate::scenario::{Measure, Scenario};
+    let (of_cost, of_latency) =
+        (Scenario { measure: Measure::Resources, ..Scenario::named("a") }, Scenario::named("b"));
+    let at = |rate: f64, batch: f64| {
+        with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))
+    };
+    let advised = unbatched(&at(20_000.0, 1.0), &of_cost).unwrap();
+    assert_eq!(advised.change, Some(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 }));
+    assert_eq!(advised.expected, None, "only a trial can tell what a batch costs");
+    assert_eq!(unbatched(&at(20_000.0, 1.0), &of_latency), None);
+    assert_eq!(unbatched(&Facts { order: Some(Order::Reads), ..at(20_000.0, 1.0) }, &of_cost), None);
+    assert_eq!(unbatched(&at(20_000.0, 4.0), &of_cost), None, "batches form by themselves");
+    assert_eq!(unbatched(&at(7_000.0, 1.0), &of_cost), None, "few commands would share the wait");
+
+    let mut lingers = at(20_000.0, 1.0);
+    set(&mut lingers, "linger_us", 1_000.0);
+    lingers.response_ns_p50 = Some(2e6);
+    assert_eq!(unbatched(&lingers, &of_cost), None);
+    let too_long = batching::linger_too_long(&lingers).unwrap();
+    assert!(is_affordable_linger(&too_long, &of_cost) && !is_affordable_linger(&too_long, &of_latency));
+}

@@ -1,0 +1,61 @@
+//! Views that end by time-out though no replica failed.
+
+use protocol_core::Order;
+
+use crate::findings::facts::Facts;
+use crate::findings::finding::{Finding, time};
+use crate::results::{Change, Confidence, Resource, Severity};
+
+/// Above this share of a core, requests may also wait because there is too much to do.
+const IDLE_CORES: f64 = 0.5;
+/// The same of all cores: a library may have threads of its own.
+const IDLE_MACHINE: f64 = 0.8;
+/// What a change could bring at least and at most: how many of the views ended by time-out is not counted.
+const IMPACT: (f64, f64) = (0.25, 0.9);
+
+/// Where leaders take turns new views are usual, and so they count only if requests wait as long as a time-out takes. Where
+/// time-outs are too short for the links, that is another rule's.
+pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
+    let (timing, conduct) = (facts.timing?, facts.conduct.as_ref()?);
+    let (waited, seconds) = (facts.response_ns_p99?, facts.measured_s.filter(|&seconds| seconds > 0.0)?);
+    let time_out = timing.election_min_ms * 1e6;
+    let heartbeat = timing.heartbeat_ms * 1e6;
+    let links = facts.round_trip_ns_max.unwrap_or_default();
+    let is_idle = match facts.cluster_thread_cores {
+        Some(cores) => cores < IDLE_CORES,
+        // In virtual time nothing says how busy replicas are, but clients that wait for answers can't overload them.
+        None => !facts.is_open_loop,
+    };
+    let is_idle = is_idle && facts.cpu_machine_share.is_none_or(|share| share < IDLE_MACHINE);
+    let fits_links = time_out >= links + heartbeat && 2.0 * links < waited;
+    if facts.order != Some(Order::Total)
+        || conduct.view_changes == 0
+        || waited < time_out
+        || time_out <= 0.0
+        || !is_idle
+        || !fits_links
+    {
+        return None;
+    }
+    let reason = format!(
+        "{} views ended in a run without a fault, and the p99 response time is {}, as long as the view time-out ({}), \
+         while the replicas were mostly idle",
+        conduct.view_changes,
+        time(waited),
+        time(time_out)
+    );
+    let action = "find out which message the view is waiting for when it times out: buffer messages that arrive \
+                  early, such as a vote before its proposal, instead of dropping them, and do not let heartbeats wait \
+                  for an fsync";
+    let lost = conduct.view_changes as f64 * timing.election_min_ms / 1e3 / seconds;
+    let found = Finding::new("needless-view-change", Resource::System, Severity::High, reason)
+        .impact(lost.clamp(IMPACT.0, IMPACT.1))
+        .confidence(if facts.cluster_thread_cores.is_some() { Confidence::High } else { Confidence::Medium })
+        .seen(facts, "response_ns_p99", waited, Some(time_out), "ns")
+        .seen(facts, "view_changes", conduct.view_changes as f64, Some(0.0), "1");
+    let found = match facts.cluster_thread_cores {
+        Some(cores) => found.seen(facts, "cluster_thread_cores", cores, Some(IDLE_CORES), "cores"),
+        None => found,
+    };
+    Some(found.change(Change::Code { place: facts.implementation.clone(), action: action.into() }))
+}

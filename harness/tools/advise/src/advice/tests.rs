@@ -1,0 +1,341 @@
+//! Advice on results as they are stored.
+
+use std::path::Path;
+
+use super::*;
+use consensus_bench_data::files;
+use consensus_bench_data::findings::NOT_SERVED;
+use consensus_bench_data::results::{
+    Better, Cell, CellLoad, Change, Class, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult,
+    Metric, Resource, Severity, TimingUsed,
+};
+use consensus_bench_data::scenario::{ExactPlan, Measure, TimingConfig};
+
+fn sample() -> RunResults {
+    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
+}
+
+fn metric(name: &str, value: f64) -> Metric {
+    Metric {
+        name: name.into(),
+        value,
+        lower: None,
+        upper: None,
+        unit: "1".into(),
+        better: Better::Neither,
+        class: Class::Wall,
+        n: 1,
+    }
+}
+
+fn advice_on(results: &RunResults) -> Advice {
+    advise(results, |_| None, &Background::default())
+}
+
+fn with_metric(name: &str, value: f64) -> RunResults {
+    let mut results = sample();
+    results.results.truncate(1);
+    let metrics = &mut results.results[0].metrics;
+    metrics.retain(|metric| metric.name != name);
+    metrics.push(metric(name, value));
+    results
+}
+
+#[test]
+fn a_stored_run_is_healthy() {
+    let advice = advice_on(&sample());
+    assert_eq!(advice.recommendations, []);
+    assert_eq!(advice.withheld, []);
+}
+
+#[test]
+fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
+    let mut results = with_metric("messages_per_commit_over_floor", 9.0);
+    assert_eq!(advice_on(&results).recommendations.len(), 1);
+    results.results[0].disturbed = vec!["threads waited".into()];
+    let advice = advice_on(&results);
+    assert_eq!((advice.recommendations.len(), advice.symptoms.len()), (0, 0));
+    assert_eq!(advice.withheld[0].reason, "it was disturbed: threads waited");
+    for (outcome, reason) in [
+        (Outcome::Unsafe, "its safety check failed"),
+        (Outcome::Interrupted, "it was interrupted"),
+        (Outcome::Failed { reason: "a replica stopped".into() }, "it failed: a replica stopped"),
+    ] {
+        results.results[0].outcome = outcome;
+        let advice = advice_on(&results);
+        assert_eq!(advice.recommendations, []);
+        assert_eq!(advice.withheld[0].reason, reason);
+    }
+}
+
+#[test]
+fn a_generator_that_did_not_keep_up_is_all_that_is_said_of_a_run() {
+    let mut results = with_metric("achieved_over_offered", 0.5);
+    results.results[0].metrics.push(metric("messages_per_commit_over_floor", 9.0));
+    results.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    let advice = advice_on(&results);
+    let rules: Vec<&str> = advice.recommendations.iter().map(|one| one.rule.as_str()).collect();
+    assert_eq!(rules, [GENERATOR_LIMITED]);
+    assert_eq!(advice.withheld, []);
+}
+
+#[test]
+fn a_cpu_quota_that_was_used_up_is_named_and_not_the_queue_for_cores() {
+    let mut results = with_metric("throttled_share", 0.4);
+    results.results[0].metrics.push(metric("run_delay_ratio", 0.5));
+    let seen = |results: &RunResults| {
+        let symptoms = advice_on(results).symptoms.into_iter();
+        symptoms.map(|one| (one.bottleneck.resource, one.bottleneck.evidence)).collect::<Vec<_>>()
+    };
+    let reason = "the CPU quota was used up in 40 % of its periods, and all threads waited for the next one";
+    assert_eq!(seen(&results), [(Resource::Cpu, reason.to_string())]);
+    results.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    assert_eq!(seen(&results), [(Resource::Cpu, reason.to_string())]);
+}
+
+#[test]
+fn elections_that_are_shorter_than_an_entry_explain_a_disturbed_run() {
+    let mut results = with_metric("achieved_over_offered", 0.5);
+    let result = &mut results.results[0];
+    result.disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    result.scenario.payload_bytes = 1_048_576;
+    result.scenario.network.bandwidth_bytes_per_s = Some(1.5e6);
+    set_timing(result, [50.0, 300.0, 600.0]);
+    result.conduct = Some(ClusterConduct {
+        view_changes: 33,
+        resubmissions: 0,
+        leader: Some(0),
+        timing: TimingUsed { heartbeat_ms: 50.0, election_min_ms: 300.0, election_max_ms: 600.0 },
+        round_trip_ns_max: 0.0,
+        consensus_floor_ns: None,
+        client_round_trip_ns: 0.0,
+        replicas: Vec::new(),
+    });
+    let advice = advice_on(&results);
+    let rules: Vec<&str> = advice.recommendations.iter().map(|one| one.rule.as_str()).collect();
+    assert_eq!(rules, ["election-too-twitchy"]);
+    assert_eq!(advice.withheld, []);
+}
+
+#[test]
+fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
+    let failed = |reason: &str| {
+        let mut results = sample();
+        results.results.truncate(1);
+        let result = &mut results.results[0];
+        result.outcome = Outcome::Failed { reason: reason.into() };
+        set_timing(result, [20.0, 60.0, 120.0]);
+        result.scenario.network.delay_ms = 100.0;
+        advice_on(&results).recommendations
+    };
+    for begin in NOT_SERVED {
+        let rules: Vec<String> = failed(&format!("{begin} 10s")).into_iter().map(|one| one.rule).collect();
+        assert_eq!(rules, ["election-too-twitchy"]);
+    }
+    assert_eq!(failed("a replica stopped"), []);
+}
+
+/// Failure detection as the scenario has it.
+fn set_timing(result: &mut ScenarioResult, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
+    result.scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
+    result.timing = TimingUsed { heartbeat_ms, election_min_ms, election_max_ms };
+}
+
+/// A leader that crashed and was missed for 5 s, over links of a fault scenario, which does not report how
+/// its cluster behaved.
+fn leader_missed(one_way_ms: f64) -> RunResults {
+    let mut results = sample();
+    results.results.truncate(1);
+    let result = &mut results.results[0];
+    set_timing(result, [50.0, 4_000.0, 8_000.0]);
+    result.scenario.network.delay_ms = one_way_ms;
+    let mut fault = FaultResult::empty("crash_leader".into(), true);
+    fault.metrics.push(metric("unavailability_ns", 5e9));
+    result.faults.push(fault);
+    results
+}
+
+#[test]
+fn a_time_out_is_too_slow_only_for_links_as_fast_as_those_that_are_set() {
+    let rules = |one_way_ms| -> Vec<String> {
+        let advice = advice_on(&leader_missed(one_way_ms));
+        advice.recommendations.into_iter().map(|one| one.rule).collect()
+    };
+    assert_eq!(rules(0.0), ["election-too-slow"]);
+    assert_eq!(rules(150.0), [""; 0], "4 s are fewer than twenty round trips");
+    // A server with times of its own, which neither it nor the scenario can change.
+    let mut results = leader_missed(0.0);
+    results.results[0].scenario.timing = None;
+    assert_eq!(advice_on(&results).recommendations, []);
+}
+
+/// Two places of a plan, in which commits take this many messages over the floor.
+fn in_two_places(over_floor: [f64; 2]) -> RunResults {
+    let mut results = sample();
+    results.results.truncate(1);
+    let result = &mut results.results[0];
+    result.metrics.clear();
+    let cells = ["lan", "wan3"].iter().zip(over_floor).map(|(topology, over)| ExactCell {
+        topology: topology.to_string(),
+        replicas: 3,
+        clients: 16,
+        offered_per_s: None,
+        commits: 100,
+        metrics: vec![metric("messages_per_commit_over_floor", over)],
+        conduct: None,
+    });
+    result.exact = Some(ExactResult { cells: cells.collect(), ..ExactResult::default() });
+    result.scenario.measure = Measure::Exact(ExactPlan {
+        topologies: vec!["lan".into(), "wan3".into()],
+        replicas: vec![1, 3],
+        clients: vec![1, 16],
+        ..ExactPlan::default()
+    });
+    results
+}
+
+#[test]
+fn advice_is_about_the_combination_in_which_it_matters_most() {
+    let cell = |results: &RunResults| advice_on(results).recommendations[0].cell.clone().unwrap();
+    let wan = Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) };
+    assert_eq!(cell(&in_two_places([4.0, 9.0])), wan);
+    assert_eq!(cell(&in_two_places([9.0, 4.0])).topology, "lan");
+    // Of a run that failed, that in which time-outs are the first to be too short.
+    let mut failed = in_two_places([1.0, 1.0]);
+    let result = &mut failed.results[0];
+    result.exact = None;
+    result.outcome = Outcome::Failed { reason: format!("{} 600 s", NOT_SERVED[0]) };
+    set_timing(result, [5.0, 10.0, 20.0]);
+    assert_eq!(cell(&failed), wan);
+}
+
+fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommendation {
+    Recommendation {
+        rule: rule.into(),
+        protocol: "raft-rs".into(),
+        scenario: "high_load".into(),
+        cell: None,
+        severity: Severity::High,
+        impact,
+        change: Change::Setting { name: "window_messages".into(), from: 1.0, to: 256.0 },
+        with: [("batch_commands".to_string(), 64.0)].into(),
+        reason: "the window is full".into(),
+        evidence: vec![Evidence {
+            what: "proposals_under_way".into(),
+            value: 1.0,
+            threshold: Some(0.7),
+            unit: "1".into(),
+            source: "steady phase".into(),
+        }],
+        expected: finding::by_arithmetic("response_ns_p50", (0.5, 0.75), "the measured wait"),
+        confidence,
+        status: Status::Untested,
+    }
+}
+
+#[test]
+fn the_surest_and_greatest_comes_first_and_the_generator_before_all() {
+    let mut all = vec![
+        recommendation(UNBATCHED, 0.95, Confidence::Medium),
+        Recommendation {
+            status: Status::Refused { reason: "it does not run".into() },
+            ..recommendation("in vain", 1.0, Confidence::High)
+        },
+        recommendation("guess", 0.9, Confidence::Low),
+        recommendation("sure", 0.5, Confidence::High),
+        recommendation("likely", 0.9, Confidence::Medium),
+        recommendation(GENERATOR_LIMITED, 0.1, Confidence::Low),
+    ];
+    rank(&mut all);
+    let rules: Vec<&str> = all.iter().map(|one| one.rule.as_str()).collect();
+    assert_eq!(rules, [GENERATOR_LIMITED, "likely", "sure", "guess", UNBATCHED, "in vain"]);
+}
+
+fn some_advice() -> Advice {
+    let mut tried = recommendation("window-too-small", 0.5, Confidence::High);
+    let effect = finding::by_arithmetic("response_ns_p99", (0.6, 0.7), "10 pairs in real time").unwrap();
+    tried.status = Status::Verified { effect, disturbed: [("threads waited … %".to_string(), 7)].into() };
+    tried.cell = Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) });
+    let mut other = recommendation("batch-too-small", 0.3, Confidence::Low);
+    (other.expected, other.with) = (None, Default::default());
+    other.change = Change::Code { place: "some library 1.0".into(), action: "merge appends".into() };
+    let seen =
+        Finding::new("latency-tail", Resource::System, Severity::Low, "one in a hundred takes long".into());
+    let seen = seen.seen(&Facts::default(), "response_ns_p99_over_p50", 12.0, Some(10.0), "1");
+    Advice {
+        recommendations: vec![tried, other],
+        symptoms: vec![Symptom {
+            protocol: "raft-rs".into(),
+            scenario: "high_load".into(),
+            bottleneck: seen.bottleneck(),
+        }],
+        withheld: vec![Withheld {
+            protocol: "pbft".into(),
+            scenario: "stress".into(),
+            reason: "it was disturbed: threads waited".into(),
+        }],
+    }
+}
+
+#[test]
+fn what_was_tried_is_carried_over() {
+    let before = some_advice();
+    let mut again = some_advice();
+    again.recommendations.iter_mut().for_each(|one| one.status = Status::Untested);
+    carry_over(&before, &mut again);
+    assert_eq!(again, before);
+    again.recommendations[0].change =
+        Change::Setting { name: "window_messages".into(), from: 2.0, to: 256.0 };
+    again.recommendations[0].status = Status::Untested;
+    carry_over(&before, &mut again);
+    assert_eq!(again.recommendations[0].status, Status::Untested, "it was another change that was tried");
+    let mut elsewhere = some_advice();
+    elsewhere.recommendations[0].status = Status::Untested;
+    elsewhere.recommendations[0].cell = None;
+    carry_over(&before, &mut elsewhere);
+    assert_eq!(elsewhere.recommendations[0].status, Status::Untested, "it was tried in another place");
+}
+
+/// A setting whose trial confirmed a quarter less CPU time, with these shifts.
+fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommendation {
+    let mut one = recommendation(rule, 0.5, Confidence::Medium);
+    (one.change, one.with) =
+        (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
+    let effect = finding::by_arithmetic("cpu_ns_per_commit", (0.75, 0.75), "8 pairs").unwrap();
+    let shift = |&(metric, before, after): &(&str, f64, f64)| measured::Shift {
+        metric: metric.into(),
+        before,
+        after,
+    };
+    let status = Status::Verified { effect, disturbed: Default::default() };
+    measured::enter_trial(&mut one, status, &Vec::from_iter(shifts.iter().map(shift)), 0);
+    one
+}
+
+#[test]
+fn a_trade_is_called_a_trade_and_a_setting_of_the_driver_ours() {
+    let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
+    let told = |one: &Recommendation| measured::gain_and_price(one).unwrap();
+    let linger = confirmed(UNBATCHED, "linger_us", &[cpu, p50]);
+    assert_eq!(told(&linger), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+    assert_eq!(
+        measured::change_in_words(&linger),
+        "set linger_us from 0 to 1000 (a setting of consensus-bench's driver, not of the library)"
+    );
+    let free = confirmed("heartbeat-storm", "heartbeat_ms", &[cpu]);
+    assert_eq!(told(&free), "CPU time -25 %, and no price was found");
+    assert_eq!(measured::change_in_words(&free), "set heartbeat_ms from 0 to 1000");
+    assert_eq!(told(&confirmed("heartbeat-storm", "a", &[])), "CPU time -25 %; its price was not measured");
+    assert_eq!(
+        told(&confirmed("election-too-twitchy", "a", &[cpu])),
+        "a trade: CPU time -25 %, but a crashed leader is replaced later"
+    );
+
+    let mut again = linger.clone();
+    measured::enter_trial(&mut again, Status::Untested, &[], 0);
+    assert_eq!(told(&again), "a trade: responses wait for the linger");
+    let advice = |one: Recommendation| Advice { recommendations: vec![one], ..Advice::default() };
+    let mut again = advice(again);
+    carry_over(&advice(linger.clone()), &mut again);
+    assert_eq!(again, advice(linger), "the price is carried over with the status");
+}

@@ -1,0 +1,335 @@
+//! Advice on code: the places in which the time of a commit goes, by a profile, and on what kind of work. A profile sees
+//! neither inputs nor what a change would save, so the advice names no remedy and predicts no gain.
+//! Settings are advised on by the results of a run, see [`crate::advice`].
+
+use std::cmp::Reverse;
+
+use crate::measured::{CPU_SHARE, SPENT_ON, cpu_share};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::findings::CODE_RULES;
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{
+    Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
+};
+use consensus_bench_data::store::Store;
+
+use consensus_bench_profile::{
+    Attribution, Bounded, CodePlace, Counted, Places, ProfileError, ProfileFiles, ProfiledLoad, Work,
+};
+use consensus_bench_table::quantity;
+
+/// Share of the CPU time from which a place is worth a look.
+pub const WORTH_A_LOOK: f64 = 0.05;
+/// Places that are named of each protocol.
+const MOST: usize = 5;
+/// Share of a place's time from which a kind of work is named.
+const MUCH: f64 = 0.4;
+/// A cost per commit that grows by less within a profile may be that of caches and tables that fill.
+const GROWS: f64 = 1.25;
+/// Below this sensitivity something else than CPU time limits the load.
+const LIMITED: f64 = 0.3;
+/// Times the floor from which messages and flushes are too many. Healthy protocols announce some commits by messages of
+/// their own.
+const MESSAGES_OVER_FLOOR: f64 = 2.5;
+const FLUSHES_OVER_FLOOR: f64 = 1.5;
+/// Profiles that are looked through for the newest one of each protocol.
+const LOOKED_THROUGH: usize = 100;
+
+/// What one rule says of a place.
+struct Observation {
+    rule: &'static str,
+    /// What is special about the place, after its cost.
+    because: String,
+    /// Where to look.
+    action: String,
+    /// The kind of work that takes much of its time, with its share of that time.
+    work: Option<(&'static str, f64)>,
+}
+
+/// The places of a profile that are worth a change, the most expensive first.
+pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<Recommendation> {
+    let mut spent = places.to_change();
+    spent.extend(places.with_spread_cost(WORTH_A_LOOK));
+    spent.sort_by_key(|place| Reverse(place.alone.samples));
+    let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MOST);
+    let costly = worth_it.map(|place| recommendation(place, (profile, places), source));
+    costly.chain(needless(profile, places, source)).collect()
+}
+
+/// Who sends more messages and asks for more flushes than such a protocol needs.
+fn needless<'a>(
+    profile: &'a Attribution,
+    places: &'a Places,
+    source: &'a str,
+) -> impl Iterator<Item = Recommendation> + 'a {
+    let phases = || profile.waits.iter().flat_map(|waits| &waits.phases);
+    let flushing: f64 = phases().filter(|phase| phase.phase == "fsync").map(|phase| phase.share).sum();
+    let own = places.all.map_or(0.0, |all| all.share.value);
+    let kinds = [
+        (Counted::Flushes, FLUSHES_OVER_FLOOR, flushing, CODE_RULES[7], "flushes"),
+        (Counted::Messages, MESSAGES_OVER_FLOOR, own, CODE_RULES[8], "messages"),
+    ];
+    kinds.into_iter().filter_map(move |(counted, limit, share, rule, name)| {
+        let over = places.over_floor.get(&counted).copied().filter(|over| *over >= limit)?;
+        let most = |place: &&CodePlace| place.causes.get(&counted).map(|count| count.value);
+        let place = places.functions.iter().max_by(|a, b| {
+            most(a).unwrap_or(0.0).total_cmp(&most(b).unwrap_or(0.0))
+        })?;
+        let (count, impact) = (most(&place)?, share * (1.0 - 1.0 / over));
+        let why = format!(
+            "a proposal takes {over:.1} times the {name} that such a protocol needs; this code causes {} per commit",
+            quantity::count(count)
+        );
+        let evidence = Evidence {
+            what: format!("{name} per proposal over the floor"),
+            value: over,
+            threshold: Some(limit),
+            unit: "1".into(),
+            source: source.into(),
+        };
+        let action = format!("check which of its {name} the protocol needs");
+        (impact >= WORTH_A_LOOK).then(|| Recommendation {
+            confidence: Confidence::Medium,
+            ..on(place, profile, rule, impact, (why, action), vec![evidence])
+        })
+    })
+}
+
+/// Advice by the newest profile of each protocol that `is_asked` for, and of none that `knows` already. One of another
+/// build is named with the command that makes a new one.
+pub fn of_newest(
+    store: &Store,
+    (commit, machine): (Option<&str>, &str),
+    is_asked: impl Fn(&str) -> bool,
+) -> Advice {
+    let mut advice = Advice::default();
+    let mut seen: Vec<String> = Vec::new();
+    for files in ProfileFiles::all(store).take(LOOKED_THROUGH) {
+        let Ok(profile) = files.attribution() else { continue };
+        let of = profile.profiled.clone();
+        if !is_asked(&of.protocol) || seen.contains(&of.protocol) {
+            continue;
+        }
+        seen.push(of.protocol.clone());
+        let is_of_this_build =
+            of.commit.as_deref() == commit && (of.machine.is_empty() || of.machine == machine);
+        let reason = match files.places() {
+            _ if !is_of_this_build => {
+                let other =
+                    of.commit.as_deref().map_or("another build".into(), |commit| format!("commit {commit}"));
+                Some(format!(
+                    "its newest profile is of {other}: {} makes one of this scenario",
+                    command(&profile)
+                ))
+            }
+            Ok(Some(places)) => {
+                advice.recommendations.extend(of_profile(&profile, &places, &source(&files, &profile)));
+                None
+            }
+            Ok(None) => {
+                Some(format!("its profile has no per-function costs: {} makes one", command(&profile)))
+            }
+            Err(ProfileError::File(FileError::Missing { .. })) => None,
+            Err(error) => Some(error.to_string()),
+        };
+        advice.withheld.extend(reason.map(|reason| Withheld {
+            protocol: of.protocol,
+            scenario: of.scenario,
+            reason,
+        }));
+    }
+    advice
+}
+
+/// One line on the code of protocols that were measured: the first place of the newest profile of this build, or how to
+/// get one. None for those that can't be profiled here.
+pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, &str)]) -> Option<String> {
+    let found = of_newest(store, build, |name| measured.iter().any(|(_, protocol)| *protocol == name));
+    let hotspots = found.recommendations.iter().filter_map(|one| Some((cpu_share(one)?, one)));
+    let first = hotspots.max_by(|a, b| a.0.total_cmp(&b.0));
+    if let Some((share, one @ Recommendation { change: Change::Code { place, .. }, .. })) = first {
+        return Some(with_own_command(format!(
+            "code: {} of {}'s CPU time is spent in {place}; `cargo consensus-bench recommend` has the details",
+            percent(share),
+            one.protocol,
+        )));
+    }
+    let (scenario, protocol) = measured.first()?;
+    let is_of = |files: ProfileFiles| {
+        files
+            .attribution()
+            .is_ok_and(|profile| measured.iter().any(|(_, name)| *name == profile.profiled.protocol))
+    };
+    if found.withheld.is_empty() && ProfileFiles::all(store).take(LOOKED_THROUGH).any(is_of) {
+        return Some("code: no function takes 5 % of the CPU time in its profile".into());
+    }
+    Some(with_own_command(format!(
+        "code: `cargo consensus-bench profile {scenario} {protocol}` finds the functions that cost most"
+    )))
+}
+
+/// How a profile is called in evidence.
+pub fn source(files: &ProfileFiles, profile: &Attribution) -> String {
+    let run = files.folder.parent().and_then(std::path::Path::file_name).unwrap_or_default();
+    let disturbed = if profile.disturbed.is_empty() { "" } else { ", disturbed" };
+    format!("profile {}{disturbed}", run.to_string_lossy())
+}
+
+/// The command that makes such a profile.
+fn command(profile: &Attribution) -> String {
+    let of = &profile.profiled;
+    let load = match of.load {
+        ProfiledLoad::Open { rate_per_s } => format!(" --rate {rate_per_s}"),
+        _ => String::new(),
+    };
+    format!("`cargo consensus-bench profile {} {}{load}`", of.scenario, of.protocol)
+}
+
+fn recommendation(
+    place: &CodePlace,
+    (profile, places): (&Attribution, &Places),
+    source: &str,
+) -> Recommendation {
+    let share = place.alone.share;
+    let Observation { rule, because, action, work } = observation(place);
+    let cost = place
+        .alone
+        .ns_per_commit
+        .map_or(String::new(), |ns| format!(": {} per commit", quantity::in_unit(ns.value, "ns")));
+    let path = match place.path.as_slice() {
+        [] => String::new(),
+        path => format!(", called through {}", path.join(" → ")),
+    };
+    let inner =
+        place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
+    let reason = format!("{} of the CPU time{cost}{path}{inner}{because}", percent(share.value));
+    let mut evidence = vec![Evidence {
+        what: CPU_SHARE.into(),
+        value: share.value,
+        threshold: Some(WORTH_A_LOOK),
+        unit: "1".into(),
+        source: source.into(),
+    }];
+    evidence.extend(work.map(|(on, share)| Evidence {
+        what: format!("{SPENT_ON}{on}"),
+        value: share,
+        threshold: Some(MUCH),
+        unit: "1".into(),
+        source: source.into(),
+    }));
+    evidence.extend(place.causes.iter().map(|(counted, count)| Evidence {
+        what: in_words(*counted).into(),
+        value: count.value,
+        threshold: None,
+        unit: "per commit".into(),
+        source: source.into(),
+    }));
+    let worth = match places.sensitivity {
+        Some(measured) if measured.throughput.value < LIMITED => limit(profile),
+        Some(measured) => format!(
+            ". By the measured sensitivity, throughput would be {} higher without any of this cost",
+            percent(measured.throughput_without(share.value).value - 1.0)
+        ),
+        None => String::new(),
+    };
+    on(place, profile, rule, share.value, (reason + &worth, action), evidence)
+}
+
+/// A recommendation for a place.
+fn on(
+    place: &CodePlace,
+    profile: &Attribution,
+    rule: &str,
+    impact: f64,
+    (reason, action): (String, String),
+    evidence: Vec<Evidence>,
+) -> Recommendation {
+    Recommendation {
+        rule: rule.into(),
+        protocol: profile.profiled.protocol.clone(),
+        scenario: profile.profiled.scenario.clone(),
+        cell: None,
+        severity: Severity::Medium,
+        impact,
+        change: Change::Code { place: format!("{} ({})", place.place(), place.name), action },
+        with: Default::default(),
+        reason,
+        evidence,
+        expected: None,
+        // Shares hold on a busy machine too, times less so.
+        confidence: if profile.disturbed.is_empty() { Confidence::Medium } else { Confidence::Low },
+        status: Status::Untested,
+    }
+}
+
+/// What holds the load back when CPU time doesn't.
+fn limit(profile: &Attribution) -> String {
+    let longest =
+        profile.waits.iter().flat_map(|waits| &waits.phases).max_by(|a, b| a.share.total_cmp(&b.share));
+    longest.map_or(String::new(), |phase| {
+        format!(
+            ". CPU time does not limit this load: {} of a request's time is spent waiting for {}",
+            percent(phase.share),
+            phase.waits_for
+        )
+    })
+}
+
+/// How the cost of a place grows, if it does.
+fn grows(place: &CodePlace) -> Option<String> {
+    let is_more = |growth: &Bounded| growth.lower > GROWS;
+    if let Some(growth) = place.growth.filter(is_more) {
+        return Some(format!(
+            ". A commit cost {:.1} times as much there in the second half of the profile as in the first",
+            growth.value
+        ));
+    }
+    let (size, growth) = place.growth_with.iter().find(|(_, growth)| is_more(growth))?;
+    Some(format!(". A commit costs {:.1} times as much there with more {}", growth.value, size.in_words()))
+}
+
+/// The rule that fits what is done in a place.
+fn observation(place: &CodePlace) -> Observation {
+    let [costly, copies, allocations, encoding, hashing, waking, growing, ..] = CODE_RULES;
+    if let Some(because) = grows(place) {
+        return Observation {
+            rule: growing,
+            because,
+            action: "find out why its cost grows".into(),
+            work: None,
+        };
+    }
+    let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MUCH);
+    let kinds = [
+        (Work::Copies, copies, "copies"),
+        (Work::Encoding, encoding, "encoding and decoding"),
+        (Work::Hashing, hashing, "hashes and signatures"),
+        (Work::Waking, waking, "locks, channels and wake-ups"),
+        (Work::Allocation, allocations, "allocations"),
+        (Work::Lookups, costly, "lookups in maps and sets"),
+    ];
+    let found = kinds.into_iter().find_map(|(kind, rule, on)| Some((rule, on, much(kind)?)));
+    let Some((rule, on, share)) = found else {
+        let action = "look at what it does per commit".into();
+        return Observation { rule: costly, because: String::new(), action, work: None };
+    };
+    let because = format!(". {} of that is spent on {on}", percent(share));
+    Observation { rule, because, action: format!("look at its {on}"), work: Some((on, share)) }
+}
+
+fn in_words(counted: Counted) -> &'static str {
+    match counted {
+        Counted::Allocations => "allocations",
+        Counted::AllocatedBytes => "allocated bytes",
+        Counted::Messages => "messages to peers",
+        Counted::Flushes => "flushes asked for",
+        Counted::Signatures => "signatures created or verified",
+    }
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0} %", share * 100.0)
+}
+
+#[cfg(test)]
+mod tests;

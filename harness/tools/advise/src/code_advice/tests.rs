@@ -1,0 +1,150 @@
+use std::collections::BTreeMap;
+
+use crate::measured::hotspot_in_words;
+use crate::text::text;
+
+use super::*;
+use consensus_bench_profile::{
+    Cost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, Profiled, Samples, Sensitivity, Size, Stack,
+    attribute,
+};
+
+fn place(name: &str, share: f64, work: &[(Work, f64)]) -> CodePlace {
+    let cost = Cost {
+        samples: (share * 1_000.0) as u64,
+        share: Bounded { value: share, lower: share * 0.9, upper: share * 1.1 },
+        ns_per_commit: Some(Bounded::exactly(share * 20_000.0)),
+    };
+    CodePlace {
+        name: name.into(),
+        krate: "raft".into(),
+        file: "/c/registry/src/i/raft-0.7.0/src/raft.rs".into(),
+        line: Some(812),
+        inclusive: cost,
+        alone: cost,
+        own: cost,
+        path: vec!["RaftReplica::step".into(), "Raft::step".into()],
+        passes_on_to: None,
+        serves: None,
+        work: work.iter().copied().collect(),
+        causes: BTreeMap::new(),
+        growth: None,
+        growth_with: BTreeMap::new(),
+    }
+}
+
+fn profile() -> Attribution {
+    let stacks = vec![Stack {
+        thread: "cluster".into(),
+        frames: vec![Frame { function: "raft::step".into(), file: String::new() }],
+        samples: 1_000,
+    }];
+    let profiled =
+        Profiled { scenario: "high_load".into(), protocol: "raft-rs".into(), ..Profiled::default() };
+    attribute(&Samples { stacks, wall_s: 1.0, cpu_s: Some(1.0), ..Samples::default() }, profiled, None)
+}
+
+fn rules(places: Vec<CodePlace>) -> Vec<String> {
+    let places = Places { functions: places, ..Places::default() };
+    of_profile(&profile(), &places, "profile 1").into_iter().map(|one| one.rule).collect()
+}
+
+#[test]
+fn what_is_done_in_a_place_decides_the_rule() {
+    assert_eq!(PROFILE_SCHEMA_VERSION, 1);
+    let grows = |lower| CodePlace {
+        growth: Some(Bounded { value: 2.0, lower, upper: 3.0 }),
+        ..place("scan", 0.3, &[(Work::Own, 1.0)])
+    };
+    let with_more_clients = |lower| CodePlace {
+        growth_with: [(Size::Clients, Bounded { value: 2.0, lower, upper: 3.0 })].into(),
+        ..place("scan", 0.3, &[(Work::Own, 1.0)])
+    };
+    for (place, expected) in [
+        (place("own", 0.3, &[(Work::Own, 0.7), (Work::Copies, 0.3)]), "costly-function"),
+        (place("copies", 0.3, &[(Work::Copies, 0.5)]), "avoidable-copies"),
+        (place("encodes", 0.3, &[(Work::Encoding, 0.5)]), "serialisation-heavy"),
+        (place("hashes", 0.3, &[(Work::Hashing, 0.9)]), "hashing-heavy"),
+        (place("locks", 0.3, &[(Work::Waking, 0.9)]), "lock-per-command"),
+        (place("takes", 0.3, &[(Work::Allocation, 0.9)]), "allocation-heavy"),
+        (grows(1.5), "growing-work"),
+        (grows(0.9), "costly-function"),
+        (with_more_clients(1.5), "growing-work"),
+        (with_more_clients(0.8), "costly-function"),
+    ] {
+        let name = place.name.clone();
+        assert_eq!(rules(vec![place]), [expected], "{name}");
+    }
+    assert_eq!(rules(vec![place("cheap", 0.049, &[])]), [""; 0], "nothing costs more than 5 %");
+    assert_eq!(rules((0..9).map(|_| place("f", 0.06, &[])).collect()).len(), MOST);
+}
+
+#[test]
+fn advice_says_where_and_what_it_costs() {
+    let sensitivity = |throughput| Sensitivity {
+        throughput: Bounded { value: throughput, lower: throughput - 0.1, upper: throughput + 0.1 },
+        p99: Bounded::exactly(1.0),
+    };
+    let told = |throughput| {
+        let mut copies = place("send_append", 0.3, &[(Work::Copies, 0.8)]);
+        copies.causes =
+            [(Counted::Messages, Bounded::exactly(2.0)), (Counted::Allocations, Bounded::exactly(12.4))]
+                .into();
+        let places = Places {
+            functions: vec![copies],
+            sensitivity: Some(sensitivity(throughput)),
+            ..Places::default()
+        };
+        let recommendations = of_profile(&profile(), &places, "profile 1");
+        text(&Advice { recommendations, ..Advice::default() })
+    };
+    insta::assert_snapshot!(told(0.9));
+    assert!(!told(0.1).contains("throughput would be"), "{}", told(0.1));
+}
+
+#[test]
+fn a_digest_gets_its_measured_share_and_neither_a_remedy_nor_a_range() {
+    let places =
+        Places { functions: vec![place("digest", 0.16, &[(Work::Hashing, 0.9)])], ..Places::default() };
+    let [one] = &of_profile(&profile(), &places, "profile 1")[..] else { panic!("one hotspot") };
+    let place = "raft/src/raft.rs:812 (digest)";
+    assert_eq!(
+        one.change,
+        Change::Code { place: place.into(), action: "look at its hashes and signatures".into() }
+    );
+    assert_eq!((one.rule.as_str(), &one.expected), ("hashing-heavy", &None));
+    assert_eq!(
+        hotspot_in_words(one).unwrap(),
+        format!("{place} takes 16 % of the CPU time, 90 % of that for hashes and signatures")
+    );
+}
+
+#[test]
+fn a_line_names_the_first_place_or_how_to_find_it() {
+    let home = tempfile::tempdir().unwrap();
+    let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
+    let told = |commit| in_a_line(&store, (commit, ""), &[("low_load", "raft-rs")]).unwrap();
+    assert!(
+        told(None).ends_with("profile low_load raft-rs` finds the functions that cost most"),
+        "{}",
+        told(None)
+    );
+    let folder = home.path().join("20261121T120000.000Z-profile").join(PROFILE_FOLDER);
+    let samples = Samples {
+        stacks: vec![Stack { thread: "cluster".into(), frames: Vec::new(), samples: 1_000 }],
+        wall_s: 1.0,
+        ..Samples::default()
+    };
+    let files = ProfileFiles::write(&folder, &samples, &profile()).unwrap();
+    let with = |share| Places { functions: vec![place("step", share, &[])], ..Places::default() };
+    files.write_places(&with(0.04)).unwrap();
+    assert_eq!(told(None), "code: no function takes 5 % of the CPU time in its profile");
+    files.write_places(&with(0.3)).unwrap();
+    assert!(
+        told(None).starts_with("code: 30 % of raft-rs's CPU time is spent in raft/src/raft.rs:812 (step);"),
+        "{}",
+        told(None)
+    );
+    // Of another commit.
+    assert!(told(Some("b")).contains("finds the functions"), "{}", told(Some("b")));
+}

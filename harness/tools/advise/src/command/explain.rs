@@ -1,0 +1,32 @@
+//! `consensus-bench explain`: what a rule of advice means, how it is found, and when it misleads.
+
+use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::say;
+
+use crate::explain::{page, pages};
+use consensus_bench_command::failure::Failure;
+
+/// The arguments of `explain`.
+#[derive(Args)]
+pub struct Explain {
+    /// Name of a rule; by default all are listed
+    rule: Option<String>,
+}
+
+impl Explain {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
+        match &self.rule {
+            None => pages().for_each(|(name, summary)| say!("{name:24}{summary}")),
+            Some(rule) => {
+                let page = page(rule).ok_or_else(|| {
+                    let known = pages().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
+                    Failure::usage(format!("no rule `{rule}`; available: {known}"))
+                })?;
+                say!("{}", page.trim_end());
+            }
+        }
+        Ok(EXIT_OK)
+    }
+}

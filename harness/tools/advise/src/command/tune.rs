@@ -1,0 +1,244 @@
+//! `consensus-bench tune`: settings that serve a goal better, searched, proven and written down.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::trial::{Goal, LoadKind, Trial};
+use crate::tune::{
+    LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,
+};
+use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_history::{History, HistoryError};
+use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
+use consensus_bench_run::suite::Suite;
+
+use consensus_bench_command::admit::single_job;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::overrides::Overrides;
+use consensus_bench_command::{Format, Source, budget, help, settings, step_line, store};
+
+/// The arguments of `tune`.
+#[derive(Args)]
+pub struct Tune {
+    /// Protocol to tune, by name
+    pub protocol: String,
+    /// Scenario to tune it for, by name
+    #[arg(long, help_heading = help::SELECTION)]
+    scenario: String,
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    overrides: Overrides,
+    /// Metric to optimise
+    #[arg(long, value_enum, required_unless_present = "adapt", help_heading = help::SEARCH)]
+    goal: Option<Goal>,
+    /// Latency target that must also be met, as in p99<100ms
+    #[arg(long, value_name = "p99<TIME", help_heading = help::SEARCH)]
+    target: Option<String>,
+    /// Approximate total time, as in 90s or 5m
+    #[arg(long, default_value = "5m", help_heading = help::SEARCH)]
+    budget: String,
+    /// Maximum number of measurement blocks in the search
+    #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u32).range(4..=10_000), help_heading = help::SEARCH)]
+    trials: u32,
+    /// Topology to use, if a virtual-time scenario lists several; `--replicas` chooses the size
+    #[arg(long, value_name = "NAME", help_heading = help::OVERRIDES)]
+    topology: Option<String>,
+    /// Uses a closed loop with this many clients, instead of the load that scenario and goal imply
+    #[arg(long, conflicts_with = "rate_per_s", help_heading = help::OVERRIDES)]
+    clients: Option<usize>,
+    /// Uses an open loop at this rate, instead of the load that scenario and goal imply
+    #[arg(long, help_heading = help::OVERRIDES)]
+    rate_per_s: Option<f64>,
+    /// Tunable to search; by default all that have no hidden trade-off. May be repeated, except with --adapt
+    #[arg(long, value_name = "NAME", help_heading = help::SEARCH)]
+    tunable: Vec<String>,
+    /// Holds a tunable at a value, as NAME=VALUE; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
+    settings: Vec<String>,
+    /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
+    #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
+    settings_file: Option<PathBuf>,
+    /// Clock of the search: virtual time first, or the scenario's own clock
+    #[arg(long, value_enum, default_value_t = SearchClock::Simulated, help_heading = help::SEARCH)]
+    search: SearchClock,
+    /// Length of a block in real time, in milliseconds
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(20..=600_000), help_heading = help::SEARCH)]
+    block_ms: u64,
+    /// Writes the best settings to a file for `run --settings`; other protocols' settings in it are kept
+    #[arg(long, alias = "apply", value_name = "TOML", help_heading = help::OUTPUT)]
+    pub output: Option<PathBuf>,
+    /// Adapts one tunable to `--target` while the cluster runs (additive increase, multiplicative decrease)
+    #[arg(long, alias = "live", requires = "target", conflicts_with_all = ["goal", "budget", "trials", "search", "output"], help_heading = help::ADAPTATION)]
+    pub adapt: bool,
+    /// With --adapt: number of intervals; the value may change after each
+    #[arg(long, default_value_t = 60, requires = "adapt", value_parser = clap::value_parser!(u32).range(6..=10_000), help_heading = help::ADAPTATION)]
+    intervals: u32,
+    /// With --adapt: length of an interval in milliseconds
+    #[arg(long, default_value_t = 250, requires = "adapt", value_parser = clap::value_parser!(u64).range(10..=600_000), help_heading = help::ADAPTATION)]
+    interval_ms: u64,
+    /// Does not reuse earlier trials or store new ones
+    #[arg(long, help_heading = help::SEARCH)]
+    no_history: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
+    format: Format,
+}
+
+impl Tune {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let mut trial = self.trial(suite)?;
+        trial.target = self.target.as_deref().map(str::parse).transpose()?;
+        if self.adapt {
+            return self.follow(&trial);
+        }
+        let options = self.options()?;
+        // A file that can't be extended is reported before the search, not after it.
+        self.output.as_deref().map(settings::kept).transpose()?;
+        let calibration = measured_costs()?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose the search: {error}");
+        }
+        let fingerprint = machine::describe().fingerprint;
+        let arena = simulated(&trial, &options, calibration.as_ref());
+        let conditions = conditions(arena.as_ref().unwrap_or(&trial), &this_program(), &fingerprint);
+        let mut history = if self.no_history { None } else { Some(self.history()?) };
+        let known = match &history {
+            Some(history) => history.known_trials(&conditions)?,
+            None => Vec::new(),
+        };
+        let line = step_line();
+        let (mut tried, mut unwritten) = (0, None::<HistoryError>);
+        let tuning = tune(&trial, &options, calibration.as_ref(), &known, |one| {
+            tried += 1;
+            line.set_message(format!("{}: {tried} trials", trial.pair.id()));
+            // What was given up early was not measured as others are.
+            let (Some(history), false) = (&mut history, one.pruned) else { return };
+            let found = one.sample.as_ref().ok_or_else(|| one.failure.as_deref().unwrap_or("no sample"));
+            unwritten = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
+        });
+        line.finish_and_clear();
+        let tuning = tuning?;
+        if let Some(error) = unwritten {
+            eprintln!("later tunings can't use these trials: {error}");
+        }
+        self.tell(&tuning)?;
+        Ok(EXIT_OK)
+    }
+
+    fn history(&self) -> Result<History, Failure> {
+        Ok(History::open(&store().history_path())?)
+    }
+
+    fn trial(&self, suite: &Suite) -> Result<Trial, Failure> {
+        let name = std::slice::from_ref(&self.protocol);
+        let suite = settings::applied(suite, name, self.settings_file.as_deref(), &self.settings)?;
+        let mut plan = self.source.plans()?.take(&self.scenario)?;
+        self.overrides.apply(&mut plan);
+        self.choose_topology(&mut plan)?;
+        let pair = single_job(&suite, plan)?.pair;
+        self.overrides.check([&pair])?;
+        check_costs(std::slice::from_ref(&pair))?;
+        // Live mode follows a response time, under an offered rate.
+        let mut trial = Trial::of(pair, self.goal.unwrap_or(Goal::MinP99));
+        match (self.clients, self.rate_per_s) {
+            (Some(clients), _) => trial.load = LoadKind::Closed { clients },
+            (None, Some(rate_per_s)) => trial.load = LoadKind::Open { rate_per_s },
+            (None, None) => {}
+        }
+        trial.check()?;
+        Ok(trial)
+    }
+
+    fn choose_topology(&self, chosen: &mut Plan) -> Result<(), Failure> {
+        let Some(topology) = &self.topology else { return Ok(()) };
+        let name = &chosen.scenario.name;
+        match chosen.work.clone() {
+            Work::Exact(mut plan) => {
+                plan.topologies = vec![topology.clone()];
+                chosen.change_work(|work| *work = Work::Exact(plan));
+            }
+            _ => {
+                return Err(Failure::usage(format!(
+                    "{name}: `--topology` is for loads in virtual time; `--delay-ms` sets the link delay for other loads"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn follow(&self, trial: &Trial) -> Result<u8, Failure> {
+        let Some(target) = trial.target else {
+            return Err(TuneError::NothingToCompareWith("no target".into()).into());
+        };
+        if self.tunable.len() > 1 {
+            return Err(Failure::usage("`--adapt` adapts one tunable; name one with `--tunable`"));
+        }
+        let options = LiveOptions {
+            tunable: self.tunable.first().cloned(),
+            target,
+            intervals: self.intervals as usize,
+            interval_s: self.interval_ms as f64 / 1e3,
+        };
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose the run: {error}");
+        }
+        let run = live(trial, &options)?;
+        match self.format {
+            Format::Json => say!("{}", serde_json::to_string_pretty(&run)?),
+            Format::Text => say!("{}", run.to_string().trim_end()),
+        }
+        Ok(if interrupt::requested() { EXIT_INTERRUPTED } else { EXIT_OK })
+    }
+
+    fn options(&self) -> Result<TuneOptions, Failure> {
+        Ok(TuneOptions {
+            budget: budget(&self.budget, Duration::from_nanos(1))?,
+            most_blocks: self.trials as usize,
+            tunables: self.tunable.clone(),
+            clock: self.search,
+            seed: self.overrides.seed.unwrap_or(1),
+            block: Duration::from_millis(self.block_ms),
+        })
+    }
+
+    fn tell(&self, tuning: &Tuning) -> Result<(), Failure> {
+        match self.format {
+            Format::Json => say!("{}", serde_json::to_string_pretty(tuning)?),
+            Format::Text => {
+                say!("{}", tuning.to_string().trim_end());
+                if let Some(best) = &tuning.best {
+                    say!("  {}{}{}", tuning.command(best), self.source.flags(), self.overrides.flags());
+                }
+            }
+        }
+        let Some(path) = &self.output else { return Ok(()) };
+        // A default that stands takes nothing away from what was proven before.
+        let written = match &tuning.best {
+            Some(best) => {
+                settings::write(path, &tuning.protocol, &tuning.settings_with(best))?;
+                format!("  written to {}", path.display())
+            }
+            None => format!("  nothing to write to {}", path.display()),
+        };
+        if self.format == Format::Text {
+            say!("{written}");
+        }
+        Ok(())
+    }
+}
+
+/// This machine's costs; none where they were not measured.
+fn measured_costs() -> Result<Option<calibration::Calibration>, Failure> {
+    match calibration::of_this_machine() {
+        Ok(costs) => Ok(Some(costs)),
+        Err(CalibrationError::Missing { .. } | CalibrationError::OtherMachine { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}

@@ -1,0 +1,159 @@
+//! Advice in a run's folder, and what that folder knows beside results.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::code_advice;
+use crate::measured::without_disturbed_verdict;
+use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_data::findings::{Background, Places};
+use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
+use consensus_bench_data::store::Store;
+use consensus_bench_stats::median;
+
+use consensus_bench_history::{Filter, History, SeriesOptions};
+use consensus_bench_profile::{
+    AllocationSite, Attribution, CodePlace, FoundProfile, Kind, Share, allocations_of, profiles_of,
+};
+
+const ALLOCATIONS: &str = "allocations_per_commit";
+/// Functions that are named of each kind of work.
+const PLACES: usize = 3;
+/// Earlier runs, at least, whose median is usual.
+const FEWEST_RUNS: usize = 3;
+
+/// The advice on a run, within its folder.
+pub const ADVICE_FILE: &str = "advice.json";
+
+const ADVICE: Document = Document { what: "advice on a run", version: 1 };
+
+/// Writes the advice on a run into its folder, whole or not at all.
+pub fn write(folder: &Path, advice: &Advice) -> Result<(), FileError> {
+    ADVICE.write(&folder.join(ADVICE_FILE), advice)
+}
+
+/// The advice that is kept in a run's folder; none when there is no such file. A stored verdict that rests on disturbed
+/// blocks is taken back.
+pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
+    let mut advice: Advice = match ADVICE.read_or_older(&folder.join(ADVICE_FILE)) {
+        Err(FileError::Missing { .. }) => return Ok(None),
+        read => read?,
+    };
+    for one in &mut advice.recommendations {
+        one.status = without_disturbed_verdict(one.status.clone());
+    }
+    Ok(Some(advice))
+}
+
+/// What is known of a run beside its results: the profiles of its work and the history. A profile that was disturbed
+/// is none.
+pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Background {
+    let mut background = Background::default();
+    for found in profiles_of(run, folder, store) {
+        let profile = found.attribution;
+        if profile.disturbed.is_empty() {
+            let key = (profile.profiled.protocol.clone(), profile.profiled.scenario.clone());
+            let source = code_advice::source(&found.files, &profile);
+            // With the costs of functions places in code are advised on by themselves.
+            let protocol = match found.files.places() {
+                Ok(Some(places)) => to_change(&places, &source),
+                _ => {
+                    let shares = profile.kinds.iter().map(|kind| (kind.of.name().to_string(), kind.lower));
+                    background.work_shares.insert(key.clone(), shares.collect());
+                    functions(&profile, &[Kind::ProtocolLogic, Kind::Encoding], &source)
+                }
+            };
+            let places = Places {
+                protocol,
+                encoding: functions(&profile, &[Kind::Encoding], &source),
+                allocations: Vec::new(),
+            };
+            background.places.insert(key, places);
+        }
+    }
+    for found in allocations_of(run, folder, store) {
+        let place = |site: &AllocationSite| Evidence {
+            what: site.function.clone(),
+            value: site.allocations_per_commit,
+            threshold: None,
+            unit: "allocations/commit".into(),
+            source: format!("profile of allocations {}", found.run),
+        };
+        let key = (found.sites.profiled.protocol.clone(), found.sites.profiled.scenario.clone());
+        let sites = found.sites.beside_harness().take(PLACES).map(place);
+        background.places.entry(key).or_default().allocations = sites.collect();
+    }
+    background.usual = usual(run, store);
+    background
+}
+
+/// Advice on code by the profiles of a run's work.
+pub fn on_code(folder: &Path, run: &RunResults, store: &Store) -> Vec<Recommendation> {
+    let of = |found: FoundProfile| {
+        let places = found.files.places().ok().flatten().unwrap_or_default();
+        code_advice::of_profile(
+            &found.attribution,
+            &places,
+            &code_advice::source(&found.files, &found.attribution),
+        )
+    };
+    profiles_of(run, folder, store).into_iter().flat_map(of).collect()
+}
+
+/// The author's functions in which most time is spent, with the libraries that they use.
+fn to_change(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evidence> {
+    let place = |place: CodePlace| Evidence {
+        what: format!("{} {}", place.place(), place.name),
+        value: place.alone.share.value,
+        threshold: None,
+        unit: "of the CPU time".into(),
+        source: source.into(),
+    };
+    places.to_change().into_iter().take(PLACES).map(place).collect()
+}
+
+/// The functions that do work of these kinds, with their share of the CPU time.
+fn functions(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidence> {
+    let place = |function: &Share<String>| Evidence {
+        what: function.of.clone(),
+        value: function.share,
+        threshold: None,
+        unit: "of the CPU time".into(),
+        source: source.into(),
+    };
+    profile.functions_of(kinds).take(PLACES).map(place).collect()
+}
+
+/// What earlier runs took from the heap, as medians: of undisturbed ones of the same scenario and settings, and in
+/// virtual time of each combination. Nothing where the history can't be read: it only sharpens what counts say by
+/// themselves.
+fn usual(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
+    let Ok(Some(history)) = History::open_existing(&store.history_path()) else {
+        return BTreeMap::new();
+    };
+    let options = SeriesOptions::default();
+    let of = |result: &ScenarioResult| {
+        let (protocol, scenario) = (result.protocol.clone(), result.scenario.name.clone());
+        let key = (protocol.clone(), scenario.clone());
+        let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
+        let all = history.series(&filter, &options).ok()?.series;
+        // Metrics of a combination have it in front of their name.
+        let alike = all.iter().filter(|one| {
+            one.metric.ends_with(ALLOCATIONS)
+                && (&one.scenario, &one.settings) == (&result.scenario, &result.settings)
+        });
+        let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+        for one in alike {
+            let earlier = one.observations.iter().filter(|seen| seen.run_id != run.run_id);
+            by_metric.entry(one.metric.clone()).or_default().extend(earlier.map(|seen| seen.value));
+        }
+        by_metric.retain(|_, values| values.len() >= FEWEST_RUNS);
+        let medians =
+            by_metric.into_iter().filter_map(|(name, mut values)| Some((name, median(&mut values)?)));
+        Some((key, medians.collect()))
+    };
+    run.results.iter().filter_map(of).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,189 @@
+//! Advice on disk, and what is known beside results.
+
+use crate::advice::advise;
+use consensus_bench_data::files;
+use consensus_bench_data::results::{Better, Class, Effect, ExactCell, ExactResult, Metric, Status};
+use consensus_bench_data::scenario::{ExactPlan, Measure};
+
+use super::*;
+use consensus_bench_history::Retention;
+use consensus_bench_profile::{
+    AllocationSites, Authors, Frame, MeasuredLoad, PROFILE_FOLDER, Places as Costs, ProfileFiles, Profiled,
+    Sampled, Samples, Stack, attribute,
+};
+
+fn sample() -> RunResults {
+    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
+}
+
+fn metric(name: &str, value: f64) -> Metric {
+    Metric {
+        name: name.into(),
+        value,
+        lower: None,
+        upper: None,
+        unit: "1".into(),
+        better: Better::Neither,
+        class: Class::Wall,
+        n: 1,
+    }
+}
+
+fn in_two_places(over_floor: [f64; 2]) -> RunResults {
+    let mut results = sample();
+    results.results.truncate(1);
+    let result = &mut results.results[0];
+    result.metrics.clear();
+    let cells = ["lan", "wan3"].iter().zip(over_floor).map(|(topology, over)| ExactCell {
+        topology: topology.to_string(),
+        replicas: 3,
+        clients: 16,
+        offered_per_s: None,
+        commits: 100,
+        metrics: vec![metric("messages_per_commit_over_floor", over)],
+        conduct: None,
+    });
+    result.exact = Some(ExactResult { cells: cells.collect(), ..ExactResult::default() });
+    result.scenario.measure = Measure::Exact(ExactPlan {
+        topologies: vec!["lan".into(), "wan3".into()],
+        replicas: vec![1, 3],
+        clients: vec![1, 16],
+        ..ExactPlan::default()
+    });
+    results
+}
+
+#[test]
+fn the_usual_count_of_allocations_is_that_of_the_same_combination_in_virtual_time() {
+    let home = tempfile::tempdir().unwrap();
+    let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
+    let taking = |lan: f64, wan: f64| {
+        let mut results = in_two_places([1.0, 1.0]);
+        let result = &mut results.results[0];
+        let cells = &mut result.exact.as_mut().unwrap().cells;
+        for (cell, count) in cells.iter_mut().zip([lan, wan]) {
+            let name = "allocations_per_commit";
+            result.metrics.push(metric(&format!("{}_{name}", cell.prefix()), count));
+            cell.metrics.extend([metric(name, count), metric("messages_per_commit", 50.0)]);
+        }
+        results
+    };
+    let mut history = History::open(&store.history_path()).unwrap();
+    for earlier in ["a", "b", "c"] {
+        let run = RunResults { run_id: earlier.into(), ..taking(100.0, 400.0) };
+        history.record(&run, &run.results[0], &Retention::default()).unwrap();
+    }
+    let found = |now: RunResults| -> Vec<(String, String)> {
+        let background = background_of(home.path(), &now, &store);
+        let found = advise(&now, |_| None, &background).recommendations.into_iter();
+        found.map(|one| (one.rule, one.cell.unwrap().topology)).collect()
+    };
+    assert_eq!(found(taking(300.0, 400.0)), [("allocation-heavy".to_string(), "lan".to_string())]);
+    assert_eq!(found(taking(100.0, 400.0)), []);
+}
+
+#[test]
+fn a_profile_says_where_in_the_code() {
+    let home = tempfile::tempdir().unwrap();
+    let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
+    let run = sample();
+    let result = &run.results[0];
+    let profiled = Profiled {
+        scenario: result.scenario.name.clone(),
+        protocol: result.protocol.clone(),
+        settings: result.settings.clone(),
+        ..Profiled::default()
+    };
+    let folder = home.path().join("20261121T120000.000Z-profile");
+    let stack = |function: &str, samples| Stack {
+        thread: "cluster".into(),
+        frames: vec![Frame { function: function.into(), file: String::new() }],
+        samples,
+    };
+    let stacks = vec![stack("raft::raft::step", 400), stack("blake3::hash", 100)];
+    let samples = Samples { stacks, cpu_s: Some(1.0), wall_s: 1.0, ..Samples::default() };
+    let attribution = attribute(&samples, profiled.clone(), None);
+    ProfileFiles::write(&folder.join(PROFILE_FOLDER), &samples, &attribution).unwrap();
+    let places = |store: &Store| {
+        let found = background_of(home.path(), &run, store).places.into_values().next().unwrap();
+        [found.protocol, found.encoding, found.allocations]
+            .map(|all| all.into_iter().map(|one| (one.what, one.value, one.source)).collect::<Vec<_>>())
+    };
+    let source = "profile 20261121T120000.000Z-profile".to_string();
+    assert_eq!(places(&store), [vec![("raft::raft::step".to_string(), 0.8, source.clone())], vec![], vec![]]);
+    // With the costs of functions, libraries are part of what those that use them cost.
+    let stacks = vec![Stack {
+        frames: ["blake3::hash", "mine::log::Log::append"]
+            .map(|function| Frame { function: function.into(), file: String::new() })
+            .into(),
+        ..stack("", 500)
+    }];
+    let sampled = Sampled { samples: Samples { stacks, ..Samples::default() }, ..Sampled::default() };
+    let costs = Costs::of(&sampled, &Authors::default(), MeasuredLoad::default());
+    ProfileFiles { folder: folder.join(PROFILE_FOLDER) }.write_places(&costs).unwrap();
+    assert_eq!(places(&store)[0], [("mine Log::append".to_string(), 1.0, source)]);
+    let on_code: Vec<String> = on_code(home.path(), &run, &store).into_iter().map(|one| one.rule).collect();
+    assert_eq!(on_code, ["hashing-heavy"]);
+    let site = |function: &str, share| AllocationSite {
+        krate: String::new(),
+        function: function.into(),
+        share,
+        allocations_per_commit: 100.0 * share,
+        bytes_per_commit: 1.0,
+    };
+    let sites = AllocationSites {
+        schema_version: 1,
+        profiled,
+        commits: 1,
+        allocations_per_commit: 100.0,
+        bytes_per_commit: 2.0,
+        sites: vec![
+            site("consensus-bench/src/load/pacer.rs: pace", 0.75),
+            site("mine/src/log.rs: push", 0.25),
+        ],
+    };
+    sites.write(&folder.join(PROFILE_FOLDER)).unwrap();
+    let source = "profile of allocations 20261121T120000.000Z-profile".to_string();
+    assert_eq!(places(&store)[2], [("mine/src/log.rs: push".to_string(), 25.0, source)]);
+}
+
+#[test]
+fn advice_is_kept_with_its_version() {
+    let folder = tempfile::tempdir().unwrap();
+    assert_eq!(read(folder.path()).unwrap(), None);
+    let advice = advise(&in_two_places([9.0, 1.0]), |_| None, &Background::default());
+    assert!(!advice.recommendations.is_empty());
+    write(folder.path(), &advice).unwrap();
+    assert_eq!(read(folder.path()).unwrap().as_ref(), Some(&advice));
+    let path = folder.path().join(ADVICE_FILE);
+    let text = std::fs::read_to_string(&path).unwrap();
+    assert!(text.contains("\"schema_version\": 1"), "{text}");
+    std::fs::write(&path, text.replace("\"schema_version\": 1,", "")).unwrap();
+    assert_eq!(read(folder.path()).unwrap(), Some(advice), "advice of before files had versions");
+    std::fs::write(&path, text.replace("\"schema_version\": 1", "\"schema_version\": 9")).unwrap();
+    assert!(read(folder.path()).unwrap_err().to_string().contains("written by a later version"));
+    std::fs::write(&path, "{").unwrap();
+    assert!(read(folder.path()).unwrap_err().to_string().contains("advice.json: truncated"));
+}
+
+#[test]
+fn a_stored_verdict_on_disturbed_blocks_is_taken_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut advice = advise(&in_two_places([9.0, 1.0]), |_| None, &Background::default());
+    let effect = Effect {
+        metric: "cpu_ns_per_commit".into(),
+        ratio: 0.906,
+        lower: 0.9,
+        upper: 0.95,
+        basis: String::new(),
+    };
+    let mut read_back = |disturbed: &BTreeMap<String, usize>| {
+        advice.recommendations[0].status =
+            Status::Verified { effect: effect.clone(), disturbed: disturbed.clone() };
+        write(folder.path(), &advice).unwrap();
+        read(folder.path()).unwrap().unwrap().recommendations.remove(0).status
+    };
+    assert!(matches!(read_back(&BTreeMap::new()), Status::Verified { .. }));
+    let disturbed = [("threads waited".to_string(), 20)].into();
+    assert_eq!(read_back(&disturbed), Status::Inconclusive { effect: effect.clone(), disturbed });
+}

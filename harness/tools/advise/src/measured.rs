@@ -1,0 +1,197 @@
+//! What was measured of a recommendation, and its words for every output: the gain and price of a setting, and the share of
+//! the CPU time that a function takes.
+//!
+//! [`Recommendation`] is a released type, so these numbers are kept as its evidence.
+
+use consensus_bench_load::quantity;
+use protocol_core::{DriverOptions, StorageSpec};
+
+use consensus_bench_data::findings::{CONNECTIONS, PROXY, UNBATCHED};
+use consensus_bench_data::results::{Change, Effect, Evidence, Recommendation, Status};
+
+/// The name of the evidence that holds a function's share of the CPU time.
+pub const CPU_SHARE: &str = "share of the CPU time, with the libraries that it uses";
+/// How the name of the evidence begins that holds the share of a kind of work in a function's time.
+pub const SPENT_ON: &str = "share of that spent on ";
+
+/// Sources of the evidence from a trial.
+const TRIAL: &str = "trial";
+const BEFORE: &str = "trial, without the change";
+const AFTER: &str = "trial, with the change";
+
+/// The medians of a metric in a trial, without and with a change.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shift {
+    /// The metric.
+    pub metric: String,
+    /// Its median without the change.
+    pub before: f64,
+    /// Its median with the change.
+    pub after: f64,
+}
+
+impl Shift {
+    /// `p50 20.0 µs → 550 µs`.
+    pub fn in_words(&self) -> String {
+        let [before, after] = [self.before, self.after].map(|value| quantity::in_unit(value, self.unit()));
+        format!("{} {before} → {after}", metric_in_words(&self.metric))
+    }
+
+    fn unit(&self) -> &'static str {
+        if self.metric.ends_with("_per_s") { "1/s" } else { "ns" }
+    }
+
+    fn evidence(&self) -> [Evidence; 2] {
+        [(self.before, BEFORE), (self.after, AFTER)].map(|(value, source)| Evidence {
+            what: self.metric.clone(),
+            value,
+            threshold: None,
+            unit: self.unit().into(),
+            source: source.into(),
+        })
+    }
+}
+
+/// Enters the outcome of a trial in place of any earlier one. `shifts` are those of the trial's own metric and of every
+/// metric that got worse. `disturbed_blocks` explains a trial that ended without a status.
+pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], disturbed_blocks: usize) {
+    one.evidence.retain(|seen| !is_of_trial(seen));
+    one.evidence.extend(shifts.iter().flat_map(Shift::evidence));
+    if status == Status::Untested && disturbed_blocks > 0 {
+        one.evidence.push(Evidence {
+            what: "disturbed blocks, which verify nothing".into(),
+            value: disturbed_blocks as f64,
+            threshold: None,
+            unit: "1".into(),
+            source: TRIAL.into(),
+        });
+    }
+    one.status = status;
+}
+
+/// Whether a number is from a trial, and not from the run.
+pub fn is_of_trial(seen: &Evidence) -> bool {
+    [TRIAL, BEFORE, AFTER].contains(&seen.source.as_str())
+}
+
+/// Takes back a verdict that rests on disturbed blocks, as stored advice may have it.
+pub fn without_disturbed_verdict(status: Status) -> Status {
+    match status {
+        Status::Verified { effect, disturbed } | Status::Refuted { effect, disturbed }
+            if !disturbed.is_empty() =>
+        {
+            Status::Inconclusive { effect, disturbed }
+        }
+        Status::Rescued { disturbed, .. } if !disturbed.is_empty() => Status::Untested,
+        other => other,
+    }
+}
+
+/// Whether it rests on measurements alone. A setting does so only when undisturbed blocks of a trial have confirmed it.
+pub fn is_measured(one: &Recommendation) -> bool {
+    match (&one.change, &one.status) {
+        (_, Status::Verified { disturbed, .. } | Status::Rescued { disturbed, .. }) => disturbed.is_empty(),
+        (Change::Code { .. }, Status::Untested) => true,
+        // With a prediction it is a setting of the scenario.
+        (Change::Surroundings { .. }, Status::Untested) => one.expected.is_none(),
+        _ => false,
+    }
+}
+
+/// What to do, and whose setting it is if it is not the library's.
+pub fn change_in_words(one: &Recommendation) -> String {
+    let owner =
+        |name: &str| owner_of(name).map_or_else(String::new, |owner| format!(" (a setting of {owner})"));
+    let change = match &one.change {
+        Change::Setting { name, from, to } => format!("set {name} from {from} to {to}{}", owner(name)),
+        Change::Code { place, action } => format!("in {place}: {action}"),
+        Change::Surroundings { action } => action.clone(),
+    };
+    let others = one.with.iter().map(|(name, to)| format!(", and {name} to {to}{}", owner(name)));
+    change + &String::from_iter(others)
+}
+
+/// Whose a setting is that protocols list although neither their library nor their server has it.
+pub fn owner_of(setting: &str) -> Option<&'static str> {
+    let is_among = |names: [&str; 2]| names.contains(&setting);
+    if is_among([DriverOptions::LINGER.name, DriverOptions::LARGEST_PROPOSAL.name]) {
+        Some("consensus-bench's driver, not of the library")
+    } else if is_among([StorageSpec::GROUP_COMMIT.name, StorageSpec::COMPACTION.name]) {
+        Some("consensus-bench's log, not of the library")
+    } else if is_among([CONNECTIONS, PROXY]) {
+        Some("consensus-bench, not of the server")
+    } else {
+        None
+    }
+}
+
+/// The gain and the price of a confirmed setting: `a trade: CPU time -25 %, p50 20.0 µs → 550 µs`. Of another one only a
+/// price that is known beforehand.
+pub fn gain_and_price(one: &Recommendation) -> Option<String> {
+    let shifts = shifts_of(one);
+    let (gain, mut price) = match &one.status {
+        Status::Verified { effect, .. } if is_measured(one) => {
+            let others = shifts.iter().filter(|shift| shift.metric != effect.metric);
+            (gain_in_words(effect), Vec::from_iter(others.map(Shift::in_words)))
+        }
+        Status::Rescued { .. } if is_measured(one) => {
+            ("commits where the current settings do not".into(), Vec::new())
+        }
+        _ => return known_price(&one.rule).map(|price| format!("a trade: {price}")),
+    };
+    // A trial sees how long responses wait for a linger, but it has no faults.
+    if one.rule != UNBATCHED || price.is_empty() {
+        price.extend(known_price(&one.rule).map(|price| format!("but {price}")));
+    }
+    Some(match (price.is_empty(), shifts.is_empty()) {
+        (false, _) => format!("a trade: {gain}, {}", price.join(", ")),
+        (true, false) => format!("{gain}, and no price was found"),
+        (true, true) => format!("{gain}; its price was not measured"),
+    })
+}
+
+/// What the change of a rule costs in any case.
+fn known_price(rule: &str) -> Option<&'static str> {
+    match rule {
+        UNBATCHED => Some("responses wait for the linger"),
+        "election-too-twitchy" => Some("a crashed leader is replaced later"),
+        "election-too-slow" => Some("a short pause of the leader starts an election"),
+        _ => None,
+    }
+}
+
+fn shifts_of(one: &Recommendation) -> Vec<Shift> {
+    let from = |source: &'static str| one.evidence.iter().filter(move |seen| seen.source == source);
+    let shift = |(before, after): (&Evidence, &Evidence)| Shift {
+        metric: before.what.clone(),
+        before: before.value,
+        after: after.value,
+    };
+    from(BEFORE).zip(from(AFTER)).map(shift).collect()
+}
+
+fn gain_in_words(effect: &Effect) -> String {
+    format!("{} {}", metric_in_words(&effect.metric), quantity::change(effect.ratio - 1.0))
+}
+
+fn metric_in_words(metric: &str) -> &str {
+    match metric {
+        "cpu_ns_per_commit" => "CPU time",
+        "throughput_per_s" => "throughput",
+        other => other.strip_prefix("response_ns_").unwrap_or(other),
+    }
+}
+
+/// The share of the CPU time that a profile found in the function; none for other advice.
+pub fn cpu_share(one: &Recommendation) -> Option<f64> {
+    one.evidence.iter().find(|seen| seen.what == CPU_SHARE).map(|seen| seen.value)
+}
+
+/// `raft/src/raft.rs:7 (step) takes 16 % of the CPU time, 80 % of that for copies`; none for other advice.
+pub fn hotspot_in_words(one: &Recommendation) -> Option<String> {
+    let Change::Code { place, .. } = &one.change else { return None };
+    let work = one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(SPENT_ON)?)));
+    let work =
+        work.map_or_else(String::new, |(share, on)| format!(", {:.0} % of that for {on}", 100.0 * share));
+    Some(format!("{place} takes {:.0} % of the CPU time{work}", 100.0 * cpu_share(one)?))
+}

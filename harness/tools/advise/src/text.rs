@@ -1,0 +1,258 @@
+//! Advice for people: as text, and as Markdown.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use crate::advice::is_defect;
+use crate::measured::{change_in_words, gain_and_price, is_measured};
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
+
+use consensus_bench_table::{Table, markdown_text};
+
+/// Advice as text for a terminal, the most promising first.
+pub fn text(advice: &Advice) -> String {
+    let mut text = String::new();
+    for (index, one) in advice.recommendations.iter().enumerate() {
+        let place = index + 1;
+        let _ = writeln!(text, "{place}. {}, {}: {}", one.protocol, one.scenario, change_in_words(one));
+        if let Some(cell) = &one.cell {
+            let _ = writeln!(text, "   where:    {cell}");
+        }
+        let _ = writeln!(text, "   why:      {} ({})", one.reason, one.rule);
+        for seen in &one.evidence {
+            let _ = writeln!(text, "   evidence: {}", evidence(seen));
+        }
+        if let Some(expected) = expected(one) {
+            let _ = writeln!(text, "   expected: {expected}");
+        }
+        if let Some(outcome) = gain_and_price(one) {
+            let _ = writeln!(text, "   effect:   {outcome}");
+        }
+        let _ = writeln!(text, "   sure:     {}; {}", confidence(one.confidence), status(&one.status));
+    }
+    if advice.recommendations.is_empty() {
+        let _ = writeln!(text, "{}", nothing(advice));
+    }
+    for defect in defects(advice) {
+        let _ = writeln!(text, "{defect}");
+    }
+    for withheld in &advice.withheld {
+        let _ =
+            writeln!(text, "no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
+    }
+    let rules = rules_of(advice);
+    if !rules.is_empty() {
+        let hint = with_own_command("`cargo consensus-bench explain RULE` explains these rules");
+        let _ = writeln!(text, "{hint}: {}", rules.join(", "));
+    }
+    text.trim_end().into()
+}
+
+/// The same as Markdown.
+pub fn markdown(advice: &Advice) -> String {
+    let mut table =
+        Table::new(&["", "protocol", "scenario", "change", "why", "effect", "sure"]).right_aligned(&[]);
+    for (index, one) in advice.recommendations.iter().enumerate() {
+        let cells = [
+            (index + 1).to_string(),
+            one.protocol.clone(),
+            match &one.cell {
+                Some(cell) => format!("{}: {cell}", one.scenario),
+                None => one.scenario.clone(),
+            },
+            change_in_words(one),
+            format!("{} ({})", one.reason, one.rule),
+            outcome(one),
+            format!("{}; {}", confidence(one.confidence), status(&one.status)),
+        ];
+        table.add_row(cells);
+    }
+    let mut text = if table.is_empty() { nothing(advice) } else { table.markdown() } + "\n";
+    if !advice.symptoms.is_empty() || !advice.withheld.is_empty() {
+        text.push('\n');
+    }
+    for defect in defects(advice) {
+        let _ = writeln!(text, "- {}", markdown_text(&defect));
+    }
+    for withheld in &advice.withheld {
+        let why = format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
+        let _ = writeln!(text, "- {}", markdown_text(&why));
+    }
+    text.trim_end().into()
+}
+
+fn defects(advice: &Advice) -> impl Iterator<Item = String> {
+    let defects = advice.symptoms.iter().filter(|one| is_defect(one));
+    defects.map(|one| format!("defect of {}, {}: {}", one.protocol, one.scenario, one.bottleneck.evidence))
+}
+
+/// Why there is nothing to recommend.
+fn nothing(advice: &Advice) -> String {
+    let why = match (advice.withheld.is_empty(), advice.symptoms.is_empty()) {
+        (false, _) => "some results are unreliable, and in the others no rule found a worthwhile change",
+        (true, false) => "there is no known fix for what was observed",
+        (true, true) => "no rule found anything that a change would fix",
+    };
+    format!("nothing to recommend: {why}")
+}
+
+fn evidence(seen: &Evidence) -> String {
+    let unit = if seen.unit == "1" { String::new() } else { format!(" {}", seen.unit) };
+    let number =
+        |value: f64| if value.abs() >= 100.0 { format!("{value:.0}") } else { format!("{value:.3}") };
+    let against =
+        seen.threshold.map_or_else(String::new, |value| format!(", threshold {}{unit}", number(value)));
+    format!("{} = {}{unit}{against} ({})", seen.what, number(seen.value), seen.source)
+}
+
+/// A prediction is of interest until a trial has measured the gain. Nothing predicts what a change of code gains.
+fn expected(one: &Recommendation) -> Option<String> {
+    let predicted = one.expected.as_ref().filter(|_| !is_measured(one))?;
+    Some(match predicted.lower < predicted.upper {
+        true => effect(predicted),
+        false => format!("{} × {:.3}, by: {}", predicted.metric, predicted.ratio, predicted.basis),
+    })
+}
+
+/// What is expected and what is known of the change, in one cell.
+fn outcome(one: &Recommendation) -> String {
+    let expected = expected(one).map(|expected| format!("expected: {expected}"));
+    let parts = Vec::from_iter(expected.into_iter().chain(gain_and_price(one)));
+    if parts.is_empty() { "not predicted".into() } else { parts.join("; ") }
+}
+
+fn effect(effect: &Effect) -> String {
+    format!(
+        "{} × {:.3} ({:.3} to {:.3}), by: {}",
+        effect.metric, effect.ratio, effect.lower, effect.upper, effect.basis
+    )
+}
+
+fn confidence(confidence: Confidence) -> &'static str {
+    match confidence {
+        Confidence::High => "the only explanation of the numbers",
+        Confidence::Medium => "the likely cause",
+        Confidence::Low => "one of several possible causes",
+    }
+}
+
+fn status(status: &Status) -> String {
+    let mut text = match status {
+        Status::Untested => "untested".into(),
+        Status::Verified { effect: found, .. } => format!("verified: {}", effect(found)),
+        Status::Refuted { effect: found, .. } => format!("refuted: {}", effect(found)),
+        Status::Rescued { rounds, .. } => {
+            format!("verified: commits in all of {rounds} rounds, and in none before")
+        }
+        Status::Refused { reason } => format!("tested and rejected: {reason}"),
+        Status::Inconclusive { effect: found, .. } => {
+            format!("tested, inconclusive: {}", effect(found))
+        }
+    };
+    for (reason, blocks) in status.disturbed().into_iter().flatten() {
+        let _ = write!(text, "; disturbed in {blocks} of its blocks: {reason}");
+    }
+    text
+}
+
+fn rules_of(advice: &Advice) -> Vec<&str> {
+    let recommended = advice.recommendations.iter().map(|one| one.rule.as_str());
+    recommended.filter(|rule| !rule.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::measured::{Shift, enter_trial};
+    use consensus_bench_data::results::{
+        Bottleneck, Cell, CellLoad, Change, Resource, Severity, Symptom, Withheld,
+    };
+
+    use super::*;
+
+    fn effect(metric: &str, (lower, upper): (f64, f64), basis: &str) -> Effect {
+        Effect { metric: metric.into(), ratio: (lower * upper).sqrt(), lower, upper, basis: basis.into() }
+    }
+
+    fn some_advice() -> Advice {
+        let other = Recommendation {
+            rule: "batch-too-small".into(),
+            protocol: "raft-rs".into(),
+            scenario: "high_load".into(),
+            cell: None,
+            severity: Severity::High,
+            impact: 0.3,
+            change: Change::Code { place: "some library 1.0".into(), action: "merge appends".into() },
+            with: Default::default(),
+            reason: "the window is full".into(),
+            evidence: vec![Evidence {
+                what: "proposals_under_way".into(),
+                value: 1.0,
+                threshold: Some(0.7),
+                unit: "1".into(),
+                source: "steady phase".into(),
+            }],
+            expected: None,
+            confidence: Confidence::Low,
+            status: Status::Untested,
+        };
+        let tried = Recommendation {
+            rule: "window-too-small".into(),
+            cell: Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) }),
+            change: Change::Setting { name: "window_messages".into(), from: 1.0, to: 256.0 },
+            with: [("batch_commands".to_string(), 64.0)].into(),
+            expected: Some(effect("response_ns_p50", (0.5, 0.5), "the best case")),
+            confidence: Confidence::High,
+            status: Status::Inconclusive {
+                effect: effect("response_ns_p99", (0.6, 0.7), "10 pairs in real time"),
+                disturbed: [("threads waited … %".to_string(), 7)].into(),
+            },
+            ..other.clone()
+        };
+        let mut traded = Recommendation {
+            rule: "unbatched-commands".into(),
+            change: Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 },
+            ..other.clone()
+        };
+        let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
+            .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
+        let effect = effect("cpu_ns_per_commit", (0.72, 0.78), "8 pairs in real time");
+        enter_trial(&mut traded, Status::Verified { effect, disturbed: Default::default() }, &shifts, 0);
+        let bottleneck = Bottleneck {
+            resource: Resource::System,
+            severity: Severity::Low,
+            value: 12.0,
+            threshold: 10.0,
+            unit: "1".into(),
+            evidence: "one in a hundred takes long".into(),
+            rule: "latency-tail".into(),
+            impact: None,
+        };
+        Advice {
+            recommendations: vec![tried, other, traded],
+            symptoms: vec![Symptom { protocol: "raft-rs".into(), scenario: "high_load".into(), bottleneck }],
+            withheld: vec![Withheld {
+                protocol: "pbft".into(),
+                scenario: "stress".into(),
+                reason: "it was disturbed: threads waited".into(),
+            }],
+        }
+    }
+
+    #[test]
+    fn advice_is_told_as_text_and_as_markdown() {
+        insta::assert_snapshot!("text", text(&some_advice()));
+        insta::assert_snapshot!("markdown", markdown(&some_advice()));
+        let nothing = text(&Advice::default());
+        assert_eq!(nothing, "nothing to recommend: no rule found anything that a change would fix");
+    }
+
+    #[test]
+    fn names_in_advice_are_no_markup() {
+        let mut advice = some_advice();
+        advice.recommendations[1].change = Change::Code { place: "Vec<T>::push".into(), action: "x".into() };
+        advice.withheld[0].reason = "<img>".into();
+        let shown = markdown(&advice);
+        assert!(shown.contains(r"Vec\<T\>::push") && shown.contains(r"\<img\>"), "{shown}");
+    }
+}

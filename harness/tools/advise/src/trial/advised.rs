@@ -1,0 +1,210 @@
+//! Trying a recommendation: the current settings and what is recommended, side by side.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use crate::measured::enter_trial;
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Cell, CellLoad, Change, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::suite::Suite;
+
+use super::blocks::FEWEST_ROUNDS;
+use super::side_by_side::side_by_side_until;
+use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict};
+
+/// The goal by which a rule's change shows under the load that it is about; none for a change that no trial of a load
+/// can show, as one of what happens after a crash.
+pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
+    match rule {
+        // An open loop gets as many commits as it asks for, and gets them sooner.
+        "batch-too-small" | "group-commit-off" | "election-too-twitchy"
+            if cell.is_some_and(Cell::is_open_loop) =>
+        {
+            Some(Goal::MinP99)
+        }
+        "batch-too-small" | "group-commit-off" | "election-too-twitchy" => Some(Goal::MaxThroughput),
+        "linger-too-long" | "window-too-small" | "far-from-default" => Some(Goal::MinP99),
+        "unbatched-commands" | "heartbeat-storm" | "message-amplification" | "snapshot-storm" => {
+            Some(Goal::MinCost)
+        }
+        _ => None,
+    }
+}
+
+/// Tries a recommendation on a pair as it was measured, and says what came of it; none where it can't be tried: it
+/// is not a setting, nothing that a trial measures would show it, or no trial of this scenario can.
+pub fn verify(
+    recommendation: &Recommendation,
+    pair: Pair,
+    plan: &Plan,
+) -> Result<Option<Status>, TrialError> {
+    let mut tried = recommendation.clone();
+    Ok(try_out(&mut tried, pair, plan, None)?.then_some(tried.status))
+}
+
+/// As [`verify`], but enters the status and the price in the recommendation, and returns whether it could be tried. No round
+/// starts after `until`.
+pub fn try_out(
+    recommendation: &mut Recommendation,
+    pair: Pair,
+    plan: &Plan,
+    until: Option<Instant>,
+) -> Result<bool, TrialError> {
+    let (Change::Setting { name, to, .. }, Some(goal)) =
+        (&recommendation.change, goal_of(&recommendation.rule, recommendation.cell.as_ref()))
+    else {
+        return Ok(false);
+    };
+    let mut changed: SettingValues = recommendation.with.clone();
+    changed.insert(name.clone(), *to);
+    match side_by_side_until(&Trial::of(pair, goal), [&SettingValues::new(), &changed], plan, until) {
+        Ok(found) => enter(recommendation, &found, plan),
+        Err(TrialError::Unsuitable(_)) => return Ok(false),
+        Err(error) => return Err(error),
+    }
+    Ok(true)
+}
+
+fn enter(recommendation: &mut Recommendation, found: &SideBySide, plan: &Plan) {
+    let status = status_of(found, plan);
+    let shifts = match &status {
+        Status::Verified { effect, .. } => {
+            found.shift(&effect.metric).into_iter().chain(found.price()).collect()
+        }
+        _ => Vec::new(),
+    };
+    enter_trial(recommendation, status, &shifts, found.disturbed_blocks());
+}
+
+fn status_of(found: &SideBySide, plan: &Plan) -> Status {
+    let is_disturbed = found.disturbed_blocks() > 0;
+    let disturbed = if is_disturbed { found.disturbed.clone() } else { BTreeMap::new() };
+    match (found.verdict.clone(), found.effect.clone()) {
+        (Verdict::Refused { reason }, _) => Status::Refused { reason },
+        (Verdict::Better, Some(effect)) => Status::Verified { effect, disturbed },
+        (Verdict::Better, None) => Status::Rescued { rounds: found.rounds, disturbed },
+        (Verdict::Worse, Some(effect)) => Status::Refuted { effect, disturbed },
+        (Verdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
+        // Neither a busy machine nor a lack of time speaks against a setting.
+        (_, None) if is_disturbed || found.rounds < plan.rounds => Status::Untested,
+        (_, None) if found.rounds < FEWEST_ROUNDS => {
+            Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
+        }
+        (_, None) => Status::Refused {
+            reason: format!("too few of its {} rounds measured both settings", found.rounds),
+        },
+    }
+}
+
+/// The pair that a result was measured with, its plan cut down to the combination that advice is about: a trial of
+/// another would say nothing of it. None when the suite has no such protocol.
+pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Pair> {
+    let registration = suite.get(&result.protocol).ok()?;
+    let settings = result.settings.clone();
+    let mut pair = Pair { settings, ..registration.pair(&result.scenario, limits) };
+    if let (Work::Exact(mut plan), Some(cell)) = (Work::from(&pair.scenario), cell) {
+        cut(&mut plan, cell);
+        Work::Exact(plan).write_into(&mut pair.scenario);
+    }
+    Some(pair)
+}
+
+/// Leaves one combination of a plan.
+fn cut(plan: &mut ExactPlan, cell: &Cell) {
+    plan.topologies = vec![cell.topology.clone()];
+    plan.replicas = vec![cell.replicas];
+    match cell.load {
+        CellLoad::Clients(clients) => (plan.clients, plan.rates_per_s) = (vec![clients], Vec::new()),
+        CellLoad::RatePerS(rate) => plan.rates_per_s = vec![rate],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::measured::{gain_and_price, is_measured};
+    use consensus_bench_data::results::{Confidence, Severity};
+    use protocol_core::Order;
+
+    use super::*;
+    use crate::trial::blocks::Blocks;
+    use crate::trial::blocks::tests::{judged, lingering, rescuing};
+    use crate::trial::tests::{offered, trial};
+
+    fn untested() -> Recommendation {
+        Recommendation {
+            rule: "unbatched-commands".into(),
+            protocol: "described".into(),
+            scenario: "s".into(),
+            cell: None,
+            severity: Severity::Low,
+            impact: 0.5,
+            change: Change::Setting { name: "speed_commands".into(), from: 3.0, to: 4.0 },
+            with: BTreeMap::new(),
+            reason: String::new(),
+            evidence: Vec::new(),
+            expected: None,
+            confidence: Confidence::Medium,
+            status: Status::Untested,
+        }
+    }
+
+    fn after(blocks: Blocks) -> Recommendation {
+        let mut one = untested();
+        enter(&mut one, &judged(&blocks), &Plan { rounds: 6, ..Plan::default() });
+        one
+    }
+
+    #[test]
+    fn a_verified_setting_has_its_gain_and_its_price() {
+        let one = after(lingering(6, 4));
+        assert!(is_measured(&one), "{one:?}");
+        assert_eq!(gain_and_price(&one).unwrap(), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+        let mut backwards = lingering(6, 0);
+        backwards.rounds.iter_mut().for_each(|round| round.reverse());
+        assert!(matches!(after(backwards).status, Status::Refuted { .. }));
+        assert!(matches!(after(rescuing(lingering(6, 0))).status, Status::Rescued { rounds: 6, .. }));
+    }
+
+    #[test]
+    fn disturbed_blocks_neither_verify_nor_reject() {
+        let one = after(lingering(0, 10));
+        let Status::Inconclusive { disturbed, .. } = &one.status else { panic!("{one:?}") };
+        assert_eq!((disturbed.values().sum::<usize>(), is_measured(&one)), (10, false));
+        for (blocks, count) in [(lingering(0, 3), 3.0), (rescuing(lingering(0, 6)), 6.0)] {
+            let one = after(blocks);
+            assert_eq!((one.status, one.evidence[0].value), (Status::Untested, count));
+        }
+    }
+
+    #[test]
+    fn a_trial_without_time_leaves_a_setting_untested() {
+        let (mut one, pair) = (untested(), trial(Order::Total, offered(), Goal::MinCost).pair);
+        assert!(try_out(&mut one, pair.clone(), &Plan::default(), Some(Instant::now())).unwrap());
+        assert_eq!(one, untested());
+        // With time, it finds that this protocol can't be launched.
+        assert!(matches!(verify(&one, pair, &Plan::default()), Ok(Some(Status::Refused { .. }))));
+    }
+
+    #[test]
+    fn a_trial_is_of_the_combination_that_the_advice_is_about() {
+        let whole = ExactPlan {
+            topologies: vec!["lan".into(), "planet13".into()],
+            replicas: vec![5, 13],
+            clients: vec![1, 64],
+            rates_per_s: vec![100.0, 200.0],
+            ..ExactPlan::default()
+        };
+        let one = |load| {
+            let cell = Cell { topology: "planet13".into(), replicas: 13, load };
+            let mut plan = whole.clone();
+            cut(&mut plan, &cell);
+            assert_eq!((plan.topologies, plan.replicas), (vec!["planet13".to_string()], vec![13]));
+            (plan.clients, plan.rates_per_s, goal_of("group-commit-off", Some(&cell)))
+        };
+        assert_eq!(one(CellLoad::Clients(1)), (vec![1], vec![], Some(Goal::MaxThroughput)));
+        assert_eq!(one(CellLoad::RatePerS(200.0)), (vec![1, 64], vec![200.0], Some(Goal::MinP99)));
+        assert_eq!(goal_of("group-commit-off", None), Some(Goal::MaxThroughput));
+    }
+}

@@ -1,0 +1,213 @@
+//! Two settings side by side: blocks of both, interleaved, and what the change does to each metric.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use crate::measured::Shift;
+use consensus_bench_data::results::{Better, Effect};
+use consensus_bench_run::place::is_server;
+use consensus_bench_run::run::{Pair, RunError};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::blocks::{BASE, Blocks, CHANGED, median_of, p99_beyond};
+use super::{P99Target, Sample, SettingValues, Trial, TrialError};
+use consensus_bench_compare::interleave::{Round, Sides, Stage, interleave};
+
+/// A metric that gets worse by less than this factor is not a price.
+const NOTICEABLE: f64 = 1.05;
+
+/// How thoroughly two settings are compared.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Plan {
+    /// Rounds, each of one block of either; at least six for an interval. If fewer than six are undisturbed, up to as
+    /// many again are run.
+    pub rounds: usize,
+    /// Length of a block in real time.
+    pub block: Duration,
+    /// Seed of the order, and of the blocks: both of a round have the same.
+    pub seed: u64,
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        Plan { rounds: 10, block: Duration::from_millis(600), seed: 1 }
+    }
+}
+
+impl Plan {
+    /// The default for a pair: a server does less in the same time, and takes seconds to start anyway.
+    pub fn of(pair: &Pair) -> Self {
+        let usual = Plan::default();
+        if is_server(&*pair.protocol) { Plan { block: 4 * usual.block, ..usual } } else { usual }
+    }
+}
+
+/// What became of a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "verdict", rename_all = "snake_case")]
+pub enum Verdict {
+    /// The interval of the goal's metric lies on the better side; or the target is missed without the change, and
+    /// held with it by a 99th percentile whose interval lies below no change.
+    Better,
+    /// It lies on the worse side.
+    Worse,
+    /// It includes no change, or fewer than six rounds were undisturbed.
+    Undecided,
+    /// Whatever the numbers say: it violated safety, does not run, or misses the target.
+    Refused {
+        /// Why.
+        reason: String,
+    },
+}
+
+/// Two settings side by side.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SideBySide {
+    /// What became of the change.
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    /// What it does to the goal's metric; none with fewer than six rounds in which both settings served.
+    pub effect: Option<Effect>,
+    /// The same of every metric that both have, the goal's included.
+    pub effects: Vec<Effect>,
+    /// Two-sided p of the signed-rank test of the goal's metric; 1 without pairs.
+    pub p: f64,
+    /// Rounds that ran.
+    pub rounds: usize,
+    /// Blocks in which the cluster did not serve, without the change and with it.
+    pub failed: [usize; 2],
+    /// What disturbed blocks, and how many. Their rounds are left out of all numbers if six others remain.
+    pub disturbed: BTreeMap<String, usize>,
+    /// The blocks without the change, a failed one left out.
+    pub base: Vec<Sample>,
+    /// The blocks with it.
+    pub changed: Vec<Sample>,
+}
+
+impl SideBySide {
+    /// Median of a metric with the change; none when no block has it.
+    pub fn changed_median(&self, metric: &str) -> Option<f64> {
+        median_of(&self.changed, metric)
+    }
+
+    /// Median of a metric without it.
+    pub fn base_median(&self, metric: &str) -> Option<f64> {
+        median_of(&self.base, metric)
+    }
+
+    /// The 99th percentile of the response time without the change, in nanoseconds, where it misses a target.
+    pub fn base_misses(&self, target: P99Target) -> Option<f64> {
+        p99_beyond(target, &self.base)
+    }
+
+    /// How many of the blocks behind its numbers were disturbed. With any, it has no verdict on them.
+    pub(crate) fn disturbed_blocks(&self) -> usize {
+        self.base.iter().chain(&self.changed).filter(|block| !block.disturbed.is_empty()).count()
+    }
+
+    /// The medians of a metric on both sides.
+    pub(crate) fn shift(&self, metric: &str) -> Option<Shift> {
+        Some(Shift {
+            metric: metric.into(),
+            before: self.base_median(metric)?,
+            after: self.changed_median(metric)?,
+        })
+    }
+
+    /// The metrics besides the goal's that the change makes significantly and noticeably worse.
+    pub(crate) fn price(&self) -> Vec<Shift> {
+        let is_price = |effect: &&Effect| match Sample::METRICS
+            .iter()
+            .any(|(name, better)| *name == effect.metric && *better == Better::Higher)
+        {
+            true => effect.upper < 1.0 && effect.ratio <= 1.0 / NOTICEABLE,
+            false => effect.lower > 1.0 && effect.ratio >= NOTICEABLE,
+        };
+        let others = self.effects.iter().filter(|effect| Some(*effect) != self.effect.as_ref());
+        others.filter(is_price).filter_map(|effect| self.shift(&effect.metric)).collect()
+    }
+}
+
+/// Compares settings with others that differ from them. Blocks of both come in the order ABBA or BAAB, by the
+/// seed, each on its own cluster; in virtual time a block is exact, and rounds differ by their seed.
+///
+/// The change is refused as soon as one of its blocks breaks a promise, or does not serve where the settings
+/// without it do. Settings that do not serve without the change are not an error: then it is better when it always
+/// serves where they never did. Only rounds without a disturbed block decide.
+pub fn side_by_side(
+    trial: &Trial,
+    base: &SettingValues,
+    changed: &SettingValues,
+    plan: &Plan,
+) -> Result<SideBySide, TrialError> {
+    side_by_side_until(trial, [base, changed], plan, None)
+}
+
+/// The same within a time, if there is one: no round starts after it, or after first rounds that were of no use.
+pub(super) fn side_by_side_until(
+    trial: &Trial,
+    [base, changed]: [&SettingValues; 2],
+    plan: &Plan,
+    until: Option<Instant>,
+) -> Result<SideBySide, TrialError> {
+    trial.check()?;
+    trial.check_settings(base).map_err(TrialError::Base)?;
+    let refused = trial.check_settings(changed).err().map(|error| error.to_string());
+    let mut sides = Settings { trial, values: [base, changed], plan, blocks: Blocks::default(), refused };
+    let gives_up = |blocks: &Blocks| {
+        until.is_some_and(|until| Instant::now() >= until || blocks.is_hopeless(trial.goal.metric()))
+    };
+    while sides.refused.is_none() && sides.blocks.wants_round(plan.rounds) && !gives_up(&sides.blocks) {
+        let number = sides.blocks.rounds.len() as u64;
+        if !interleave(&mut sides, plan.seed, number..number + 1)?.interrupted.is_empty() {
+            return Err(TrialError::Interrupted);
+        }
+    }
+    Ok(sides.blocks.judged(trial, sides.refused))
+}
+
+/// Two settings as the sides of a comparison.
+struct Settings<'a> {
+    trial: &'a Trial,
+    values: [&'a SettingValues; 2],
+    plan: &'a Plan,
+    blocks: Blocks,
+    /// Why the change gets no more blocks.
+    refused: Option<String>,
+}
+
+impl Sides for Settings<'_> {
+    /// None when the cluster did not serve.
+    type Block = Option<Sample>;
+    type Error = TrialError;
+
+    fn sides(&self, _: Stage) -> usize {
+        self.values.len()
+    }
+
+    fn measure(&mut self, round: Round, side: usize) -> Result<Option<Self::Block>, TrialError> {
+        match self.trial.block(self.values[side], self.plan.block, self.plan.seed.wrapping_add(round.number))
+        {
+            Ok(sample) => Ok(Some(Some(sample))),
+            Err(TrialError::Run(RunError::Unsafe(how))) if side == CHANGED => {
+                self.refused = Some(format!("SAFETY VIOLATION: {how}"));
+                Ok(None)
+            }
+            Err(TrialError::Run(RunError::Unsafe(how))) => Err(TrialError::UnsafeBase(how)),
+            Err(error) if error.is_the_settings_doing() => {
+                self.blocks.failed[side] += 1;
+                self.blocks.last_failure[side] = Some(error.to_string());
+                Ok(Some(None))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn record(&mut self, _: Round, mut found: Vec<Self::Block>) {
+        self.blocks.rounds.push([found[BASE].take(), found[CHANGED].take()]);
+        if let (Some(how), 0) = (&self.blocks.last_failure[CHANGED], self.blocks.failed[BASE]) {
+            self.refused = Some(format!("it does not commit: {how}"));
+        }
+    }
+}
