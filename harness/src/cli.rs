@@ -1,21 +1,17 @@
 //! The command line: everything that is not `cargo bench`.
 
 mod baseline;
-mod block;
 mod calibrate;
-mod calibrate_gate;
 mod compare;
 mod completions;
 mod conformance;
 mod exit_code;
-mod gate;
 mod help;
 mod list;
 mod live;
 mod manifests;
 mod names;
 mod new;
-mod prove;
 mod recommend;
 mod record;
 mod report;
@@ -42,6 +38,7 @@ use consensus_bench_data::scenario;
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
 use consensus_bench_gate::answer;
+use consensus_bench_gate::command::{block, calibrate_gate, gate, prove};
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};

@@ -19,8 +19,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 use protocol_core::{Descriptor, FaultModel, LaunchError, Protocol, Settings};
 use serde::Serialize;
 
-use super::lists::Trimmed;
 use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
+use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, exit_codes, help, settings};
 
 /// Runs that shrinking one schedule may take: seconds.

@@ -284,7 +284,7 @@ mod tests {
     #[test]
     #[ignore = "needs valgrind, and builds the workspace optimised: minutes"]
     fn this_workspace_is_like_itself() {
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let count = || measure(&workspace, &workspace.join("target")).unwrap();
         let (base, head) = (count(), count());
         assert!(base.get("instructions/raft-rs", "instructions_per_commit").unwrap() > 1_000.0);
@@ -298,7 +298,7 @@ mod tests {
         const AGAIN: &str = "CONSENSUS_BENCH_TEST_WITHOUT_VALGRIND";
         const NAME: &str = "gate::instructions::tests::without_valgrind_nothing_is_measured";
         if std::env::var_os(AGAIN).is_some() {
-            let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+            let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
             let error = measure(&workspace, &std::env::temp_dir()).unwrap_err();
             assert_eq!(error.to_string(), NO_VALGRIND);
             return;

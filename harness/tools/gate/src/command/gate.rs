@@ -3,25 +3,23 @@
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use crate::gate::output::{OutputFormat, render, render_details, write};
+use crate::gate::policy::{Policy, PolicyError};
+use crate::gate::report::{GateReport, Tier};
+use crate::gate::{GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair};
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_data::store::Store;
-use consensus_bench_gate::gate::output::{OutputFormat, render, render_details, write};
-use consensus_bench_gate::gate::policy::{Policy, PolicyError};
-use consensus_bench_gate::gate::report::{GateReport, Tier};
-use consensus_bench_gate::gate::{
-    GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair,
-};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
-use super::failure::Failure;
-use super::lists::Trimmed;
-use super::{help, step_line};
-use crate::place::{is_program, typed_arguments};
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{help, step_line};
+use consensus_bench_run::place::{is_program, typed_arguments};
 
 /// Where a workspace keeps its own policy.
 const POLICY_PATH: &str = "ci/policy.toml";
@@ -29,40 +27,44 @@ const POLICY_PATH: &str = "ci/policy.toml";
 /// Whose cluster and clients two protocols are compared on.
 const CLUSTER: &str = "high_load";
 
+/// The arguments of `gate`.
 #[derive(Args)]
-pub(super) struct Gate {
+pub struct Gate {
     /// Tiers to run; by default the policy's tiers, stopping at the first that blocks the change
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()), help_heading = help::SELECTION)]
-    pub(super) tier: Vec<Tier>,
+    pub tier: Vec<Tier>,
     /// Git revision to compare with; by default the committed baselines. With `--head`, a protocol
     #[arg(long, value_name = "COMMIT", help_heading = help::BASE)]
-    pub(super) base: Option<String>,
+    pub base: Option<String>,
     /// Judges this protocol against the one named by `--base`, like `compare BASE HEAD`
     #[arg(long, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
-    pub(super) head: Option<String>,
+    pub head: Option<String>,
     /// Recomputes the exact counts on the base commit instead of using the committed counts
     #[arg(long, requires = "base", help_heading = help::BASE)]
     counts_of_base: bool,
+    /// How the sides are judged.
     #[command(flatten)]
-    pub(super) judging: Judging,
+    pub judging: Judging,
 }
 
+/// The arguments of `pair`.
 #[derive(Args)]
-pub(super) struct PairPrograms {
+pub struct PairPrograms {
     /// The base: a build of this program, or one of its protocols
     base: PathBuf,
     /// The changed build or protocol
     head: PathBuf,
+    /// How the sides are judged.
     #[command(flatten)]
-    pub(super) judging: Judging,
+    pub judging: Judging,
 }
 
 /// The flags of every command that gives a verdict by the policy.
 #[derive(Args)]
-pub(super) struct Judging {
+pub struct Judging {
     /// Protocols to judge; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
-    pub(super) protocol: Vec<String>,
+    pub protocol: Vec<String>,
     /// Policy file; by default `ci/policy.toml` of the workspace, or the built-in policy
     #[arg(long, value_name = "TOML", help_heading = help::VERDICT)]
     policy: Option<PathBuf>,
@@ -74,7 +76,7 @@ pub(super) struct Judging {
     details: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, help_heading = help::OUTPUT)]
-    pub(super) format: OutputFormat,
+    pub format: OutputFormat,
     /// Additional report files, as FORMAT=PATH; may be repeated
     #[arg(long, value_name = "FORMAT=PATH", help_heading = help::OUTPUT)]
     write: Vec<Output>,
@@ -107,7 +109,8 @@ impl<F: ValueEnum> FromStr for Output<F> {
 }
 
 impl Gate {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
             return self.judging.of_named([suite.get(base)?, suite.get(head)?]);
         }
@@ -139,7 +142,8 @@ impl PairPrograms {
         Some([named(&self.base)?, named(&self.head)?])
     }
 
-    pub(super) fn run(&self, all: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
         let suite = all.select(&self.judging.protocol)?;
         match self.named(all) {
             Some(named) => self.judging.of_named(named),
@@ -173,7 +177,7 @@ impl Judging {
     }
 
     /// Which of the flags were given, apart from `--format`.
-    pub(super) fn given(&self) -> [(&'static str, bool); 5] {
+    pub fn given(&self) -> [(&'static str, bool); 5] {
         [
             ("protocol", !self.protocol.is_empty()),
             ("policy", self.policy.is_some()),
@@ -184,14 +188,14 @@ impl Judging {
     }
 
     /// Judges one build against another, on the protocols of `suite`.
-    pub(super) fn of_programs(&self, suite: &Suite, programs: &Programs) -> Result<u8, Failure> {
+    pub fn of_programs(&self, suite: &Suite, programs: &Programs) -> Result<u8, Failure> {
         let store = Store::from_environment(&machine::describe().fingerprint);
         let options = self.paired(&store)?;
         self.report(|progress| run_pair(suite, &store, &options, programs, progress))
     }
 
     /// Judges the second of two protocols against the first.
-    pub(super) fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
+    pub fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
         if is_program(&*base.protocol) != is_program(&*head.protocol) {
             return Err(Failure::usage(
                 "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \

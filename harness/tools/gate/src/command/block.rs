@@ -1,18 +1,19 @@
 //! `consensus-bench block`: one block of a paired run, as a line of JSON. Another process of the same harness
 //! calls it; it is not part of the command line that people use.
 
+use crate::pair::{BlockSpec, measure_block};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
-use consensus_bench_gate::pair::{BlockSpec, measure_block};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
 
-use super::failure::Failure;
+use consensus_bench_command::failure::Failure;
 
+/// The arguments of `block`.
 #[derive(Args)]
-pub(super) struct MeasureBlock {
+pub struct MeasureBlock {
     /// The protocol
     #[arg(long)]
     protocol: String,
@@ -28,7 +29,8 @@ pub(super) struct MeasureBlock {
 }
 
 impl MeasureBlock {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let spec = BlockSpec {
             protocol: self.protocol.clone(),

@@ -4,6 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use crate::gate::policy::{PairedPolicy, Policy};
+use crate::gate::report::Tier;
+use crate::gate::{CLIENTS, PAIRED_METRICS, blocked_unmeasured, false_verdicts, row};
+use crate::pair::{
+    Arm, Arms, BenchNoise, BlockSpec, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Round, Rules,
+    Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
+};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
@@ -12,31 +19,25 @@ use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::Store;
-use consensus_bench_gate::gate::policy::{PairedPolicy, Policy};
-use consensus_bench_gate::gate::report::Tier;
-use consensus_bench_gate::gate::{CLIENTS, PAIRED_METRICS, blocked_unmeasured, false_verdicts, row};
-use consensus_bench_gate::pair::{
-    Arm, Arms, BenchNoise, BlockSpec, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Round, Rules,
-    Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
-};
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::{make_room, reason_to_replace};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::median;
 use consensus_bench_table::{Table, quantity};
 
-use super::failure::Failure;
 use super::gate::workspace_policy;
-use super::lists::Trimmed;
-use super::{Format, step_line};
-use crate::place::is_server;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{Format, step_line};
+use consensus_bench_run::place::is_server;
 use protocol_core::Order;
 
+/// The arguments of `calibrate noise`.
 #[derive(Args)]
-pub(super) struct CalibrateGate {
+pub struct CalibrateGate {
     /// Protocols to measure, by name; by default all that run in a closed loop
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
-    pub(super) protocol: Vec<String>,
+    pub protocol: Vec<String>,
     /// Rounds to record for each protocol
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rounds: u64,
@@ -55,7 +56,8 @@ pub(super) struct CalibrateGate {
 }
 
 impl CalibrateGate {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if let Some(&effect) = self.effects.iter().find(|effect| !(0.0..=10.0).contains(*effect)) {
             return Err(Failure::usage(format!("--effects: {effect} is outside 0 to 10")));
         }

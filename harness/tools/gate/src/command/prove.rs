@@ -2,25 +2,26 @@
 
 use std::path::PathBuf;
 
+use crate::gate::output::{ProofFormat, render_proof, write_proof};
+use crate::gate::{Patch, ProveOptions, SCHEDULES, prove};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::output::say;
-use consensus_bench_gate::gate::output::{ProofFormat, render_proof, write_proof};
-use consensus_bench_gate::gate::{Patch, ProveOptions, SCHEDULES, prove};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
-use super::failure::Failure;
 use super::gate::{Output, make_folders, workspace_policy};
-use super::lists::Trimmed;
-use super::{step_line, store};
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{step_line, store};
 
+/// The arguments of `prove`.
 #[derive(Args)]
-pub(super) struct Prove {
+pub struct Prove {
     /// Protocol that the change should make faster
     #[arg(long, value_parser = Trimmed(StringValueParser::new()))]
-    pub(super) protocol: String,
+    pub protocol: String,
     /// Git revision to compare with; by default the merge base of HEAD and its base branch
     #[arg(long, value_name = "COMMIT")]
     base: Option<String>,
@@ -42,7 +43,8 @@ pub(super) struct Prove {
 }
 
 impl Prove {
-    pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if !named_manifests::all().is_empty() {
             return Err(Failure::usage(
                 "`prove` needs a Rust adapter with its tests; for a manifest use `conformance`, `explore` and `gate --base`",

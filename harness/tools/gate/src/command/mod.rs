@@ -1,0 +1,30 @@
+//! The commands of this tool, and the exit codes of its errors.
+
+pub mod block;
+pub mod calibrate_gate;
+pub mod gate;
+pub mod prove;
+
+use consensus_bench_command::exit_codes;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+
+use crate::gate::output::OutputError;
+use crate::gate::{GateError, ProveError};
+use crate::pair::{NoiseError, PairError};
+use crate::policy::PolicyError;
+
+exit_codes! {
+    PolicyError { _ => EXIT_USAGE }
+    OutputError { _ => EXIT_TOOL }
+    GateError { error => GateError::exit_code(error) }
+    ProveError { error => ProveError::exit_code(error) }
+    NoiseError {
+        NoiseError::File(error) => exit_code_of_file(error),
+        NoiseError::OtherMachine { .. } => EXIT_BASELINE,
+    }
+    PairError {
+        PairError::Interrupted => EXIT_INTERRUPTED,
+        _ => EXIT_TOOL,
+    }
+}

@@ -1,0 +1,12 @@
+//! Judging a change of consensus-bench: pairs of builds, and the gate.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
+
+pub mod answer;
+pub mod command;
+pub mod gate;
+pub mod pair;
+mod part;
+pub mod policy;
+pub mod report;
+pub mod turns;
