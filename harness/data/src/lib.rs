@@ -1,5 +1,6 @@
-//! Plans, results and their files: data, and pure functions on it. Programs use it through
-//! `consensus_bench`.
+//! Plans, results and their files: data, and pure functions on it.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod analysis;
 pub mod behaviour;

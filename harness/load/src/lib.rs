@@ -1,7 +1,8 @@
-//! What runs while requests are timed: the load generator, its clocks and counts. Programs use it through
-//! `consensus_bench`.
+//! What runs while requests are timed: the load generator, its clocks and counts.
 //!
 //! It is a crate of its own so that it alone is built with all optimisations.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod interrupt;
 pub mod load;

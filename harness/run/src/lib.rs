@@ -1,5 +1,6 @@
-//! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured. Programs use it through
-//! `consensus_bench`.
+//! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod admission;
 /// The one measured block. It is for the crates of the harness, and not exported to programs.
@@ -31,11 +32,3 @@ mod scaling;
 pub mod serve;
 pub mod subject;
 pub mod suite;
-
-// Paths that released programs use.
-pub use consensus_bench_data::{
-    analysis, behaviour, caller, child, codes, exit, files, machine, output, results, scenario, store, text,
-    threshold, topology,
-};
-pub use consensus_bench_load::{interrupt, load, progress, quantity};
-pub use consensus_bench_stats as stats;

@@ -1,4 +1,6 @@
 //! Statistics: pure functions over samples, in one place.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod bootstrap;
 mod change_points;

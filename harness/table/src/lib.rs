@@ -2,6 +2,8 @@
 //!
 //! Results have one table per scenario, a row per protocol. What disturbed, spoiled or
 //! changed a row stands below its table, so that no number is seen without it.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Outcome, ScenarioResult, head_of, verdict_of};
@@ -41,7 +43,7 @@ mod resources;
 use notes::notes;
 use quantity::NOTHING;
 
-pub use consensus_bench_run::quantity;
+pub use consensus_bench_load::quantity;
 pub use notes::{election_time_out, held_back};
 pub use resources::resources_table;
 // For the report's crate.

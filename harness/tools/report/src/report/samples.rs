@@ -11,7 +11,7 @@ use super::material::{Material, RunProfile};
 
 /// Where the stored run is.
 pub fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/it/report-run")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/it/report-run")
 }
 
 /// Its results.
