@@ -1,6 +1,7 @@
 //! The harness from outside: as a library author runs it, and as a program that reads its files sees it.
 #![allow(clippy::unwrap_used)]
 
+mod api;
 mod blocks;
 mod browser;
 mod explore;

@@ -129,7 +129,7 @@ pub fn cpu_per_commit_ns(arm: &Arm, spec: &BlockSpec) -> Result<f64, PairError> 
 
 /// What a commit of a protocol takes an arm, in nanoseconds, by the wall clock: that is what a block takes, also of a
 /// protocol that waits.
-fn time_of_a_commit_ns(arm: &Arm, protocol: &str, clients: usize) -> Result<f64, PairError> {
+pub fn cost_of(arm: &Arm, protocol: &str, clients: usize) -> Result<f64, PairError> {
     let mut cost = 0.0;
     for commits in PILOT_COMMITS {
         let pilot = BlockSpec { protocol: protocol.into(), clients, commits, burn: arm.burn };
@@ -144,7 +144,7 @@ fn time_of_a_commit_ns(arm: &Arm, protocol: &str, clients: usize) -> Result<f64,
 /// How many commits take this much time, measured with an arm; as many for every arm, so that all do the
 /// same work.
 pub fn calibrate_commits(arm: &Arm, protocol: &str, clients: usize, block_ms: f64) -> Result<u64, PairError> {
-    let commits = block_ms * 1e6 / time_of_a_commit_ns(arm, protocol, clients)?;
+    let commits = block_ms * 1e6 / cost_of(arm, protocol, clients)?;
     Ok((commits as u64).max(FEWEST_COMMITS))
 }
 

@@ -16,7 +16,7 @@ mod programs;
 mod row_block;
 mod verdicts;
 
-pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cpu_per_commit_ns, run_round};
+pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cost_of, cpu_per_commit_ns, run_round};
 pub use baseline::{Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged};
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;

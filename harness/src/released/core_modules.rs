@@ -1,0 +1,209 @@
+//! Released modules of the core that the documentation leaves out.
+
+#[doc(hidden)]
+pub mod analysis {
+    pub use consensus_bench_data::analysis::{
+        Rounds, are_peers, compare_protocols, is_same_scenario, rankings, scalability,
+    };
+}
+
+#[doc(hidden)]
+pub mod behaviour {
+    pub use consensus_bench_data::behaviour::{UnknownBehaviour, named};
+
+    pub mod as_name {
+        pub use consensus_bench_data::behaviour::as_name::{deserialize, serialize};
+    }
+}
+
+#[doc(hidden)]
+pub mod exit {
+    pub use consensus_bench_data::exit::{
+        EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE,
+        EXIT_USAGE, exit_code_of, exit_code_of_file, print_violations,
+    };
+}
+
+#[doc(hidden)]
+pub mod files {
+    pub use consensus_bench_data::files::{
+        Document, FileError, SAMPLE, Writing, file_name, has_no_reader, hold, hold_until_the_end,
+        is_standard_output, is_written_into, parse_results, read_results, remove_leftovers, write_atomically,
+        write_results,
+    };
+}
+
+#[doc(hidden)]
+pub mod histogram_log {
+    pub use consensus_bench_run::histogram_log::{
+        LogError, MACHINE_TAG, TAGS, read, read_encoded, tag_of, write,
+    };
+}
+
+#[doc(hidden)]
+pub mod hooks {
+    pub use consensus_bench_run::hooks::{HookError, after, before};
+}
+
+#[doc(hidden)]
+pub mod host {
+    pub use consensus_bench_run::host::{Host, HostError};
+}
+
+#[doc(hidden)]
+pub mod interrupt {
+    pub use consensus_bench_load::interrupt::{
+        EXIT_INTERRUPTED, is_overdue, listen, listen_silently, receive, request, requested,
+    };
+}
+
+#[doc(hidden)]
+pub mod load {
+    pub use consensus_bench_load::load::{
+        BlockCounts, Book, ClosedLoop, ClosedLoopError, Ended, IntervalRecord, OpenLoop, Others,
+        OutsideStalls, Pacer, Part, PartOfPhase, PartTimes, PhaseRecord, Recorder, Schedule, Share,
+        SpanTotals, Trace, Turns, Window, burn, burn_ns, drain, run_phase, run_phase_in_turns,
+        run_phase_with_others,
+    };
+
+    pub mod encoded {
+        pub use consensus_bench_load::load::encoded::{deserialize, serialize};
+    }
+}
+
+#[doc(hidden)]
+pub mod machine {
+    pub use consensus_bench_data::machine::{
+        CpuTimes, Side, ThreadTimes, Threads, calibrate_fsync, describe, free_memory_bytes, keep_to_cores_of,
+        reservable_memory_bytes, run_delay_ns, short_digest,
+    };
+
+    pub mod file_system {
+        pub use consensus_bench_data::machine::file_system::{free_bytes, in_memory, log_folder};
+    }
+}
+
+#[doc(hidden)]
+pub mod measure {
+    pub use consensus_bench_run::measure::{
+        ACHIEVED_AT_LEAST, Churn, DiskCycle, Dissemination, ExactRecord, FaultMarks, Latencies, LinkTimes,
+        Looks, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, conduct_of_phase, derived_metrics,
+        disk_metrics, dissemination_metrics, disturbances, exact_metrics, fault_cycle, fault_metrics,
+        fault_metrics_of_scenario, generator_kept_up, growth_fits, growth_metrics, interval,
+        keep_one_timeline, latency_metrics, phase_metrics, read_metrics, succession_metrics,
+        virtual_disk_metrics, virtual_fault_metrics,
+    };
+}
+
+#[doc(hidden)]
+pub mod output {
+    pub use consensus_bench_data::output::{
+        for_spreadsheets, is_unseen, line, printable, quoted, say, use_command, with_own_command,
+    };
+}
+
+#[doc(hidden)]
+pub mod place {
+    pub use consensus_bench_run::place::{
+        ARGUMENTS, HOSTS, Heard, Overheard, PROGRAMS, Place, Unknown, are_servers, core_of,
+        hosts_for_children, is_program, is_server, overhear, overhear_all, start_again, typed_arguments,
+        use_hosts,
+    };
+    pub use consensus_bench_run::serve::{HostPart, ReplicaPart, survey_hosts};
+}
+
+#[doc(hidden)]
+pub mod progress {
+    pub use consensus_bench_load::progress::{LastInterval, Line, Listed, Progress, Seen, Verbosity, now};
+}
+
+#[doc(hidden)]
+pub mod quantity {
+    pub use consensus_bench_load::quantity::{
+        NOTHING, change, count, counted, ends, in_unit, interval, of_metric, share, spread,
+    };
+}
+
+#[doc(hidden)]
+pub mod run {
+    pub use consensus_bench_run::run::{
+        Adapt, COUNTED_FUNCTION, ClosedStage, CountedCommits, CountedHeap, GeneratorPart, Limits,
+        LiveInterval, LiveLoad, Load, MOST_GENERATORS, Pair, RunError, Stage, Stopped, VirtualCluster,
+        VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, complete, count_commits,
+        generators, live_real, live_virtual, simulate, simulation_spec, stoppable, time_limit,
+        use_generators,
+    };
+}
+
+#[doc(hidden)]
+pub mod safety {
+    pub use consensus_bench_run::safety::{Claims, Registers, check, settle_and_check, stopped};
+
+    pub mod linearizable {
+        pub use consensus_bench_run::safety::linearizable::{Broken, Register, Value};
+    }
+
+    pub mod search {
+        pub use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
+    }
+
+    pub mod transactions {
+        pub use consensus_bench_run::safety::transactions::{
+            Anomaly, AppendedTwice, Element, Fate, Key, Link, Promise, Step, Transaction, Why, check,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod stats {
+    pub use consensus_bench_stats::{
+        BEYOND_DATA, ChangePoint, Estimate, FEWEST_BETWEEN, FEWEST_FOR_MEDIAN, FEWEST_PAIRS, FEWEST_VALUES,
+        INTERVAL_LEVEL, Interval, LoadPoint, MOST_COLUMNS, NonNegativeFit, PERMUTATIONS, PairedRatio,
+        Posynomial, PowerLaw, Spread, Usl, UslError, UslFit, UslIntervals, bootstrap_interval, change_points,
+        congestion, fit_non_negative, fit_usl, harmonic_mean, hodges_lehmann, hodges_lehmann_interval, holm,
+        jackknife_interval, jackknife_plus, log_ratios, median, median_interval, mg1_mean_wait,
+        mm1_response_quantile, nearest_rank, order, paired_ratio, power_law, ratio, relative_change,
+        signed_rank_p, theil_sen, wilson_interval, zipf_exponent,
+    };
+}
+
+#[doc(hidden)]
+pub mod store {
+    pub use consensus_bench_data::store::{
+        BaselineEntry, EXACT_BASELINE, ExactValues, NotSaved, Place, ProgramError, RESULTS_FILE, Recorded,
+        RunFolder, SaveReport, Store, StoreError, check_name, git_commit, lock_file_of, note_program,
+        reason_not_to_compare, row_of, write_stripped,
+    };
+}
+
+#[doc(hidden)]
+pub mod table {
+    pub use consensus_bench_table::{
+        Cell, DiskSights, NO_BREAK, QUEUEING_MARK, Sheet, SheetLine, Table, election_time_out, empty_table,
+        faults_not_measured, fit_terminal, held_back, labelled, legend, lines_of, markdown_text,
+        missing_numbers, ranking_table, resources_table, response_notes, scalability_table, scenario_table,
+        search_ended_by, sheet_of, sheet_of_rows, sheet_table, sheets_of_rows, shows_numbers, wrapped,
+    };
+
+    pub mod advice {
+        pub use consensus_bench_advise::text::{markdown, text};
+    }
+
+    pub mod quantity {
+        pub use consensus_bench_load::quantity::{
+            NOTHING, change, count, counted, ends, in_unit, interval, of_metric, share, spread,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod threshold {
+    pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, Kept, RUN_DELAY_AT_MOST, kept};
+}
+
+#[doc(hidden)]
+pub mod topology {
+    pub use consensus_bench_data::topology::{
+        PerLink, Topology, TopologyError, built_in, names, parse, read, resolve,
+    };
+}

@@ -1,0 +1,307 @@
+//! Released modules of the tools, which the documentation leaves out.
+
+#[doc(hidden)]
+pub mod advice {
+    pub use consensus_bench_advise::advice::{advise, carry_over, is_defect, rank};
+    pub use consensus_bench_advise::explain::{page, pages};
+    pub use consensus_bench_advise::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
+    pub use consensus_bench_advise::text::{markdown, text};
+    pub use consensus_bench_advise::trial::{goal_of, pair_of, verify};
+    pub use consensus_bench_data::findings::{
+        Background, CODE_RULES, CONNECTIONS, DISK_RULES, Facts, Finding, GENERATOR_LIMITED, Knob, NOT_SERVED,
+        PROXY, Places, RULES, Rule, UNBATCHED, bottlenecks, find,
+    };
+
+    pub mod code_advice {
+        pub use consensus_bench_advise::code_advice::{
+            WORTH_A_LOOK, in_a_line, of_newest, of_profile, source,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod calibration {
+    pub use consensus_bench_model::calibration::{
+        COSTS_FILE, Calibration, CalibrationError, CostModel, Design, FittedCell, MachineTimes,
+        ProtocolCosts, SCHEMA_VERSION, WorkCosts, check_costs, costs_path, fit, is_not_simulated, make_room,
+        measure_flushes, measure_machine, measure_primitive, measure_protocol, measure_rare_flushes,
+        of_this_machine, parse, read, read_for, reason_to_replace, slowness, whole_costs, within, write,
+    };
+}
+
+#[doc(hidden)]
+pub mod compare {
+    pub use consensus_bench_compare::{
+        Change, ComparedMetric, ComparedRow, Comparison, ExactChange, ExactComparison, ExactValues,
+        JudgedComparison, RanMetric, RanRow, Reading, RefusedRow, Row, SettingDifference, Verdict, compare,
+        compare_exact, compare_run_exact, paired_rows, row_of, same_scenario,
+    };
+}
+
+#[doc(hidden)]
+pub mod expectation {
+    pub use consensus_bench_model::expectation::{
+        Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, Times, against, expected, keep,
+        longest_flush, outage_of_stall,
+    };
+}
+
+#[doc(hidden)]
+pub mod explore {
+    pub use consensus_bench_explore::{
+        Action, Conditions, ExploreError, Finding, Outcome, Plan, Promise, Schedule, Shrunk, Step, Survey,
+        Sweep, SweepReport, Violation, differs_again, not_deterministic, run, shrink, survey, survey_varied,
+        sweep, varied_differs_again,
+    };
+}
+
+#[doc(hidden)]
+pub mod export {
+    pub use consensus_bench_exchange::export::{
+        Export, ExportError, ExportedFile, Remark, ToolFormat, escaped, export,
+    };
+}
+
+#[doc(hidden)]
+pub mod gate {
+    pub use consensus_bench_gate::gate::{
+        CLIENTS, Conformance, Contest, Counted, FailedTest, GateError, GateOptions, Known, Library,
+        PAIRED_METRICS, PROOF_SCHEMA_VERSION, Patch, PatchError, Programs, Proof, ProofVerdict, ProveError,
+        ProveOptions, Reference, SCHEDULES, as_typed, blocked_unmeasured, count, false_verdicts, head_target,
+        judge_contest, judge_counts, judge_safety, judge_targets, judge_values, prove, row, run_gate,
+        run_named_pair, run_pair, scenarios_of,
+    };
+
+    pub mod instructions {
+        pub use consensus_bench_gate::gate::instructions::{
+            Counted, InstructionsError, NO_VALGRIND, Per, has_valgrind, judge, measure, measure_suite,
+            not_run,
+        };
+    }
+
+    pub mod output {
+        pub use consensus_bench_gate::gate::output::{
+            LONGEST_COMMENT, MARKER, OutputError, OutputFormat, ProofFormat, ReportError, render,
+            render_details, render_proof, write, write_proof,
+        };
+    }
+
+    pub mod policy {
+        pub use consensus_bench_gate::gate::policy::{
+            BuildPolicy, ExactPolicy, InstructionsPolicy, PairedPolicy, Policy, PolicyError, Rule, Ruling,
+            SafetyPolicy, TargetsPolicy,
+        };
+    }
+
+    pub mod report {
+        pub use consensus_bench_gate::gate::report::{
+            Control, Effect, Finding, FindingVerdict, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Shift,
+            Side, Tier, TierReport, TierStatus,
+        };
+    }
+
+    pub mod source {
+        pub use consensus_bench_gate::gate::source::{Repository, SourceError, Worktree, workspace};
+    }
+}
+
+#[doc(hidden)]
+pub mod history {
+    pub use consensus_bench_history::{
+        AllSeries, Change, DEFAULT_NAMESPACE, DEFAULT_RETENTION, DEFAULT_SIGNIFICANCE, Direction, Entry,
+        EntryId, ExportFormat, Filter, History, HistoryError, KEEP_FOR_VARIABLE, MOST_OBSERVATIONS,
+        NAMESPACE_VARIABLE, Observation, Point, Prune, Pruned, Retention, Series, SeriesOptions, Summary,
+        TRIAL_RETENTION, Trend, Trends, TrialConditions, TrialEntry, before, check_namespace, metrics_of,
+        now_unix_ms, timestamp,
+    };
+}
+
+#[doc(hidden)]
+pub mod import {
+    pub use consensus_bench_exchange::import::{
+        HEADS, ImportError, Imported, Known, Options, Row, Verdict, beside, cells, import, import_with,
+        imported_table, parse, parse_with, put_beside, put_files_beside, safety,
+    };
+}
+
+#[doc(hidden)]
+pub mod model {
+    pub use consensus_bench_model::model::{
+        Cell, Chosen, CommitCost, ErrorSummary, FitError, HeldOut, Load, Measured, Model, Move, PlaceModel,
+        PredictError, Prediction, Quantity, Setting, Standing, Surroundings, place_text, predictions, text,
+    };
+
+    pub mod by_simulation {
+        pub use consensus_bench_model::model::by_simulation::{Simulator, predict, spec_at};
+    }
+
+    pub mod cells {
+        pub use consensus_bench_model::model::cells::{
+            Cell, Load, Measured, Surroundings, cells, falls_behind,
+        };
+    }
+
+    pub mod closed {
+        pub use consensus_bench_model::model::closed::{CycleLaw, SizeParameters, Term, fit, parameters};
+    }
+
+    pub mod file {
+        pub use consensus_bench_model::model::file::{SCHEMA_VERSION, parse, read, write};
+    }
+
+    pub mod folds {
+        pub use consensus_bench_model::model::folds::{
+            Candidate, Chosen, Compared, ErrorSummary, Fitter, Fold, HeldOut, Move, Predicts, Quantity,
+            Standing, choose, sizes_of, summaries,
+        };
+    }
+
+    pub mod open {
+        pub use consensus_bench_model::model::open::{Capacity, QueueLaw, fit};
+    }
+
+    pub mod quorum_latency {
+        pub use consensus_bench_model::model::quorum_latency::{Access, Pattern, Sites, quantile_of};
+    }
+
+    pub mod shape {
+        pub use consensus_bench_model::model::shape::Shape;
+    }
+}
+
+#[doc(hidden)]
+pub mod pair {
+    pub use consensus_bench_gate::pair::{
+        Arm, Arms, BLOCK_VERSION, BenchNoise, Block, BlockSpec, Blocks, DetectedEffect, Evidence, Judged,
+        NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, PAIRED_METRICS, PairError, Rematch, Round,
+        Rules, Side, Stage, Study, StudyPlan, USUAL_BUDGET, burn_ns, calibrate_commits, compare_side_by_side,
+        cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all, measure_block, order, pairs_of, run_round,
+        shift_of, study_of, suspicious, why_not_judged,
+    };
+}
+
+#[doc(hidden)]
+pub mod profile {
+    pub use consensus_bench_profile::{
+        AllocationSite, AllocationSites, Attribution, Authors, Bounded, Causes, Change, CodePlace, Cost,
+        Counted, Difference, FEWEST_SAMPLES, FlameGraphError, Folded, FoldedError, FoundAllocations,
+        FoundProfile, Frame, HeapProfile, HeapProfileError, Kind, Lines, LoadRecord, Measured, MeasuredLoad,
+        Origin, PLACES_FILE, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, PhaseWait, Places, ProfileError,
+        ProfileFiles, Profiled, ProfiledLoad, RuntimeUse, Sampled, Samples, Sampling, SamplingError,
+        SamplingFacts, SeenCauses, SeenHeap, Sensitivity, Share, Size, Stack, TakenProfile, Waits,
+        WatchedLoad, Work, allocations_of, allocations_text, attribute, attribution_text, difference,
+        difference_text, over_floor, profile_text, profiles_of, run_load, take_profile, watch_load,
+    };
+
+    pub mod code_advice {
+        pub use consensus_bench_advise::code_advice::{
+            WORTH_A_LOOK, in_a_line, of_newest, of_profile, source,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod quorum_choice {
+    pub use consensus_bench_model::quorum_choice::{
+        AtReplica, Choice, Latency, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text,
+        verify,
+    };
+}
+
+#[doc(hidden)]
+pub mod receipt {
+    pub use consensus_bench_exchange::receipt::{
+        Bounded, Checked, Compared, Comparison, Expectation, Finding, Holds, Kind, MACHINE_MARGIN, Receipt,
+        ReceiptRow, TIME_MARGIN, TRAFFIC_MARGIN, Tally, Value, digest,
+    };
+}
+
+#[doc(hidden)]
+pub mod report {
+    pub use consensus_bench_report::report::DEFAULT_FILE;
+
+    pub mod brief {
+        pub use consensus_bench_report::report::brief::brief_tables;
+    }
+
+    pub mod charts {
+        pub use consensus_bench_report::report::charts::{Card, ChartData, MOST_POINTS, View, cards, draw};
+
+        pub mod axes {
+            pub use consensus_bench_report::report::charts::axes::{Ruler, Tick, percentile, tick_label};
+        }
+
+        pub mod chart {
+            pub use consensus_bench_report::report::charts::chart::{
+                Axis, Band, Card, ChartData, Form, Held, Point, Reference, Scale, Series, Style, View,
+            };
+        }
+
+        pub mod ids {
+            pub use consensus_bench_report::report::charts::ids::{
+                COST, LOAD, OUTAGE, OVER_TIME, PARTS, PERCENTILES, PROFILE, RECOVERY, RESOURCES, SCALABILITY,
+                TOPOLOGY, TREND,
+            };
+        }
+
+        pub mod svg {
+            pub use consensus_bench_report::report::charts::svg::{draw, look_of, shown};
+        }
+    }
+
+    pub mod data {
+        pub use consensus_bench_report::report::data::{files, json};
+    }
+
+    pub mod identity {
+        pub use consensus_bench_report::report::identity::{
+            COLOURS, DASHES, Look, Looks, SHAPES, definitions,
+        };
+    }
+
+    pub mod material {
+        pub use consensus_bench_report::report::material::{
+            Material, Percentiles, Rows, RunProfile, TRENDS_OF,
+        };
+    }
+
+    pub mod page {
+        pub use consensus_bench_report::report::page::{MOST_BYTES, compare_page, page};
+    }
+
+    pub mod story {
+        pub use consensus_bench_report::report::story::{
+            Board, Cell, Column, Family, Group, Held, Matrix, ProtocolStory, Row, Story, Targets, families,
+            family_table, is_rising, ordinal, shown, step_in_words,
+        };
+    }
+
+    pub mod terminal {
+        pub use consensus_bench_report::report::terminal::{colours, is_by_family, sparkline, summary};
+    }
+}
+
+#[doc(hidden)]
+pub mod trial {
+    pub use consensus_bench_advise::trial::{
+        Goal, LoadKind, NOMINAL, P99Target, Plan, Sample, SettingValues, SideBySide, TargetError, Trial,
+        TrialError, TwinCosts, Verdict, goal_of, open_loop, pair_of, side_by_side, simulation_of, twin,
+        verify,
+    };
+}
+
+#[doc(hidden)]
+pub mod tune {
+    pub use consensus_bench_advise::tune::{
+        Changed, Dimension, Finalist, LiveOptions, LiveRun, Proposal, SearchClock, Searched, Space,
+        SpaceError, Tried, TuneError, TuneOptions, Tuning, conditions, live, search, simulated, this_program,
+        tune,
+    };
+}
+
+#[doc(hidden)]
+pub mod validate {
+    pub use consensus_bench_model::validate::{
+        Comparison, Effort, Load, LoadKind, Quantity, Validation, loads, markdown, text, validate,
+    };
+}
