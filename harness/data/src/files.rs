@@ -186,7 +186,7 @@ impl Document {
     }
 
     /// The error for a text that is of another known kind.
-    pub(crate) fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
+    pub fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
         let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(text).ok()?;
         let (kind, _, remedy) =
             MISTAKEN.iter().find(|(_, own, _)| own.iter().all(|name| fields.contains_key(*name)))?;

@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 use protocol_core::Descriptor;
 
 pub use facts::{Background, Facts, NOT_SERVED, Places};
-pub use finding::Finding;
+pub use finding::{Finding, by_arithmetic};
 pub use rules::{
     CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, UNBATCHED,
     explains_disturbance, find,

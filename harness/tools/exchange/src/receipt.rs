@@ -18,7 +18,7 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use file::digest;
 pub use verdicts::Tally;
 
-use consensus_bench_data::released::stored_work::StoredWork;
+use consensus_bench_data::plan::StoredWork;
 use consensus_bench_data::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
 };

@@ -4,7 +4,6 @@ mod text;
 mod trend;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use crate::{
     DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
@@ -24,6 +23,7 @@ pub enum HistoryCommand {
     /// Lists entries, newest first
     #[command(after_help = "Example: cargo consensus-bench history list --namespace default --limit 10")]
     List {
+        /// Which entries are meant.
         #[command(flatten)]
         filters: Filters,
         /// Maximum number of entries to list
@@ -49,6 +49,7 @@ pub enum HistoryCommand {
         /// Name of the metric, as `show` prints it
         #[arg(long)]
         metric: String,
+        /// Which entries are meant.
         #[command(flatten)]
         filters: Filters,
         /// Maximum number of entries to show (the newest are taken); by default all
@@ -114,6 +115,7 @@ pub enum HistoryCommand {
         /// Output file; by default standard output, as with `-`
         #[arg(long, value_name = "FILE")]
         output: Option<PathBuf>,
+        /// Which entries are meant.
         #[command(flatten)]
         filters: Filters,
         /// Maximum number of entries to write (the newest are taken); by default all

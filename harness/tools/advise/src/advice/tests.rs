@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::*;
 use consensus_bench_data::files;
-use consensus_bench_data::findings::NOT_SERVED;
+use consensus_bench_data::findings::{Facts, NOT_SERVED, by_arithmetic};
 use consensus_bench_data::results::{
     Better, Cell, CellLoad, Change, Class, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult,
     Metric, Resource, Severity, TimingUsed,
@@ -227,7 +227,7 @@ fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommenda
             unit: "1".into(),
             source: "steady phase".into(),
         }],
-        expected: finding::by_arithmetic("response_ns_p50", (0.5, 0.75), "the measured wait"),
+        expected: by_arithmetic("response_ns_p50", (0.5, 0.75), "the measured wait"),
         confidence,
         status: Status::Untested,
     }
@@ -253,7 +253,7 @@ fn the_surest_and_greatest_comes_first_and_the_generator_before_all() {
 
 fn some_advice() -> Advice {
     let mut tried = recommendation("window-too-small", 0.5, Confidence::High);
-    let effect = finding::by_arithmetic("response_ns_p99", (0.6, 0.7), "10 pairs in real time").unwrap();
+    let effect = by_arithmetic("response_ns_p99", (0.6, 0.7), "10 pairs in real time").unwrap();
     tried.status = Status::Verified { effect, disturbed: [("threads waited … %".to_string(), 7)].into() };
     tried.cell = Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) });
     let mut other = recommendation("batch-too-small", 0.3, Confidence::Low);
@@ -301,7 +301,7 @@ fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommen
     let mut one = recommendation(rule, 0.5, Confidence::Medium);
     (one.change, one.with) =
         (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
-    let effect = finding::by_arithmetic("cpu_ns_per_commit", (0.75, 0.75), "8 pairs").unwrap();
+    let effect = by_arithmetic("cpu_ns_per_commit", (0.75, 0.75), "8 pairs").unwrap();
     let shift = |&(metric, before, after): &(&str, f64, f64)| measured::Shift {
         metric: metric.into(),
         before,

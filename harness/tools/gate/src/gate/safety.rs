@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::child::{PartError, ask};
-use consensus_bench_explore::{self, ExploreError, Plan, Survey, Sweep, survey, survey_varied};
+use consensus_bench_explore::{self as explore, ExploreError, Plan, Survey, Sweep, survey, survey_varied};
 use consensus_bench_run::run::{stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{LaunchError, Settings};
