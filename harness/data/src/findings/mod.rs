@@ -4,6 +4,7 @@
 //! suggest, is a tool.
 
 mod facts;
+mod faults;
 mod finding;
 mod rules;
 mod tunables;
@@ -12,7 +13,8 @@ use std::cmp::Reverse;
 
 use protocol_core::Descriptor;
 
-pub use facts::{Background, Facts, NOT_SERVED, Places};
+pub use crate::released::failure::NOT_SERVED;
+pub use facts::{Background, Facts, Places};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
     CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, UNBATCHED,
@@ -23,28 +25,27 @@ pub use tunables::Knob;
 use rules::{idle_after_failure, is_affordable_linger, quota, stalled_leader, unbatched};
 
 use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
+use crate::row::Row;
 
 /// What held a result back, the gravest first; nothing of one whose generator did not keep up, but that.
 pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
-    let mut found: Vec<Bottleneck> =
-        findings(result, descriptor, &Background::default()).iter().map(Finding::bottleneck).collect();
+    let mut found: Vec<Bottleneck> = findings(&result.clone().into(), descriptor, &Background::default())
+        .iter()
+        .map(Finding::bottleneck)
+        .collect();
     // Stable: within a severity, in the order of the rules.
     found.sort_by_key(|found| Reverse(found.severity));
     found
 }
 
-/// What the rules find in a result: of each rule and change once, where it matters most.
-pub fn findings(
-    result: &ScenarioResult,
-    descriptor: Option<&Descriptor>,
-    background: &Background,
-) -> Vec<Finding> {
+/// What the rules find in a row: of each rule and change once, where it matters most.
+pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::new();
-    let facts = Facts::of_result(result, descriptor, background);
-    let of_result = [quota, stalled_leader, idle_after_failure].into_iter().filter_map(|rule| rule(result));
-    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, &result.scenario));
-    let all = facts.iter().flat_map(find).chain(of_result).chain(of_cost);
-    for found in all.filter(|found| !is_affordable_linger(found, &result.scenario)) {
+    let facts = Facts::of_row(row, descriptor, background);
+    let of_row = [quota(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();
+    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, row));
+    let all = facts.iter().flat_map(find).chain(of_row).chain(of_cost);
+    for found in all.filter(|found| !is_affordable_linger(found, row)) {
         match kept.iter_mut().find(|other| is_same(other, &found)) {
             Some(other) if other.impact < found.impact => *other = found,
             Some(_) => {}

@@ -8,6 +8,7 @@ use consensus_bench_data::results::{
     Advice, Confidence, Outcome, Recommendation, RunResults, ScenarioResult, Severity, Status, Symptom,
     Withheld,
 };
+use consensus_bench_data::row::Row;
 use protocol_core::Descriptor;
 
 use crate::measured;
@@ -24,10 +25,20 @@ pub fn advise(
     descriptor: impl Fn(&str) -> Option<Descriptor>,
     background: &Background,
 ) -> Advice {
+    advise_rows(&Vec::from_iter(results.results.iter().cloned().map(Row::from)), descriptor, background)
+}
+
+/// As [`advise`], on rows.
+pub fn advise_rows(
+    rows: &[Row],
+    descriptor: impl Fn(&str) -> Option<Descriptor>,
+    background: &Background,
+) -> Advice {
     let mut advice = Advice::default();
-    for result in &results.results {
+    for row in rows {
+        let result = &row.result;
         let descriptor = descriptor(&result.protocol);
-        let found = findings(result, descriptor.as_ref(), background);
+        let found = findings(row, descriptor.as_ref(), background);
         let reason = reason_to_withhold(result);
         let heard = match (&reason, &result.outcome) {
             (None, _) => found,
