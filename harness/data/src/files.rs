@@ -13,6 +13,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::error::Category;
 use thiserror::Error;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::output::printable;
 use crate::results::{RunResults, SCHEMA_VERSION};
@@ -22,6 +23,11 @@ pub use leftovers::{hold, hold_until_the_end, remove_leftovers};
 pub use name::file_name;
 pub use writing::write_atomically;
 pub use writing::{Writing, has_no_reader, is_standard_output, is_written_into};
+
+/// XXH3 of 128 bits, as `xxh128sum` prints it.
+pub fn digest(bytes: &[u8]) -> String {
+    format!("{:032x}", xxh3_128(bytes))
+}
 
 /// Why a file was not written or not understood. One line that names the file.
 #[derive(Debug, Error)]

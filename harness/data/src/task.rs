@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 use thiserror::Error;
 
-use crate::receipt::digest;
+use crate::files::digest;
 use crate::row::Row;
 use crate::scenario::plan::{Event, TIMELINE, Work};
 use crate::scenario::{Hooks, Procedure, Scenario, Target};
@@ -153,7 +153,7 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::files;
-    use crate::plan::{Clock, EventLoad, Plans};
+    use crate::plan::Plans;
     use crate::results::FaultResult;
 
     pub(crate) const CRASH: &str = "{ kind = 'crash', target = 'leader', at_s = 0.5 }";
@@ -168,13 +168,6 @@ pub(crate) mod tests {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         result.scenario = plan.scenario;
         Row { work: plan.work, ..Row::from(result) }
-    }
-
-    /// A crash of the leader in real time.
-    pub(crate) fn crash_of_leader() -> Work {
-        let planned = row("fault = [{ kind = 'crash', target = 'leader' }]").work;
-        let load = EventLoad { clock: Clock::Real, ..planned.event_load().unwrap().clone() };
-        Work::apart(load, planned.events().copied())
     }
 
     fn between(a: &Row, b: &Row) -> Option<String> {

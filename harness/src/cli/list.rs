@@ -9,7 +9,7 @@ use consensus_bench_table::labelled;
 use protocol_core::{Order, Settings};
 
 use super::failure::Failure;
-use super::names::unless_all;
+use super::lists::unless_all;
 use super::{Format, Source};
 
 pub(super) fn list(

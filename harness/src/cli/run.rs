@@ -178,7 +178,7 @@ impl Run {
             retention = retention.in_namespace(name)?;
         }
         if let Some(text) = &self.keep_for {
-            retention.keep_for = Some(history::age("--keep-for", text)?);
+            retention.keep_for = Some(age("--keep-for", text)?);
         }
         retention.pinned = self.pin;
         Ok(retention)

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use clap::Command;
+use clap::{Command, ValueEnum};
 use clap::builder::StyledStr;
 use clap_complete::Shell;
+use consensus_bench_data::store::Store;
 
 use super::compare::Kind;
 use super::*;

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub use check::{Checked, Expectation, Holds};
 pub use comparison::{Compared, Comparison, Finding, Kind, Value};
 pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
-pub use file::digest;
+pub use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
 use consensus_bench_data::plan::StoredWork;

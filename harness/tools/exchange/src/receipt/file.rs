@@ -4,18 +4,12 @@
 use std::path::Path;
 
 use serde_json::Value;
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::Receipt;
-use consensus_bench_data::files::{Document, FileError, RECEIPT, write_atomically};
+use consensus_bench_data::files::{Document, FileError, RECEIPT, digest, write_atomically};
 
 const DIGEST: &str = "digest";
 const NO_DIGEST: &str = "it has no digest, so it is another kind of file; `cargo consensus-bench receipt RUN` makes a receipt of a run";
-
-/// XXH3 of 128 bits, as `xxh128sum` prints it.
-pub fn digest(bytes: &[u8]) -> String {
-    format!("{:032x}", xxh3_128(bytes))
-}
 
 impl Receipt {
     /// Writes it, whole or not at all.

@@ -233,7 +233,7 @@ impl Judging {
 }
 
 /// The policy that is given, that of the workspace, or the one that ships; and how to call it in an error.
-pub(super) fn workspace_policy(
+pub fn workspace_policy(
     store: &Store,
     given: Option<&Path>,
 ) -> Result<(Policy, PathBuf), PolicyError> {
