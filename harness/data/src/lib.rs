@@ -11,6 +11,12 @@ pub mod exit;
 pub mod files;
 pub mod findings;
 pub mod machine;
+/// The keys of metrics. They are for the crates of the harness, and not exported to programs.
+pub mod metric {
+    pub use crate::results::declared::{Form, Kind, Quantity};
+    pub use crate::results::exact::part_of;
+    pub use crate::results::key::{Key, Part, Variant};
+}
 pub mod named_manifests;
 pub mod output;
 /// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
@@ -24,6 +30,7 @@ pub mod plan {
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
     pub use crate::store::rows::{RecordedRows, RowOfRun, RunRows};
 }
+pub mod quantity;
 mod released;
 pub mod results;
 pub mod row;

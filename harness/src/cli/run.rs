@@ -19,7 +19,7 @@ use super::admit::{admit, estimate};
 use super::failure::Failure;
 use super::lists::{Trimmed, unless_all};
 use super::overrides::Overrides;
-use super::{Format, Source, help, history, live, settings};
+use super::{Format, Source, age, help, live, settings};
 use crate::place::Place;
 use crate::session::{Baselines, Report, Session, SessionOptions};
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use clap::{Command, ValueEnum};
 use clap::builder::StyledStr;
+use clap::{Command, ValueEnum};
 use clap_complete::Shell;
 use consensus_bench_data::store::Store;
 

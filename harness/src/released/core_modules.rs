@@ -119,7 +119,7 @@ pub mod progress {
 
 #[doc(hidden)]
 pub mod quantity {
-    pub use consensus_bench_load::quantity::{
+    pub use consensus_bench_data::quantity::{
         NOTHING, change, count, counted, ends, in_unit, interval, of_metric, share, spread,
     };
 }
@@ -190,7 +190,7 @@ pub mod table {
     }
 
     pub mod quantity {
-        pub use consensus_bench_load::quantity::{
+        pub use consensus_bench_data::quantity::{
             NOTHING, change, count, counted, ends, in_unit, interval, of_metric, share, spread,
         };
     }

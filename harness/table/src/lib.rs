@@ -43,7 +43,7 @@ mod resources;
 use notes::notes;
 use quantity::NOTHING;
 
-pub use consensus_bench_load::quantity;
+pub use consensus_bench_data::quantity;
 pub use notes::{election_time_out, held_back};
 pub use resources::resources_table;
 // For the report's crate.

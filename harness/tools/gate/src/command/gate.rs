@@ -233,10 +233,7 @@ impl Judging {
 }
 
 /// The policy that is given, that of the workspace, or the one that ships; and how to call it in an error.
-pub fn workspace_policy(
-    store: &Store,
-    given: Option<&Path>,
-) -> Result<(Policy, PathBuf), PolicyError> {
+pub fn workspace_policy(store: &Store, given: Option<&Path>) -> Result<(Policy, PathBuf), PolicyError> {
     let workspace = store.committed.as_deref().and_then(Path::parent);
     let own = workspace.map(|root| root.join(POLICY_PATH)).filter(|path| path.is_file());
     match given.map(Path::to_path_buf).or(own) {
