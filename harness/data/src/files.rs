@@ -13,6 +13,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::error::Category;
 use thiserror::Error;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::output::printable;
 use crate::results::{RunResults, SCHEMA_VERSION};
@@ -22,6 +23,11 @@ pub use leftovers::{hold, hold_until_the_end, remove_leftovers};
 pub use name::file_name;
 pub use writing::write_atomically;
 pub use writing::{Writing, has_no_reader, is_standard_output, is_written_into};
+
+/// XXH3 of 128 bits, as `xxh128sum` prints it.
+pub fn digest(bytes: &[u8]) -> String {
+    format!("{:032x}", xxh3_128(bytes))
+}
 
 /// Why a file was not written or not understood. One line that names the file.
 #[derive(Debug, Error)]
@@ -108,7 +114,8 @@ pub struct Document {
 /// A run's `results.json`.
 pub(crate) const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
 /// What `receipt` writes.
-pub(crate) const RECEIPT: Document = Document { what: "receipt", version: 2 };
+/// A receipt. Other files are told from it here, by its fields.
+pub const RECEIPT: Document = Document { what: "receipt", version: 2 };
 
 /// Files that people give to the wrong command: the fields that show the kind, and what to do with one.
 const MISTAKEN: [(Document, [&str; 2], &str); 2] = [
@@ -185,7 +192,7 @@ impl Document {
     }
 
     /// The error for a text that is of another known kind.
-    pub(crate) fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
+    pub fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
         let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(text).ok()?;
         let (kind, _, remedy) =
             MISTAKEN.iter().find(|(_, own, _)| own.iter().all(|name| fields.contains_key(*name)))?;

@@ -1,7 +1,7 @@
-//! Scenarios, results, their files and advice of consensus-bench: data, and pure functions on it. Programs use it through
-//! `consensus_bench`.
+//! Plans, results and their files: data, and pure functions on it.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-pub mod advice;
 pub mod analysis;
 pub mod behaviour;
 pub mod caller;
@@ -9,6 +9,7 @@ pub mod child;
 pub mod codes;
 pub mod exit;
 pub mod files;
+pub mod findings;
 pub mod machine;
 /// The keys of metrics. They are for the crates of the harness, and not exported to programs.
 pub mod metric {
@@ -30,7 +31,6 @@ pub mod plan {
     pub use crate::store::rows::{RecordedRows, RowOfRun, RunRows};
 }
 pub mod quantity;
-pub mod receipt;
 mod released;
 pub mod results;
 pub mod row;

@@ -1,5 +1,6 @@
-//! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured. Programs use it through
-//! `consensus_bench`.
+//! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod admission;
 /// The one measured block, and the open loop. They are for the crates of the harness, and not exported to programs.
@@ -8,7 +9,6 @@ pub mod block {
     pub use crate::run::open::{OpenClients, OpenLoad, check_book};
 }
 pub mod costs;
-pub mod expectation;
 mod gossip;
 pub mod histogram_log;
 pub mod hooks;
@@ -31,12 +31,5 @@ pub mod run;
 pub mod safety;
 mod scaling;
 pub mod serve;
+pub mod subject;
 pub mod suite;
-
-// Paths that released programs use.
-pub use consensus_bench_data::{
-    advice, analysis, behaviour, caller, child, codes, exit, files, machine, output, quantity, receipt,
-    results, scenario, store, text, threshold, topology,
-};
-pub use consensus_bench_load::{interrupt, load, progress};
-pub use consensus_bench_stats as stats;

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
-use consensus_bench_data::advice::advise_rows;
+use consensus_bench_advise::advice::advise_rows;
+use consensus_bench_advise::trial::{Plan, try_out};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
@@ -16,10 +17,9 @@ use consensus_bench_load::interrupt;
 use consensus_bench_profile::ProfileFiles;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::{Plan, try_out};
 
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use super::{step_line, store};
 use crate::advice::{
     Background, CODE_RULES, background_of, carry_over, code_advice, markdown, on_code, pair_of, rank, read,

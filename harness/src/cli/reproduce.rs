@@ -11,19 +11,19 @@ use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{printable, quoted, say};
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::receipt::{Finding, Receipt, ReceiptRow};
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
+use consensus_bench_exchange::receipt::{Finding, Receipt, ReceiptRow};
 use consensus_bench_load::interrupt;
+use consensus_bench_model::calibration::check_costs;
 use consensus_bench_run::job::{Admission, Job, jobs_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::calibration::check_costs;
 
 use super::admit::{admit, estimate, time_of};
 use super::budget;
 use super::failure::Failure;
-use super::names::Trimmed;
+use super::lists::Trimmed;
 use crate::session::{Session, SessionOptions};
 
 /// The programs that we recommend for a receipt. The command that a receipt names is a stranger's text, and never advice.

@@ -9,17 +9,17 @@ use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
+use consensus_bench_model::calibration::check_costs;
 use consensus_bench_run::job::{Job, floor_of, jobs_of, suite_for};
 use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair};
 use consensus_bench_run::suite::{Suite, SuiteError};
-use consensus_bench_study::calibration::check_costs;
 use protocol_core::check_size;
 
 use super::admit::{admit, estimate};
 use super::failure::Failure;
-use super::names::{Trimmed, unless_all};
+use super::lists::{Trimmed, unless_all};
 use super::overrides::Overrides;
-use super::{Format, Source, help, history, live, settings};
+use super::{Format, Source, age, help, live, settings};
 use crate::place::Place;
 use crate::session::{Baselines, Report, Session, SessionOptions};
 
@@ -178,7 +178,7 @@ impl Run {
             retention = retention.in_namespace(name)?;
         }
         if let Some(text) = &self.keep_for {
-            retention.keep_for = Some(history::age("--keep-for", text)?);
+            retention.keep_for = Some(age("--keep-for", text)?);
         }
         retention.pinned = self.pin;
         Ok(retention)

@@ -2,6 +2,7 @@
 
 use clap::Command;
 use clap_complete::Shell;
+use consensus_bench_data::store::Store;
 
 use super::compare::Kind;
 use super::*;

@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::advice::advise_rows;
-use consensus_bench_data::advice::measured::is_measured;
+use consensus_bench_advise::advice::advise_rows;
+use consensus_bench_advise::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
@@ -13,12 +13,12 @@ use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::store::{RunFolder, StoreError};
+use consensus_bench_model::expectation::against;
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
-use consensus_bench_run::expectation::against;
-use consensus_bench_study::subject::beyond_one_load;
+use consensus_bench_run::subject::beyond_one_load;
 use consensus_bench_table::{full_tables, ranking_table};
 
 use super::{Report, Session};

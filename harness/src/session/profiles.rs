@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use consensus_bench_advise::trial::pair_of;
 use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
@@ -14,7 +15,6 @@ use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_study::trial::pair_of;
 use protocol_core::Order;
 
 use super::Session;

@@ -2,11 +2,12 @@
 //!
 //! Results have one table per scenario, a row per protocol. What disturbed, spoiled or
 //! changed a row stands below its table, so that no number is seen without it.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 use consensus_bench_data::results::{Outcome, ScenarioResult, verdict_of};
 use consensus_bench_data::row::Row;
 
-pub mod advice;
 mod column;
 mod disks;
 mod dissemination;
@@ -48,7 +49,7 @@ pub use timeline::{timeline_as_it_ran, timeline_departures};
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
 mod resources;
 
-pub use consensus_bench_run::quantity;
+pub use consensus_bench_data::quantity;
 pub use notes::{election_time_out, held_back};
 pub use resources::resources_table;
 // For the other crates of the harness.

@@ -1,0 +1,171 @@
+//! What the command line sets instead of a scenario's own values.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_run::run::Pair;
+
+use super::failure::Failure;
+use super::help;
+use consensus_bench_run::place::is_server;
+
+/// The flags that replace values of a scenario.
+#[derive(Args, Default)]
+pub struct Overrides {
+    /// Transport between replicas
+    #[arg(long, value_enum, help_heading = help::OVERRIDES)]
+    pub network: Option<TransportKind>,
+    /// One-way delay of every link in milliseconds
+    #[arg(long, allow_negative_numbers = true, help_heading = help::OVERRIDES)]
+    pub delay_ms: Option<f64>,
+    /// First TCP port: replica i listens on this port plus i
+    #[arg(long, help_heading = help::OVERRIDES)]
+    pub base_port: Option<u16>,
+    /// Log storage
+    #[arg(long, value_enum, help_heading = help::OVERRIDES)]
+    pub storage: Option<StorageConfig>,
+    /// Number of replicas
+    #[arg(long, help_heading = help::OVERRIDES)]
+    pub replicas: Option<usize>,
+    /// Random seed
+    #[arg(long, help_heading = help::OVERRIDES)]
+    pub seed: Option<u64>,
+    /// Speeds up the load phases by this factor, from 0.01 to 100
+    #[arg(long, value_name = "TIMES", value_parser = speed, help_heading = help::OVERRIDES)]
+    pub speed: Option<f64>,
+    /// Injections per fault; in virtual time, the number of seeds
+    #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = help::OVERRIDES)]
+    pub cycles: Option<u32>,
+    /// Megabytes of state in `joining`, or the number of groups in `groups`
+    #[arg(long, value_name = "NUMBER", help_heading = help::OVERRIDES)]
+    pub size: Option<u64>,
+}
+
+fn speed(text: &str) -> Result<f64, String> {
+    let speed = text.trim().parse().ok().filter(|speed| (0.01..=100.0).contains(speed));
+    speed.ok_or_else(|| "not a number from 0.01 to 100".into())
+}
+
+impl Overrides {
+    /// Writes the given values into a plan.
+    pub fn apply(&self, plan: &mut Plan) {
+        if let Some(cycles) = self.cycles {
+            repeat_events(plan, cycles as usize);
+        }
+        match self.size.map(|size| plan.resized(size)) {
+            Some(Some(sized)) => *plan = sized,
+            Some(None) => {
+                eprintln!("{}: it has no state and no groups, so --size changes nothing", plan.scenario.name)
+            }
+            None => {}
+        }
+        // These bring their own sizes, which an override must not leave as they are.
+        plan.change_work(|work| match (work, self.replicas) {
+            (Work::Scalability(sweep), Some(replicas)) => sweep.replicas = vec![replicas],
+            (Work::Exact(plan), Some(replicas)) => plan.replicas = vec![replicas],
+            _ => {}
+        });
+        let scenario = &mut plan.scenario;
+        let network = &mut scenario.network;
+        network.kind = self.network.unwrap_or(network.kind);
+        network.delay_ms = self.delay_ms.unwrap_or(network.delay_ms);
+        network.base_port = self.base_port.or(network.base_port);
+        scenario.storage = self.storage.unwrap_or(scenario.storage);
+        scenario.replicas = self.replicas.unwrap_or(scenario.replicas);
+        scenario.seed = self.seed.unwrap_or(scenario.seed);
+        if self.speed.is_some() && scenario.phases.is_empty() {
+            eprintln!("{}: it has no phases, so --speed changes nothing", scenario.name);
+        }
+        let speed = self.speed.unwrap_or(1.0);
+        for phase in &mut scenario.phases {
+            phase.rate_per_s *= speed;
+            phase.duration_s /= speed;
+            if let Some(ramp) = &mut phase.ramp {
+                ramp.increment_per_s *= speed;
+                ramp.interval_s /= speed;
+            }
+        }
+    }
+
+    /// Refuses flags that change nothing for any of these, and says it of those for which they don't.
+    pub fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
+        let pairs = Vec::from_iter(pairs);
+        let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.idle(pair)?));
+        let idle: Vec<String> = pairs.iter().filter_map(of_pair).collect();
+        match idle.first() {
+            Some(first) if idle.len() == pairs.len() => Err(Failure::usage(first)),
+            _ => {
+                idle.iter().collect::<BTreeSet<_>>().iter().for_each(|line| eprintln!("{line}"));
+                Ok(())
+            }
+        }
+    }
+
+    /// Which flag does nothing for this pair, and why.
+    fn idle(&self, pair: &Pair) -> Option<&'static str> {
+        let (is_server, has_port) = (is_server(&*pair.protocol), self.base_port.is_some());
+        if is_server && self.network == Some(TransportKind::Channel) {
+            return Some("servers talk over sockets, so `--network channel` changes nothing: leave it out");
+        }
+        if is_server && has_port {
+            return Some("servers get free ports, so `--base-port` changes nothing: leave it out");
+        }
+        let is_channel = pair.scenario.network.kind == TransportKind::Channel;
+        let why = "channels have no ports, so `--base-port` changes nothing: add `--network tcp`";
+        (has_port && is_channel).then_some(why)
+    }
+
+    /// The same flags again, to be written into a command.
+    pub fn flags(&self) -> String {
+        let mut flags = String::new();
+        let mut flag = |name: &str, value: Option<String>| {
+            if let Some(value) = value {
+                flags += &format!(" --{name} {value}");
+            }
+        };
+        flag("network", self.network.map(|kind| kind.name().into()));
+        flag("delay-ms", self.delay_ms.map(|ms| ms.to_string()));
+        flag("base-port", self.base_port.map(|port| port.to_string()));
+        flag("storage", self.storage.map(|storage| storage.name().into()));
+        flag("replicas", self.replicas.map(|replicas| replicas.to_string()));
+        flag("seed", self.seed.map(|seed| seed.to_string()));
+        flag("speed", self.speed.map(|speed| speed.to_string()));
+        flag("cycles", self.cycles.map(|cycles| cycles.to_string()));
+        flag("size", self.size.map(|size| size.to_string()));
+        flags
+    }
+}
+
+/// Every event as often, also one that has its own number.
+fn repeat_events(plan: &mut Plan, cycles: usize) {
+    let name = plan.scenario.name.clone();
+    plan.change_work(|work| match work {
+        Work::Events { load, faults, .. } => {
+            load.repeats = cycles;
+            faults.iter_mut().for_each(|event| event.cycles = None);
+        }
+        _ => eprintln!("{name}: it has no faults, so --cycles changes nothing"),
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::Plans;
+
+    use super::*;
+
+    #[test]
+    fn every_fault_is_given_as_often_as_asked() {
+        let text = "[[scenario]]\nname = \"faults\"\n[scenario.measure]\nkind = \"KIND\"\n\
+                    [[scenario.measure.fault]]\nkind = \"cut\"\ntarget = \"leader\"\n";
+        let cycles_of = |kind: &str, own: &str| {
+            let mut plan = Plans::parse("test", &(text.replace("KIND", kind) + own)).unwrap().all.remove(0);
+            Overrides { cycles: Some(2), ..Overrides::default() }.apply(&mut plan);
+            plan.work.episodes(&plan.scenario)[0].repeats
+        };
+        assert_eq!(cycles_of("fault_tolerance", "cycles = 9\n"), 2);
+        assert_eq!(cycles_of("virtual_fault_tolerance", ""), 2);
+    }
+}

@@ -1,0 +1,113 @@
+//! Tunables on the command line: `--set NAME=VALUE`, and files of them by protocol.
+//!
+//! A file has a table per protocol: `[settings.raft-rs]` with lines such as `linger_us = 128.0`.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::results::SettingValues;
+use consensus_bench_data::text;
+use consensus_bench_run::suite::Suite;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::failure::Failure;
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct SettingsFile {
+    settings: BTreeMap<String, SettingValues>,
+}
+
+/// The values of `--set`.
+pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
+    let parse = |setting: &String| {
+        let (name, value) = setting.split_once('=')?;
+        Some((name.trim().to_string(), value.trim().parse().ok()?))
+    };
+    let refused =
+        |setting| Failure::usage(format!("`--set {setting}` is not NAME=VALUE with a number as the value"));
+    settings.iter().map(|setting| parse(setting).ok_or_else(|| refused(setting))).collect()
+}
+
+/// The settings of a file, by protocol; an error when there is none.
+fn read(path: &Path) -> Result<SettingsFile, Failure> {
+    let text = text::read(path).map_err(|error| refused(path, error))?;
+    text::parse(&text).map_err(|reason| refused(path, reason))
+}
+
+/// The same of a file that is about to be written: nothing when there is none yet.
+pub fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failure> {
+    match path.try_exists() {
+        Ok(false) => Ok(BTreeMap::new()),
+        _ => Ok(read(path)?.settings),
+    }
+}
+
+/// The protocols of these names, or all, with the settings of a file and those of `--set` on top.
+pub fn applied(
+    suite: &Suite,
+    names: &[String],
+    file: Option<&Path>,
+    set: &[String],
+) -> Result<Suite, Failure> {
+    let suite = file.map_or(Ok(suite.clone()), |path| from_file(suite, path))?;
+    Ok(suite.select(names)?.with_settings(&parse(set)?)?)
+}
+
+/// The suite with the settings of a file; every protocol and tunable in it must be one of the suite's.
+fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
+    let file = read(path)?;
+    let mut suite = suite.clone();
+    for (protocol, settings) in &file.settings {
+        suite.set(protocol, settings).map_err(|error| refused(path, error))?;
+    }
+    Ok(suite)
+}
+
+/// Writes a protocol's settings to a file that [`from_file`] reads. Those of other protocols stay; its own go, for
+/// what was proven is these settings and no mixture.
+pub fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Result<(), Failure> {
+    let mut all = kept(path)?;
+    all.insert(protocol.into(), settings.clone());
+    let file = SettingsFile { settings: all };
+    let text = toml::to_string(&file).map_err(|error| refused(path, error))?;
+    let head = "# Written by `cargo consensus-bench tune --output`; `cargo consensus-bench run --settings` reads it.\n\n";
+    write_atomically(path, format!("{head}{text}").as_bytes()).map_err(|error| refused(path, error))
+}
+
+fn refused(path: &Path, reason: impl Display) -> Failure {
+    Failure::usage(format!("{}: {reason}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writing_one_protocols_settings_keeps_those_of_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("tuned.toml");
+        assert!(kept(&path).unwrap().is_empty());
+        let set = |name: &str, value| SettingValues::from([(name.to_string(), value)]);
+        write(&path, "raft-rs", &set("linger_us", 16.0)).unwrap();
+        write(&path, "pbft", &set("window_batches", 8.0)).unwrap();
+        write(&path, "raft-rs", &set("max_inflight_messages", 4.0)).unwrap();
+        let expected = [("pbft", set("window_batches", 8.0)), ("raft-rs", set("max_inflight_messages", 4.0))];
+        assert_eq!(
+            kept(&path).unwrap(),
+            expected.map(|(name, settings)| (name.to_string(), settings)).into()
+        );
+        let written = std::fs::read_to_string(&path).unwrap();
+        for (how, bytes) in text::as_saved(&written) {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(kept(&path).unwrap().len(), 2, "{how}");
+        }
+        std::fs::write(&path, "settings = 1").unwrap();
+        let error = write(&path, "pbft", &set("window_batches", 8.0)).unwrap_err().to_string();
+        assert!(error.contains("tuned.toml: ") && error.lines().count() == 1, "{error}");
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "settings = 1");
+    }
+}

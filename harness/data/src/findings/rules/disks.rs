@@ -1,0 +1,111 @@
+//! What faults of disks showed, which is in the result and not in the facts of a load.
+
+use crate::findings::facts::Facts;
+use crate::findings::faults::{LeaderFault, at_leader, measured, metric};
+use crate::findings::finding::{Finding, time};
+use crate::results::{Confidence, FaultResult, Resource, Severity};
+use crate::row::Row;
+use crate::scenario::DiskTrouble;
+use crate::scenario::plan::{Event, EventKind};
+
+/// An outage that lasts for this share of the fault lasts as long as it.
+const ALL_THE_TIME: f64 = 0.9;
+
+/// A leader whose disk stands still keeps its place, which is an outage.
+pub(in crate::findings) fn stalled_leader(row: &Row) -> Option<Finding> {
+    at_leader(row, EventKind::Disk(DiskTrouble::Stall)).iter().find_map(kept_its_place)
+}
+
+fn kept_its_place(stall: &LeaderFault) -> Option<Finding> {
+    let (fault, outage, lasted) = (stall.episode, stall.outage_ns, stall.lasted_ns?);
+    if stall.is_replaced? || outage < ALL_THE_TIME * lasted {
+        return None;
+    }
+    let reason = format!(
+        "the leader's disk stalled for {}, and the outage lasted as long: the leader kept sending heartbeats, so no \
+         other replica took over",
+        time(lasted)
+    );
+    Some(of_disks("disk-stall", reason).seen(&facts(fault), "unavailability_ns", outage, Some(lasted), "ns"))
+}
+
+/// A replica whose flush failed runs on, and takes no part.
+pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
+    let fails =
+        |event: &Event| matches!(event.disk_trouble(), Some(DiskTrouble::FailOnce | DiskTrouble::Fail));
+    let mut failing = measured(row).filter(|(episode, _)| episode.events.iter().any(fails));
+    let (fault, share) = failing.find_map(|(_, fault)| {
+        Some((fault, metric(fault, "restart_needed_share").filter(|&share| share > 0.0)?))
+    })?;
+    let reason = format!(
+        "after an fsync error the replica kept running but stopped participating, in {:.0} % of the cycles: until it \
+         was restarted, the cluster silently tolerated one failure less",
+        share * 100.0
+    );
+    Some(of_disks("failed-flush", reason).seen(&facts(fault), "restart_needed_share", share, Some(0.0), "1"))
+}
+
+fn of_disks(rule: &'static str, reason: String) -> Finding {
+    Finding::new(rule, Resource::Fsync, Severity::High, reason).impact(1.0).confidence(Confidence::High)
+}
+
+fn facts(fault: &FaultResult) -> Facts {
+    Facts { source: fault.fault.clone(), ..Facts::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::{FaultCycle, Metric};
+
+    /// A row with one fault, in the list of this name.
+    fn with(list: &str, kind: &str, target: &str, metrics: &[(&str, f64)]) -> Row {
+        let mut row =
+            crate::task::tests::row(&format!("{list} = [{{ kind = '{kind}', target = '{target}' }}]"));
+        let cycle = FaultCycle {
+            replicas: vec![0],
+            fault_ns: 2_000_000_000,
+            rate_before_per_s: 100.0,
+            unavailability_ns: 0,
+            first_commit_ns: None,
+            recovered_ns: None,
+            backlog_drain_ns: None,
+            p99_before_ns: 0,
+            p99_during_ns: 0,
+            failed: 0,
+            acknowledged_during: 0,
+            views: 0,
+            seed: None,
+            caught_up_ns: None,
+            timeline: None,
+        };
+        let metrics = metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 1)).collect();
+        let empty = FaultResult::empty(row.episodes().remove(0).name, true);
+        row.faults = vec![FaultResult { metrics, cycles: vec![cycle], ..empty }];
+        row
+    }
+
+    #[test]
+    fn an_outage_as_long_as_the_stall_is_found_unless_another_leads() {
+        for list in ["fault", "event"] {
+            let of = |target: &str, outage: f64, replaced: f64| {
+                let metrics = [("unavailability_ns", outage), ("replaced_share", replaced)];
+                stalled_leader(&with(list, "disk_stall", target, &metrics))
+            };
+            assert!(of("leader", 2e9, 0.0).unwrap().reason.contains("stalled for 2.00 s"));
+            assert!(of("leader", 1.9e9, 1.0).is_none() && of("leader", 5e6, 0.0).is_none());
+            assert!(of("majority", 2e9, 0.0).is_none());
+        }
+    }
+
+    #[test]
+    fn a_replica_that_needs_a_restart_is_found() {
+        for list in ["fault", "event"] {
+            let of = |kind, share| {
+                idle_after_failure(&with(list, kind, "follower", &[("restart_needed_share", share)]))
+            };
+            assert!(of("flush_error_once", 0.5).unwrap().reason.contains("50 %"));
+            assert!(of("flush_error_once", 0.0).is_none() && of("disk_stall", 0.5).is_none());
+        }
+    }
+}

@@ -1,0 +1,366 @@
+//! Two sets of results, row by row and metric by metric: which exact counts changed, and, where the programs of both
+//! are here, which numbers of the clock. What can't be compared is refused with its reason.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use consensus_bench_data::plan::{RecordedRows, RowOfRun};
+use consensus_bench_data::results::{Better, Class, Metric, NumberKind, ScenarioResult};
+use consensus_bench_stats::{self as stats, Estimate};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Commits per second: a side that has none served nothing.
+const THROUGHPUT: &str = "throughput_per_s";
+/// How the note on a metric ends that the second side lacks.
+const ONLY_IN_A: &str = "only A has it";
+
+mod exact;
+pub mod interleave;
+mod judged;
+mod refusal;
+mod released;
+mod text;
+
+pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
+pub use judged::{JudgedComparison, RanMetric, RanRow};
+pub use released::{Row, compare, compare_run_exact, paired_rows, same_scenario};
+
+pub use consensus_bench_data::store::{ExactValues, row_of};
+
+/// What [`compare`] found.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Comparison {
+    /// Name of the first side.
+    pub a: String,
+    /// Name of the second side.
+    pub b: String,
+    /// Rows that both sides have and that can be compared.
+    pub rows: Vec<ComparedRow>,
+    /// Rows that both sides have and that can't be compared.
+    pub refused: Vec<RefusedRow>,
+    /// Rows that only the first side has.
+    pub only_in_a: Vec<String>,
+    /// Rows that only the second side has.
+    pub only_in_b: Vec<String>,
+}
+
+/// One row of both sides.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ComparedRow {
+    /// Scenario and row.
+    pub name: String,
+    /// What disturbed either side; empty when nothing did.
+    pub disturbed: Vec<String>,
+    /// Settings that differ: they are what one compares.
+    pub settings: Vec<SettingDifference>,
+    /// What else differs, and what was left out for it.
+    pub notes: Vec<String>,
+    /// Metrics of both sides.
+    pub metrics: Vec<ComparedMetric>,
+}
+
+/// A row that was not compared.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedRow {
+    /// Scenario and row.
+    pub name: String,
+    /// Why, on one line.
+    pub reason: String,
+}
+
+/// A setting that the sides don't share.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SettingDifference {
+    /// Name of the tunable.
+    pub name: String,
+    /// Its value on the first side; none is the protocol's default.
+    pub a: Option<f64>,
+    /// Its value on the second side.
+    pub b: Option<f64>,
+}
+
+/// One metric of both sides.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ComparedMetric {
+    /// Name, ending in its unit.
+    pub name: String,
+    /// Unit.
+    pub unit: String,
+    /// What kind of number it is.
+    pub class: Class,
+    /// Which way is better.
+    pub better: Better,
+    /// The first side.
+    pub a: Reading,
+    /// The second side.
+    pub b: Reading,
+    /// b over a; none when there is no such number.
+    pub ratio: Option<f64>,
+    /// 95 % interval of the relative change from a to b; none when there is no basis for one.
+    pub change: Option<Change>,
+    /// What to make of it.
+    pub verdict: Verdict,
+}
+
+/// A number and its interval.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Reading {
+    /// The estimate.
+    pub value: f64,
+    /// Lower end of the 95 % interval.
+    pub lower: Option<f64>,
+    /// Upper end of the 95 % interval.
+    pub upper: Option<f64>,
+}
+
+/// Ends of an interval of a relative change: 0.1 is ten per cent more.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Change {
+    /// Lower end.
+    pub lower: f64,
+    /// Upper end.
+    pub upper: f64,
+}
+
+/// What to make of a change. Two runs made at different times differ by more than their intervals know, so numbers that
+/// depend on the clock have a verdict only where both sides were run again, in turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// The second side is better.
+    Better,
+    /// The second side is worse.
+    Worse,
+    /// The sides differ, in a metric that has no better side.
+    Differs,
+    /// No difference was seen; with an exact metric, there is none.
+    Same,
+    /// Nothing sure is known: stored numbers that depend on the clock, or too much noise.
+    Unknown,
+}
+
+/// What pairs rows: scenario, protocol, network and storage.
+fn name_of(result: &ScenarioResult) -> String {
+    format!("{} {}", result.scenario.name, result.row_name())
+}
+
+/// Compares the rows that both sides have, in the order of the first side.
+pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
+    let mut comparison = Comparison {
+        a: a.name.clone(),
+        b: b.name.clone(),
+        rows: Vec::new(),
+        refused: Vec::new(),
+        only_in_a: Vec::new(),
+        only_in_b: Vec::new(),
+    };
+    for (name, of_a, of_b) in by_name(a.rows(), b.rows(), |one| name_of(one.row)) {
+        match (of_a.as_slice(), of_b.as_slice()) {
+            (_, []) => comparison.only_in_a.push(name),
+            ([], _) => comparison.only_in_b.push(name),
+            ([a], [b]) => match compare_row(*a, *b) {
+                Ok(row) => comparison.rows.push(row),
+                Err(reason) => comparison.refused.push(RefusedRow { name, reason }),
+            },
+            (of_a, of_b) => {
+                let counts = format!("A has {} results of this row and B {}", of_a.len(), of_b.len());
+                let reason =
+                    format!("{counts}: it is unclear which results to pair; compare runs that have one each");
+                comparison.refused.push(RefusedRow { name, reason });
+            }
+        }
+    }
+    comparison
+}
+
+/// The rows that both sides have once, by their names.
+pub fn rows_of_both<'a>(
+    a: &'a RecordedRows,
+    b: &'a RecordedRows,
+) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
+    once_in_both(by_name(a.rows(), b.rows(), |one| name_of(one.row)))
+}
+
+/// A name with what each side has under it.
+type Named<T> = (String, Vec<T>, Vec<T>);
+
+fn once_in_both<T: Copy>(all: Vec<Named<T>>) -> Vec<(String, T, T)> {
+    let once = |(name, of_a, of_b): Named<T>| match (&of_a[..], &of_b[..]) {
+        ([a], [b]) => Some((name, *a, *b)),
+        _ => None,
+    };
+    all.into_iter().filter_map(once).collect()
+}
+
+/// All rows by their names, in the order in which these first come, and those of the first side before others.
+fn by_name<T>(
+    a: impl Iterator<Item = T>,
+    b: impl Iterator<Item = T>,
+    name_of: impl Fn(&T) -> String,
+) -> Vec<Named<T>> {
+    let mut named: Vec<Named<T>> = Vec::new();
+    let mut known = BTreeMap::new();
+    for (row, is_second) in a.map(|row| (row, false)).chain(b.map(|row| (row, true))) {
+        let name = name_of(&row);
+        let index = *known.entry(name.clone()).or_insert_with(|| {
+            named.push((name, Vec::new(), Vec::new()));
+            named.len() - 1
+        });
+        let (_, of_a, of_b) = &mut named[index];
+        if is_second { of_b.push(row) } else { of_a.push(row) }
+    }
+    named
+}
+
+fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
+    refusal::check(a, b)?;
+    let machines = [a, b].map(|row| row.run.manifest.machine.fingerprint.as_str());
+    let same_machine = machines[0] == machines[1];
+    let comparable = |metric: &&Metric| same_machine || metric.class == Class::Exact;
+
+    let mut notes = differences_to_know(a, b);
+    if !same_machine {
+        let [a, b] = machines;
+        notes.push(format!("measured on different machines ({a}, {b}): only exact metrics are compared"));
+    }
+    let served = Served::of(a.row, b.row);
+    match served {
+        Served::Alike => {}
+        Served::OnlyA => notes.push("B served nothing".into()),
+        Served::OnlyB => notes.push("A served nothing".into()),
+    }
+    let mut metrics = Vec::new();
+    let of = |side: RowOfRun<'_>, name: &str| {
+        side.row.sound_metrics().find(|metric| metric.name == name).map(|metric| side.row.number_of(metric))
+    };
+    let mut bounds = Vec::new();
+    for metric in a.row.sound_metrics().filter(comparable) {
+        match of(b, &metric.name) {
+            Some(other) if same_kind(metric, &other.metric) => {
+                let numbers = [a.row.number_of(metric), other];
+                if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
+                    continue;
+                }
+                if !numbers.iter().all(|number| number.kind.is_value()) {
+                    bounds.push(metric.name.as_str());
+                }
+                // Counts are compared as they were counted, and a range is not a 95 % interval.
+                let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(side, number)| {
+                    let (lower, upper) = number.interval().unzip();
+                    Metric { lower, upper, ..side.row.metric(&metric.name).unwrap_or(metric).clone() }
+                });
+                metrics.push(compare_metrics(&ours, &theirs, served));
+            }
+            Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.name)),
+            None => notes.push(format!("{}: {ONLY_IN_A}", metric.name)),
+        }
+    }
+    for metric in b.row.sound_metrics().filter(comparable) {
+        if of(a, &metric.name).is_none() {
+            notes.push(format!("{}: only B has it", metric.name));
+        }
+    }
+    if !bounds.is_empty() {
+        notes.push(format!("limited by the benchmark, on one side or both: {}", bounds.join(", ")));
+    }
+    if metrics.is_empty() && !same_machine {
+        let [a, b] = machines;
+        return Err(format!("measured on different machines ({a}, {b}), and the row has no exact metric"));
+    }
+    let why = |side: &'static str, one: RowOfRun| -> Vec<String> {
+        one.row.disturbed.iter().map(|reason| format!("{side}: {reason}")).collect()
+    };
+    Ok(ComparedRow {
+        name: name_of(a.row),
+        disturbed: [why("A", a), why("B", b)].concat(),
+        settings: different_settings(a.row, b.row),
+        notes,
+        metrics,
+    })
+}
+
+/// Differences that do not prevent a comparison, because they may be its subject.
+fn differences_to_know(a: RowOfRun, b: RowOfRun) -> Vec<String> {
+    let commit = |one: RowOfRun| one.run.manifest.commit.clone().unwrap_or_else(|| "none".into());
+    let pairs = [
+        ("implementation", a.row.implementation.clone(), b.row.implementation.clone()),
+        ("consensus-bench", a.run.manifest.harness_version.clone(), b.run.manifest.harness_version.clone()),
+        ("commit", commit(a), commit(b)),
+    ];
+    let differing = pairs.into_iter().filter(|(_, a, b)| a != b);
+    let differing = differing.map(|(what, a, b)| format!("{what}: {a} → {b}"));
+    differing.chain(refusal::different_aims(&a.row.scenario, &b.row.scenario)).collect()
+}
+
+fn different_settings(a: &ScenarioResult, b: &ScenarioResult) -> Vec<SettingDifference> {
+    let names: BTreeSet<&String> = a.settings.keys().chain(b.settings.keys()).collect();
+    let pairs = names.into_iter().map(|name| SettingDifference {
+        name: name.clone(),
+        a: a.settings.get(name).copied(),
+        b: b.settings.get(name).copied(),
+    });
+    pairs.filter(|setting| setting.a != setting.b).collect()
+}
+
+fn same_kind(a: &Metric, b: &Metric) -> bool {
+    a.unit == b.unit && a.class == b.class && a.better == b.better
+}
+
+fn compare_metrics(a: &Metric, b: &Metric, served: Served) -> ComparedMetric {
+    let change = stats::relative_change(estimate(a), estimate(b));
+    ComparedMetric {
+        name: a.name.clone(),
+        unit: a.unit.clone(),
+        class: a.class,
+        better: a.better,
+        a: Reading { value: a.value, lower: a.lower, upper: a.upper },
+        b: Reading { value: b.value, lower: b.lower, upper: b.upper },
+        ratio: stats::ratio(a.value, b.value),
+        change: change.map(|(lower, upper)| Change { lower, upper }),
+        verdict: verdict(a, b, served),
+    }
+}
+
+fn estimate(metric: &Metric) -> Estimate {
+    Estimate { value: metric.value, interval: metric.lower.zip(metric.upper) }
+}
+
+/// Which sides of a row served anything.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Served {
+    /// Both, or neither, or it was not measured.
+    Alike,
+    OnlyA,
+    OnlyB,
+}
+
+impl Served {
+    fn of(a: &ScenarioResult, b: &ScenarioResult) -> Served {
+        let served = |result: &ScenarioResult| result.metric(THROUGHPUT).map(|metric| metric.value > 0.0);
+        match (served(a), served(b)) {
+            (Some(true), Some(false)) => Served::OnlyA,
+            (Some(false), Some(true)) => Served::OnlyB,
+            _ => Served::Alike,
+        }
+    }
+}
+
+/// Counts that are exact are equal or not. What depends on the clock gets no verdict from numbers that were stored at
+/// different times, unless one side served nothing: then it is worse by everything, however fast it failed.
+fn verdict(a: &Metric, b: &Metric, served: Served) -> Verdict {
+    match (a.class, served, a.better) {
+        (Class::Exact, ..) if a.value == b.value => Verdict::Same,
+        (Class::Exact, _, Better::Neither) => Verdict::Differs,
+        (Class::Exact, _, Better::Higher) if b.value > a.value => Verdict::Better,
+        (Class::Exact, _, Better::Lower) if b.value < a.value => Verdict::Better,
+        (Class::Exact, ..) => Verdict::Worse,
+        (_, Served::Alike, _) | (_, _, Better::Neither) => Verdict::Unknown,
+        (_, Served::OnlyA, _) => Verdict::Worse,
+        (_, Served::OnlyB, _) => Verdict::Better,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+//! `consensus-bench import`: numbers and histories that other tools recorded.
+
+use std::path::{Path, PathBuf};
+
+use crate::import::{Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside};
+use clap::{Args, ValueEnum};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_run::safety::transactions::Promise;
+
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::store;
+
+/// The arguments of `import`.
+#[derive(Args)]
+pub struct Import {
+    /// An HdrHistogram log, a history of operations (JSON, or what Jepsen writes), or a result of etcd's benchmark, k6,
+    /// the OpenMessaging Benchmark or YCSB; also compressed with gzip
+    #[arg(required = true)]
+    files: Vec<PathBuf>,
+    /// Name for the imported results; by default the file name
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Unit of the values in a histogram log, which does not record its unit
+    #[arg(long, value_enum, default_value_t = Unit::Ns)]
+    unit: Unit,
+    /// Unit of the times in a history, if they are numbers and the name of their field has no unit
+    #[arg(long, value_enum, default_value_t = Unit::Ns)]
+    time_unit: Unit,
+    /// Initial value of the registers in a history, such as 0 or nil; by default it is inferred from the responses and
+    /// shown with the verdict. For sets and queues, a list such as [1 2]; empty by default
+    #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+    initial: Option<String>,
+    /// Isolation level to check, for a history with transactions
+    #[arg(long, value_enum, default_value_t = Promised::StrictSerializable)]
+    promise: Promised,
+    /// Attaches the results to a run (its id, or `latest`), whose report shows them in a separate section
+    #[arg(long, value_name = "RUN")]
+    beside: Option<String>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Unit {
+    Ns,
+    Us,
+    Ms,
+    S,
+}
+
+impl Unit {
+    fn ns(self) -> f64 {
+        match self {
+            Unit::Ns => 1.0,
+            Unit::Us => 1e3,
+            Unit::Ms => 1e6,
+            Unit::S => 1e9,
+        }
+    }
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Promised {
+    ReadCommitted,
+    SnapshotIsolation,
+    Serializable,
+    StrictSerializable,
+}
+
+impl Import {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
+        if self.name.is_some() && self.files.len() > 1 {
+            let count = self.files.len();
+            return Err(Failure::usage(format!("--name applies to one file, but {count} were given")));
+        }
+        let promise = match self.promise {
+            Promised::ReadCommitted => Promise::ReadCommitted,
+            Promised::SnapshotIsolation => Promise::SnapshotIsolation,
+            Promised::Serializable => Promise::Serializable,
+            Promised::StrictSerializable => Promise::StrictlySerializable,
+        };
+        let mut options =
+            Options::from(Known { name: self.name.clone(), ns_per_unit: self.unit.ns(), promise });
+        options.ns_per_time = self.time_unit.ns();
+        options.initial = self.initial.clone();
+        // Where they go is known before they are read, which may take long.
+        let folder = self.beside.as_deref().map(folder_of).transpose()?;
+        let imported: Vec<Imported> =
+            self.files.iter().map(|file| import_with(file, &options)).collect::<Result<_, _>>()?;
+        let tables: Vec<String> = imported.iter().map(imported_table).collect();
+        say!(
+            "{}\n\nNot ranked against results of consensus-bench: loads and machines differ.",
+            tables.join("\n\n")
+        );
+        let code = if imported.iter().any(Imported::is_unsafe) {
+            EXIT_UNSAFE
+        } else if imported.iter().any(Imported::is_unchecked) {
+            EXIT_UNCHECKED
+        } else {
+            EXIT_OK
+        };
+        if let Some(folder) = folder {
+            let names = self.keep(&folder, imported)?.join(", ");
+            let run = self.beside.as_deref().unwrap_or_default();
+            let hint = with_own_command(format!("`cargo consensus-bench report {run}` shows them"));
+            say!("kept with {run} as {}; {hint}", printable(&names));
+        }
+        Ok(code)
+    }
+
+    /// Puts numbers into a run's folder, and gives their names there.
+    fn keep(&self, folder: &Path, imported: Vec<Imported>) -> Result<Vec<String>, FileError> {
+        match &self.name {
+            Some(name) => put_beside(folder, imported).map(|()| vec![name.clone()]),
+            None => put_files_beside(folder, self.files.iter().cloned().zip(imported).collect()),
+        }
+    }
+}
+
+fn folder_of(run: &str) -> Result<PathBuf, Failure> {
+    let folder = store().locate(run)?.1;
+    folder.ok_or_else(|| Failure::usage(format!("`{run}` is not one run: name a run's id, or `latest`")))
+}

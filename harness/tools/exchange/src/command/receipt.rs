@@ -1,0 +1,73 @@
+//! `consensus-bench receipt`: one file with which others can check a run.
+
+use std::path::{Path, PathBuf};
+
+use crate::receipt::{Receipt, digest};
+use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::file_name;
+use consensus_bench_data::plan::RunRows;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::store::lock_file_of;
+use consensus_bench_run::histogram_log::{TAGS, read_encoded};
+
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::store;
+
+/// The arguments of `receipt`.
+#[derive(Args)]
+pub struct WriteReceipt {
+    /// A run id, `latest` (after `cargo bench`, its last target), or a path
+    #[arg(default_value = "latest")]
+    run: String,
+    /// Output file, `-` for standard output; by default named after the run
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
+}
+
+impl WriteReceipt {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self) -> Result<u8, Failure> {
+        let store = store();
+        let (recorded, folder) = store.rows(&self.run).map_err(Failure::no_run)?;
+        let [RunRows { run, rows }] = &recorded.runs[..] else {
+            return Err(Failure::usage(format!(
+                "`{}` is a baseline, and a receipt covers one run: name a run instead",
+                self.run
+            )));
+        };
+        if !run.complete || run.results.is_empty() {
+            return Err(Failure::usage(format!("`{}` did not finish: run it again", self.run)));
+        }
+        let mut receipt = Receipt::of_rows(run, rows);
+        receipt.lock_file = run.manifest.commit.as_deref().and_then(lock_file_of);
+        receipt.program =
+            store.program_of_run(run).ok().and_then(|path| Some(digest(&std::fs::read(path).ok()?)));
+        let folder = folder.or_else(|| store.folder_of(run));
+        for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
+            row.histogram = histogram(result, folder.as_deref());
+            if !result.scenario.hooks.is_empty() {
+                eprintln!("{}: its hooks are left out", row.id());
+            }
+        }
+        if receipt.lock_file.is_none() {
+            eprintln!(
+                "the run was not built from a clean commit of this repository, so others can't build the same program"
+            );
+        }
+        let path = self
+            .output
+            .clone()
+            .unwrap_or_else(|| file_name(&format!("{}.receipt", run.run_id), "json").into());
+        receipt.write(&path)?;
+        eprintln!("receipt: {}", path.display());
+        Ok(EXIT_OK)
+    }
+}
+
+/// The response times of the measured phase, where it has one.
+fn histogram(result: &ScenarioResult, folder: Option<&Path>) -> Option<String> {
+    let file = result.phases.get(result.scenario.measured_phase()?)?.histograms.get(TAGS[0])?;
+    let read = read_encoded(&folder.unwrap_or(Path::new("")).join(file), TAGS[0]);
+    read.inspect_err(|error| eprintln!("a histogram is left out: {error}")).ok()?
+}

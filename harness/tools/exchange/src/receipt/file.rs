@@ -1,0 +1,73 @@
+//! A receipt on disk: JSON with a digest of its content, whatever its layout. The digest shows accidents and edits. It is
+//! not a signature: anyone can compute another one, and only running it again shows that a receipt is true.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::Receipt;
+use consensus_bench_data::files::{Document, FileError, RECEIPT, digest, write_atomically};
+
+const DIGEST: &str = "digest";
+const NO_DIGEST: &str = "it has no digest, so it is another kind of file; `cargo consensus-bench receipt RUN` makes a receipt of a run";
+
+impl Receipt {
+    /// Writes it, whole or not at all.
+    pub fn write(&self, path: &Path) -> Result<(), FileError> {
+        let mut content =
+            serde_json::to_value(self).map_err(|error| RECEIPT.wrong(path, error.to_string()))?;
+        // A program that knows no plans would run the scenario without its events, and has to refuse.
+        let has_plans = self.rows.iter().any(|row| row.plan.is_some());
+        content["schema_version"] = if has_plans { RECEIPT.version } else { 1 }.into();
+        content[DIGEST] = digest_of(content.clone()).into();
+        write_atomically(path, format!("{content}\n").as_bytes())
+    }
+
+    /// Reads one that is as it was written.
+    pub fn read(path: &Path) -> Result<Receipt, FileError> {
+        let is_other_kind = || {
+            Document { version: u32::MAX, ..RECEIPT }
+                .read(path)
+                .is_ok_and(|content: Value| content.get(DIGEST).is_none())
+        };
+        match RECEIPT.read::<Value>(path) {
+            Ok(content) => Receipt::of_content(path, content),
+            Err(FileError::LaterVersion { .. }) if is_other_kind() => Err(RECEIPT.wrong(path, NO_DIGEST)),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn of_content(path: &Path, mut content: Value) -> Result<Receipt, FileError> {
+        let written = content.as_object_mut().and_then(|fields| fields.remove(DIGEST));
+        let written = written.ok_or_else(|| {
+            RECEIPT
+                .wrong_kind(path, content.to_string().as_bytes())
+                .unwrap_or_else(|| RECEIPT.wrong(path, NO_DIGEST))
+        })?;
+        if written != digest_of(content.clone()) {
+            return Err(RECEIPT.wrong(path, "it was changed after it was written; ask for the original"));
+        }
+        serde_json::from_value(content).map_err(|error| RECEIPT.wrong(path, error.to_string()))
+    }
+}
+
+fn digest_of(mut content: Value) -> String {
+    content.sort_all_objects();
+    drop_points(&mut content);
+    digest(content.to_string().as_bytes())
+}
+
+/// Tools that lay JSON out write `1` for `1.0`.
+fn drop_points(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(drop_points),
+        Value::Object(fields) => fields.values_mut().for_each(drop_points),
+        _ => {
+            if let Some(whole) =
+                value.as_f64().filter(|&number| value.is_f64() && number as i64 as f64 == number)
+            {
+                *value = (whole as i64).into();
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Makes a failing schedule smaller: delta debugging (Zeller and Hildebrandt, 2002) over its faults,
+//! then over its commands, then over its conditions.
+
+use super::timeline::Timeline;
+
+/// Removes what is not needed for `fails` to hold, in `budget` runs at most. Returns the smallest that was found, and the
+/// runs that it took.
+pub(super) fn smallest(
+    timeline: Timeline,
+    budget: usize,
+    fails: impl FnMut(&Timeline) -> bool,
+) -> (Timeline, usize) {
+    let mut search = Search { best: timeline, runs: 0, budget, fails };
+    loop {
+        let size = search.best.size();
+        search.thin_out(|schedule| &mut schedule.strikes);
+        search.thin_out(|schedule| &mut schedule.events);
+        search.thin_out(|schedule| &mut schedule.commands_us);
+        // With fewer commands some faults may have become needless.
+        if search.best.size() == size || search.runs >= budget {
+            break;
+        }
+    }
+    search.calm_down();
+    (search.best, search.runs)
+}
+
+struct Search<F> {
+    best: Timeline,
+    runs: usize,
+    budget: usize,
+    fails: F,
+}
+
+impl<F: FnMut(&Timeline) -> bool> Search<F> {
+    /// Takes the candidate if it fails too.
+    fn attempt(&mut self, candidate: Timeline) -> bool {
+        if self.runs >= self.budget || candidate == self.best {
+            return false;
+        }
+        self.runs += 1;
+        let taken = (self.fails)(&candidate);
+        if taken {
+            self.best = candidate;
+        }
+        taken
+    }
+
+    /// Removes halves of a list, then quarters, down to single items. From the end, because what comes
+    /// after a failure is never needed.
+    fn thin_out<T>(&mut self, list: impl Fn(&mut Timeline) -> &mut Vec<T>) {
+        let mut chunk = list(&mut self.best).len().div_ceil(2);
+        while chunk > 0 {
+            let mut end = list(&mut self.best).len();
+            while end > 0 {
+                let start = end.saturating_sub(chunk);
+                let mut candidate = self.best.clone();
+                list(&mut candidate).drain(start..end);
+                self.attempt(candidate);
+                end = start;
+            }
+            chunk /= 2;
+        }
+    }
+
+    /// Usual settings, perfect links and true clocks, one after the other.
+    fn calm_down(&mut self) {
+        for name in self.best.variation.clone().iter().flat_map(|variation| variation.settings.keys()) {
+            let mut candidate = self.best.clone();
+            candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
+            self.attempt(candidate);
+        }
+        let calmer: [fn(&mut Timeline); 6] = [
+            |schedule| schedule.variation.iter_mut().for_each(|variation| variation.doubts_answers = false),
+            |schedule| schedule.conditions.loss = 0.0,
+            |schedule| schedule.conditions.duplication = 0.0,
+            |schedule| schedule.conditions.jitter_us = 0,
+            |schedule| schedule.conditions.fifo = true,
+            |schedule| schedule.clock_skew_ppm.fill(0),
+        ];
+        for change in calmer {
+            let mut candidate = self.best.clone();
+            change(&mut candidate);
+            self.attempt(candidate);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Action, Plan, Schedule, shrink};
+
+    fn crashes(schedule: &Schedule) -> usize {
+        schedule.steps.iter().filter(|step| matches!(step.action, Action::Crash { .. })).count()
+    }
+
+    fn busy() -> Schedule {
+        (0..)
+            .map(|seed| Schedule::draw(&Plan { seed, ..Plan::default() }))
+            .find(|it| crashes(it) > 5)
+            .unwrap()
+    }
+
+    #[test]
+    fn what_is_left_is_what_is_needed() {
+        let shrunk = shrink(&busy(), 10_000, |it| crashes(it) >= 2 && it.commands_us.len() >= 3);
+        let left = &shrunk.schedule;
+        assert_eq!((left.steps.len(), crashes(left), left.commands_us.len()), (2, 2, 3));
+        assert_eq!((left.conditions.loss, left.conditions.fifo), (0.0, true));
+    }
+
+    #[test]
+    fn the_budget_is_kept_and_what_can_not_shrink_stays() {
+        let mut runs = 0;
+        let shrunk = shrink(&busy(), 17, |_| {
+            runs += 1;
+            false
+        });
+        assert_eq!((shrunk.runs, runs), (17, 17));
+        assert_eq!(shrunk.schedule, busy());
+    }
+}

@@ -1,0 +1,50 @@
+//! `consensus-bench block`: one block of a paired run, as a line of JSON. Another process of the same harness
+//! calls it; it is not part of the command line that people use.
+
+use crate::pair::{BlockSpec, measure_block};
+use clap::Args;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_data::output::say;
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::Suite;
+
+use consensus_bench_command::failure::Failure;
+
+/// The arguments of `block`.
+#[derive(Args)]
+pub struct MeasureBlock {
+    /// The protocol
+    #[arg(long)]
+    protocol: String,
+    /// Clients of the closed loop
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    clients: u64,
+    /// Commits to measure
+    #[arg(long)]
+    commits: u64,
+    /// Iterations of an empty loop that every commit costs more
+    #[arg(long, default_value_t = 0)]
+    burn: u64,
+}
+
+impl MeasureBlock {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let registration = suite.get(&self.protocol)?;
+        let spec = BlockSpec {
+            protocol: self.protocol.clone(),
+            clients: self.clients as usize,
+            commits: self.commits,
+            burn: self.burn,
+        };
+        let folder = log_folder().map_err(|source| RunError::Io {
+            what: "folder for logs in",
+            path: std::env::temp_dir(),
+            source,
+        })?;
+        let block = measure_block(registration, &spec, folder.path())?;
+        say!("{}", serde_json::to_string(&block)?);
+        Ok(EXIT_OK)
+    }
+}

@@ -1,0 +1,249 @@
+//! `consensus-bench gate`, and `compare` for programs and protocols: the verdict on a change, and its exit code.
+
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use crate::gate::output::{OutputFormat, render, render_details, write};
+use crate::gate::policy::{Policy, PolicyError};
+use crate::gate::report::{GateReport, Tier};
+use crate::gate::{GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair};
+use clap::builder::{EnumValueParser, StringValueParser};
+use clap::{Args, ValueEnum};
+use consensus_bench_data::machine;
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::plan::Plans;
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::store::Store;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::{Registration, Suite};
+
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{help, step_line};
+use consensus_bench_run::place::{is_program, typed_arguments};
+
+/// Where a workspace keeps its own policy.
+const POLICY_PATH: &str = "ci/policy.toml";
+
+/// Whose cluster and clients two protocols are compared on.
+const CLUSTER: &str = "high_load";
+
+/// The arguments of `gate`.
+#[derive(Args)]
+pub struct Gate {
+    /// Tiers to run; by default the policy's tiers, stopping at the first that blocks the change
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()), help_heading = help::SELECTION)]
+    pub tier: Vec<Tier>,
+    /// Git revision to compare with; by default the committed baselines. With `--head`, a protocol
+    #[arg(long, value_name = "COMMIT", help_heading = help::BASE)]
+    pub base: Option<String>,
+    /// Judges this protocol against the one named by `--base`, like `compare BASE HEAD`
+    #[arg(long, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
+    pub head: Option<String>,
+    /// Recomputes the exact counts on the base commit instead of using the committed counts
+    #[arg(long, requires = "base", help_heading = help::BASE)]
+    counts_of_base: bool,
+    /// How the sides are judged.
+    #[command(flatten)]
+    pub judging: Judging,
+}
+
+/// The arguments of `pair`.
+#[derive(Args)]
+pub struct PairPrograms {
+    /// The base: a build of this program, or one of its protocols
+    base: PathBuf,
+    /// The changed build or protocol
+    head: PathBuf,
+    /// How the sides are judged.
+    #[command(flatten)]
+    pub judging: Judging,
+}
+
+/// The flags of every command that gives a verdict by the policy.
+#[derive(Args)]
+pub struct Judging {
+    /// Protocols to judge; all by default
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
+    pub protocol: Vec<String>,
+    /// Policy file; by default `ci/policy.toml` of the workspace, or the built-in policy
+    #[arg(long, value_name = "TOML", help_heading = help::VERDICT)]
+    policy: Option<PathBuf>,
+    /// Also fails on inconclusive results (exit code 4) and on requested tiers that judged nothing (exit code 5)
+    #[arg(long, help_heading = help::VERDICT)]
+    strict: bool,
+    /// Prints every value that changed, instead of one line for each cause
+    #[arg(long, help_heading = help::OUTPUT)]
+    details: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text, help_heading = help::OUTPUT)]
+    pub format: OutputFormat,
+    /// Additional report files, as FORMAT=PATH; may be repeated
+    #[arg(long, value_name = "FORMAT=PATH", help_heading = help::OUTPUT)]
+    write: Vec<Output>,
+}
+
+/// A file to write.
+#[derive(Clone)]
+pub(super) struct Output<F = OutputFormat> {
+    pub(super) format: F,
+    pub(super) path: PathBuf,
+}
+
+/// Minutes of judging must not end in a report that has nowhere to go.
+pub(super) fn make_folders<F>(outputs: &[Output<F>]) -> Result<(), Failure> {
+    for folder in outputs.iter().filter_map(|output| output.path.parent()) {
+        std::fs::create_dir_all(folder)
+            .map_err(|error| Failure::usage(format!("--write: {}: {error}", folder.display())))?;
+    }
+    Ok(())
+}
+
+impl<F: ValueEnum> FromStr for Output<F> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (format, path) = text.split_once('=').ok_or("give it as FORMAT=PATH: markdown=comment.md")?;
+        let format = F::from_str(format, false)?;
+        Ok(Output { format, path: path.into() })
+    }
+}
+
+impl Gate {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        if let (Some(base), Some(head)) = (&self.base, &self.head) {
+            return self.judging.of_named([suite.get(base)?, suite.get(head)?]);
+        }
+        let store = Store::from_environment(&machine::describe().fingerprint);
+        let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
+        let tiers = if self.tier.is_empty() { Tier::ALL.to_vec() } else { self.tier.clone() };
+        let options = GateOptions {
+            tiers,
+            tiers_named: !self.tier.is_empty(),
+            protocols: self.judging.protocol.clone(),
+            base: self.base.clone(),
+            counts_of_base: self.counts_of_base,
+            policy,
+            policy_path,
+            reproduce: command(),
+        };
+        self.judging.report(|progress| {
+            let report = run_gate(suite, &store, &options, progress)?;
+            let relies_on_all = self.judging.strict && options.tiers_named;
+            Ok(if relies_on_all { report.relied_on() } else { report })
+        })
+    }
+}
+
+impl PairPrograms {
+    /// Both sides, if they are protocols of this suite and no files.
+    fn named<'a>(&self, suite: &'a Suite) -> Option<[&'a Registration; 2]> {
+        let named = |side: &Path| suite.get(side.to_str().filter(|_| !side.exists())?).ok();
+        Some([named(&self.base)?, named(&self.head)?])
+    }
+
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
+        let suite = all.select(&self.judging.protocol)?;
+        match self.named(all) {
+            Some(named) => self.judging.of_named(named),
+            None => self
+                .judging
+                .of_programs(&suite, &Programs { base: self.base.clone(), head: self.head.clone() }),
+        }
+    }
+}
+
+/// The cluster that two protocols are compared on.
+pub(super) fn cluster() -> Result<Scenario, ScenarioError> {
+    let mut plans = Plans::of_profile(scenario::usual_profile())?.all;
+    let place = plans.iter().position(|plan| plan.scenario.name == CLUSTER).unwrap_or(0);
+    Ok(plans.swap_remove(place).scenario)
+}
+
+impl Judging {
+    fn paired(&self, store: &Store) -> Result<GateOptions, PolicyError> {
+        let (policy, policy_path) = workspace_policy(store, self.policy.as_deref())?;
+        Ok(GateOptions {
+            tiers: vec![Tier::Paired],
+            tiers_named: true,
+            protocols: self.protocol.clone(),
+            base: None,
+            counts_of_base: false,
+            policy,
+            policy_path,
+            reproduce: command(),
+        })
+    }
+
+    /// Which of the flags were given, apart from `--format`.
+    pub fn given(&self) -> [(&'static str, bool); 5] {
+        [
+            ("protocol", !self.protocol.is_empty()),
+            ("policy", self.policy.is_some()),
+            ("strict", self.strict),
+            ("details", self.details),
+            ("write", !self.write.is_empty()),
+        ]
+    }
+
+    /// Judges one build against another, on the protocols of `suite`.
+    pub fn of_programs(&self, suite: &Suite, programs: &Programs) -> Result<u8, Failure> {
+        let store = Store::from_environment(&machine::describe().fingerprint);
+        let options = self.paired(&store)?;
+        self.report(|progress| run_pair(suite, &store, &options, programs, progress))
+    }
+
+    /// Judges the second of two protocols against the first.
+    pub fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
+        if is_program(&*base.protocol) != is_program(&*head.protocol) {
+            return Err(Failure::usage(
+                "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \
+                 cost` compares their counts",
+            ));
+        }
+        let options = self.paired(&Store::from_environment(&machine::describe().fingerprint))?;
+        let scenario = cluster()?;
+        self.report(|progress| run_named_pair(base, head, &scenario, &options, progress))
+    }
+
+    fn report(
+        &self,
+        judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<GateReport, GateError>,
+    ) -> Result<u8, Failure> {
+        make_folders(&self.write)?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will leave worktrees behind: {error}");
+        }
+        let line = step_line();
+        let report = judge(&|what| line.set_message(what.to_string()));
+        line.finish_and_clear();
+        let report = report?;
+        for output in &self.write {
+            write(&report, output.format, &output.path)?;
+        }
+        // Who asks for pairs alone wants their values.
+        let is_whole = self.details || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
+        let is_detailed = is_whole && self.format == OutputFormat::Text;
+        let text = if is_detailed { render_details(&report) } else { render(&report, self.format)? };
+        say!("{}", text.trim_end());
+        Ok(report.verdict.exit_code(self.strict))
+    }
+}
+
+/// The policy that is given, that of the workspace, or the one that ships; and how to call it in an error.
+pub fn workspace_policy(store: &Store, given: Option<&Path>) -> Result<(Policy, PathBuf), PolicyError> {
+    let workspace = store.committed.as_deref().and_then(Path::parent);
+    let own = workspace.map(|root| root.join(POLICY_PATH)).filter(|path| path.is_file());
+    match given.map(Path::to_path_buf).or(own) {
+        Some(path) => Ok((Policy::read(&path)?, path)),
+        None => Ok((Policy::shipped()?, "policy.toml".into())),
+    }
+}
+
+/// The command as someone else would type it.
+fn command() -> String {
+    let arguments: Vec<String> = typed_arguments().iter().map(|argument| as_typed(argument)).collect();
+    with_own_command(format!("cargo consensus-bench {}", arguments.join(" ")))
+}

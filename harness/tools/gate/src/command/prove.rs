@@ -1,0 +1,77 @@
+//! `consensus-bench prove`: whether a change is faster and keeps its guarantees, and what says so.
+
+use std::path::PathBuf;
+
+use crate::gate::output::{ProofFormat, render_proof, write_proof};
+use crate::gate::{Patch, ProveOptions, SCHEDULES, prove};
+use clap::Args;
+use clap::builder::StringValueParser;
+use consensus_bench_data::named_manifests;
+use consensus_bench_data::output::say;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::Suite;
+
+use super::gate::{Output, make_folders, workspace_policy};
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{step_line, store};
+
+/// The arguments of `prove`.
+#[derive(Args)]
+pub struct Prove {
+    /// Protocol that the change should make faster
+    #[arg(long, value_parser = Trimmed(StringValueParser::new()))]
+    pub protocol: String,
+    /// Git revision to compare with; by default the merge base of HEAD and its base branch
+    #[arg(long, value_name = "COMMIT")]
+    base: Option<String>,
+    /// Compares HEAD with and without a patched library, as CRATE=PATH; may be repeated
+    #[arg(long, value_name = "CRATE=PATH", conflicts_with = "base")]
+    patch: Vec<Patch>,
+    /// Number of fault schedules of each kind: plain, varied, and Byzantine if the protocol tolerates that
+    #[arg(long, default_value_t = SCHEDULES, value_parser = clap::value_parser!(u64).range(1..))]
+    schedules: u64,
+    /// Policy file that defines what is built and counted; by default `ci/policy.toml` of the workspace
+    #[arg(long, value_name = "TOML")]
+    policy: Option<PathBuf>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = ProofFormat::Text)]
+    format: ProofFormat,
+    /// Additional files, as FORMAT=PATH; may be repeated
+    #[arg(long, value_name = "FORMAT=PATH")]
+    write: Vec<Output<ProofFormat>>,
+}
+
+impl Prove {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        if !named_manifests::all().is_empty() {
+            return Err(Failure::usage(
+                "`prove` needs a Rust adapter with its tests; for a manifest use `conformance`, `explore` and `gate --base`",
+            ));
+        }
+        make_folders(&self.write)?;
+        let store = store();
+        let (policy, policy_path) = workspace_policy(&store, self.policy.as_deref())?;
+        let options = ProveOptions {
+            protocol: self.protocol.clone(),
+            base: self.base.clone(),
+            patches: self.patch.clone(),
+            schedules: self.schedules,
+            policy,
+            policy_path,
+        };
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will leave worktrees behind: {error}");
+        }
+        let line = step_line();
+        let proof = prove(suite, &store, &options, |what| line.set_message(what.to_string()));
+        line.finish_and_clear();
+        let proof = proof?;
+        for output in &self.write {
+            write_proof(&proof, output.format, &output.path)?;
+        }
+        say!("{}", render_proof(&proof, self.format)?.trim_end());
+        Ok(proof.verdict.exit_code())
+    }
+}

@@ -1,0 +1,318 @@
+//! Tier 2: base and head side by side. Every benchmark gets a few pairs of processes; those that look suspicious
+//! get fresh ones, and only these decide. The base against its own copy shows whether the machine allows any
+//! verdict.
+
+mod judging;
+mod unmeasured;
+
+use std::path::Path;
+use std::process::Command;
+
+use consensus_bench_compare::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
+use consensus_bench_data::named_manifests;
+use consensus_bench_data::scenario::USUAL_SEED;
+use consensus_bench_data::store::write_stripped;
+use consensus_bench_run::run::{stoppable, time_limit};
+
+use self::judging::{Bench, benches_of, judge_rounds, pairs_to_confirm, suspects_of};
+pub use self::unmeasured::blocked_unmeasured;
+use super::error::GateError;
+use super::sides::Built;
+use super::tiers::{Gate, broken_promise, ran};
+use crate::pair::{
+    Arm, Arms, Block, BlockSpec, Blocks, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
+};
+use crate::policy::Policy;
+use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
+
+const BASE: &str = "base";
+const HEAD: &str = "head";
+const COPY: &str = "copy";
+/// What a linker writes before its id of a build, and how long that is.
+const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
+const BUILD_ID_BYTES: usize = 20;
+/// Where the sides are built, as programs know it.
+const FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
+/// Why there are fewer rounds than the policy asks for.
+const NO_TIME: &str = "the time budget ran out (`minutes` in [budget] of the policy)";
+/// Clients of the closed loop.
+pub const CLIENTS: usize = 64;
+
+/// Two programs, and what to compare of them.
+#[derive(Clone, Debug)]
+pub struct Contest<'a> {
+    /// The program of the base commit.
+    pub base: &'a Path,
+    /// A byte copy of it.
+    pub copy: &'a Path,
+    /// The program of the head.
+    pub head: &'a Path,
+    /// Protocols that both have.
+    pub protocols: &'a [String],
+    /// What is known about this machine's noise.
+    pub noise: Option<&'a Noise>,
+    /// The policy.
+    pub policy: &'a Policy,
+    /// Seed of the order of processes.
+    pub seed: u64,
+}
+
+impl<'a> Contest<'a> {
+    /// Over rounds that are recorded already, without programs and on a machine that nobody measured.
+    fn of_records(protocols: &'a [String], policy: &'a Policy, seed: u64) -> Self {
+        let none = Path::new("");
+        Contest { base: none, copy: none, head: none, protocols, noise: None, policy, seed }
+    }
+}
+
+/// What a contest came to.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Outcome {
+    /// A finding per protocol and metric.
+    pub findings: Vec<Finding>,
+    /// The base against its copy.
+    pub control: Control,
+    /// What else is to be said.
+    pub notes: Vec<String>,
+    /// The largest shift of CPU time between the base and its copy.
+    noise_of_cpu_time: f64,
+}
+
+impl Gate<'_> {
+    pub(super) fn paired(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
+        match self.built(progress)? {
+            // Equal copies of this program start different programs by their manifests.
+            Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
+                let protocols = protocols_of(&built.head, HEAD)?;
+                let judged =
+                    protocols.iter().filter(|name| self.asks_for(name)).count() * PAIRED_METRICS.len();
+                let notes =
+                    vec!["base and head are the same program, byte for byte: nothing was measured".into()];
+                Ok(TierReport { judged, notes, ..ran(Tier::Paired) })
+            }
+            Some(built) => self.contest(&built, progress),
+            None => {
+                let reason = "there is no base: give one with `--base`".into();
+                self.nothing_to_compare(Tier::Paired, reason, false)
+            }
+        }
+    }
+
+    pub(super) fn contest(
+        &mut self,
+        built: &Built,
+        progress: &impl Fn(&str),
+    ) -> Result<TierReport, GateError> {
+        Ok(self.contest_with_noise(built, progress)?.0)
+    }
+
+    /// The same, and the largest shift of CPU time between the base and its copy.
+    pub(super) fn contest_with_noise(
+        &mut self,
+        built: &Built,
+        progress: &impl Fn(&str),
+    ) -> Result<(TierReport, f64), GateError> {
+        let policy = &self.options.policy;
+        let noise = Noise::read(&self.store.machine_file(NOISE_FILE), &self.store.fingerprint)?;
+        let (of_base, of_head) = (protocols_of(&built.base, BASE)?, protocols_of(&built.head, HEAD)?);
+        let rows: Vec<String> = of_base.iter().chain(&of_head).map(|name| row(name)).collect();
+        let names = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
+        self.remember(Tier::Paired, names);
+        let measured = |name: &&String| self.asks_for(name);
+        let both: Vec<String> =
+            of_head.iter().filter(|name| of_base.contains(name)).filter(measured).cloned().collect();
+        let contest = Contest {
+            base: &built.base,
+            copy: &built.copy,
+            head: &built.head,
+            protocols: &both,
+            noise: noise.as_ref(),
+            policy,
+            seed: USUAL_SEED,
+        };
+        // Nothing in a contest is cut off: it plans its rounds by this.
+        let limit = self.time.end_of(Tier::Paired);
+        let found = stoppable(Some(limit), || judge_contest(&contest, progress));
+        let found = match found.unwrap_or(Err(PairError::Interrupted)) {
+            Err(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
+                return Ok((broken_promise(Tier::Paired, &row(&protocol), reason, policy), 0.0));
+            }
+            found => found?,
+        };
+        let mut findings = found.findings;
+        let only = |these: &[String], others: &[String], verdict, reason: &str| -> Vec<Finding> {
+            let missing = these.iter().filter(|name| !others.contains(name)).filter(measured);
+            let finding = |name: &String| {
+                let effect = policy.ruling(Tier::Paired, &row(name), "").effect;
+                let row = Finding::about(&row(name), effect);
+                Finding { verdict, reason: Some(reason.to_string()), ..row }
+            };
+            missing.map(finding).collect()
+        };
+        findings.extend(only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists"));
+        findings.extend(only(&of_head, &of_base, FindingVerdict::New, "the base has no such protocol"));
+        findings.retain(|finding| finding.effect != Effect::Ignore);
+        // What the base does not have was not compared with anything.
+        let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
+        let (control, notes) = (Some(found.control), found.notes);
+        Ok((TierReport { judged, findings, control, notes, ..ran(Tier::Paired) }, found.noise_of_cpu_time))
+    }
+}
+
+/// Whether two programs differ in nothing that runs, as after a change of comments.
+pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
+    let Ok(folder) = tempfile::tempdir() else { return false };
+    let content = |program: &Path| {
+        let stripped = folder.path().join("stripped");
+        write_stripped(program, &stripped).ok()?;
+        std::fs::read(stripped).ok()
+    };
+    content(one).zip(content(other)).is_some_and(|(one, other)| differ_in_names_alone(&one, &other))
+}
+
+/// Whether the bytes of two programs differ only in what names a build: the linker's id, and the folder that it was made in,
+/// which is equally long on both sides.
+fn differ_in_names_alone(one: &[u8], other: &[u8]) -> bool {
+    let around = |bytes: &[u8], index: usize, before: usize, after: usize, wanted: &[u8]| {
+        let part = &bytes[index.saturating_sub(before)..(index + after).min(bytes.len())];
+        part.windows(wanted.len()).any(|window| window == wanted)
+    };
+    let is_name = |index: usize| {
+        around(one, index, BUILD_ID.len() + BUILD_ID_BYTES - 1, 0, BUILD_ID)
+            || (around(one, index, FOLDERS[0].len(), FOLDERS[0].len(), FOLDERS[0])
+                && around(other, index, FOLDERS[1].len(), FOLDERS[1].len(), FOLDERS[1]))
+    };
+    let differs = |(index, (one, other)): (usize, (&u8, &u8))| (one != other).then_some(index);
+    one.len() == other.len() && one.iter().zip(other).enumerate().filter_map(differs).all(is_name)
+}
+
+/// The protocols that a program knows and that can be measured in a closed loop.
+fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
+    let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
+    let output = Command::new(program)
+        .args(["list", "--format", "json"])
+        .output()
+        .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
+    let listed: serde_json::Value =
+        serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;
+    let protocols = listed["protocols"].as_array().ok_or_else(|| no_list("it lists no protocols".into()))?;
+    let closed = protocols.iter().filter(|protocol| protocol["closed_loop"] != false);
+    Ok(closed.filter_map(|protocol| Some(protocol["name"].as_str()?.to_string())).collect())
+}
+
+/// The name of a protocol's row.
+pub fn row(protocol: &str) -> String {
+    format!("commit/{protocol}")
+}
+
+/// Measures and judges. `progress` is called with what runs.
+pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<Outcome, PairError> {
+    let policy = &contest.policy.paired;
+    let arm = |name: &str, program: &Path| Arm { name: name.into(), program: program.into(), burn: 0 };
+    let base = arm(BASE, contest.base);
+    let arms = vec![base.clone(), arm(HEAD, contest.head), arm(COPY, contest.copy)];
+    let arms = Arms { arms, seed: contest.seed };
+    let benches = benches_of(contest);
+    let mut specs = Vec::new();
+    for protocol in
+        contest.protocols.iter().filter(|name| benches.iter().any(|bench| bench.protocol == **name))
+    {
+        progress(&format!("paired/{protocol}: measuring the time per commit"));
+        let commits = calibrate_commits(&base, protocol, CLIENTS, policy.block_ms)?;
+        specs.push(BlockSpec { protocol: protocol.clone(), clients: CLIENTS, commits, burn: 0 });
+    }
+    let design = Design {
+        comparisons: specs.len(),
+        seed: contest.seed,
+        screen_rounds: policy.screen_pairs,
+        most_screen_rounds: policy.screen_pairs,
+        confirm_rounds: policy.confirm_pairs,
+        warms_up: true,
+        until: time_limit(),
+    };
+    let (screened, confirmed) = (Blocks::new(), Blocks::new());
+    let mut builds =
+        Builds { contest, benches: &benches, arms, specs, screened, confirmed, progress: &progress };
+    let course = screen_and_confirm(&mut builds, &design)?;
+    if !course.interrupted.is_empty() {
+        return Err(PairError::Interrupted);
+    }
+    let mut outcome = judge_rounds(contest, &benches, &builds.screened, &builds.confirmed);
+    outcome.notes.extend(course.left_out.iter().map(|(index, took)| {
+        let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
+        format!("{row}: not measured: a round takes {seconds:.0} s: {NO_TIME}")
+    }));
+    let usual = policy.confirm_pairs;
+    outcome
+        .notes
+        .extend(course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {NO_TIME}")));
+    Ok(outcome)
+}
+
+/// Base, head and copy as the sides of one comparison for each protocol.
+struct Builds<'a> {
+    contest: &'a Contest<'a>,
+    benches: &'a [Bench<'a>],
+    arms: Arms,
+    specs: Vec<BlockSpec>,
+    screened: Blocks,
+    confirmed: Blocks,
+    progress: &'a dyn Fn(&str),
+}
+
+impl Sides for Builds<'_> {
+    type Block = Block;
+    type Error = PairError;
+
+    fn sides(&self, _: Stage) -> usize {
+        self.arms.arms.len()
+    }
+
+    fn announce(&self, Round { comparison, stage, index, count, .. }: Round) {
+        let stage = match stage {
+            Stage::WarmUp => "warm up",
+            Stage::Screen => "screen",
+            Stage::Confirm => "confirm",
+        };
+        let protocol = &self.specs[comparison].protocol;
+        (self.progress)(&format!("paired/{protocol}: {stage}, pair {} of {count}", index + 1));
+    }
+
+    fn measure(&mut self, round: Round, side: usize) -> Result<Option<Block>, PairError> {
+        self.arms.block(side, &self.specs[round.comparison]).map(Some)
+    }
+
+    fn record(&mut self, round: Round, blocks: Vec<Block>) {
+        let all = if round.stage == Stage::Confirm { &mut self.confirmed } else { &mut self.screened };
+        all.entry(self.specs[round.comparison].protocol.clone()).or_default().push(self.arms.named(blocks));
+    }
+}
+
+impl Screening for Builds<'_> {
+    fn look(&self, comparisons: &[usize]) -> Vec<Look> {
+        let suspects = suspects_of(self.contest, self.benches, &self.screened);
+        let is_suspect = |index: usize| suspects.contains(self.specs[index].protocol.as_str());
+        comparisons.iter().map(|&index| if is_suspect(index) { Look::Suspect } else { Look::Clear }).collect()
+    }
+
+    fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
+        pairs_to_confirm(self.contest, self.benches, &self.screened, &self.specs[comparison].protocol)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_names_a_build_is_not_a_difference_and_one_other_byte_is() {
+        let program = |folder: &str, id: u8, code: u8| {
+            let text = format!("/x/gate/{folder}/harness");
+            [b"elf", BUILD_ID, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()].concat()
+        };
+        let base = program("base", 1, 7);
+        assert!(differ_in_names_alone(&base, &program("head", 2, 7)));
+        assert!(!differ_in_names_alone(&base, &program("head", 2, 8)));
+        assert!(!differ_in_names_alone(&base, &base[1..]));
+    }
+}

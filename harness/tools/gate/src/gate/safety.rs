@@ -1,0 +1,284 @@
+//! Tier 0: seeded schedules of faults for every protocol: plain ones with and without a Byzantine replica, and varied ones. The
+//! same seeds every time, so a change that violates a guarantee under one of them is always reported.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_explore::{self as explore, ExploreError, Plan, Survey, Sweep, survey, survey_varied};
+use consensus_bench_run::run::{stoppable, time_limit};
+use consensus_bench_run::suite::{Registration, Suite};
+use protocol_core::{LaunchError, Settings};
+use serde::{Deserialize, Serialize};
+
+use super::error::GateError;
+use super::tiers::{Gate, not_run, ran};
+use crate::part::{Part, Schedules};
+use crate::policy::SafetyPolicy;
+use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
+
+/// Runs that shrinking a schedule may take: the command that replays it shrinks it further.
+const SHRINK_BUDGET: usize = 0;
+/// Schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a violation.
+const AT_ONCE: u64 = 100;
+/// Varied schedules that a gate runs for each plain one: each of them tries only one size and one setting.
+const VARIED_PER_PLAIN: u64 = 10;
+/// Drawn settings overload a healthy protocol now and then. Of this many varied schedules one may be cut off, and the next
+/// seed takes its place.
+const ONE_CUT_OFF_IN: u64 = 20;
+/// So many schedules take seconds; this means that the program hangs.
+const HANGS: Duration = Duration::from_secs(3_600);
+
+/// What schedules of one plan came to.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Explored {
+    /// How many were run to a verdict.
+    pub(super) schedules: u64,
+    pub(super) findings: Vec<explore::Finding>,
+    /// Seeds that were cut off at the limit of events.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) undecided: Vec<u64>,
+}
+
+impl Gate<'_> {
+    pub(super) fn safety(&self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
+        let policy = &self.options.policy.safety;
+        if policy.schedules == 0 {
+            let reason = "the policy requests no fault schedules: `[safety]` has `schedules = 0`";
+            return Ok(not_run(Tier::Safety, reason.into(), false));
+        }
+        let limit = self.time.end_of(Tier::Safety);
+        // Schedules that were cut off are counted below, and Ctrl-C is seen where the tiers are run.
+        let (judged, findings, notes) = stoppable(Some(limit), || judge_safety(self.suite, policy, progress))
+            .unwrap_or(Ok(Default::default()))?;
+        Ok(report_of(judged, findings, notes))
+    }
+}
+
+/// A schedule that was cut off broke no promise, but a change that makes messages storm must not pass for that.
+fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
+    let is_open =
+        |found: &&Finding| found.verdict == FindingVerdict::Inconclusive && found.effect == Effect::Block;
+    let status = match findings.iter().find(is_open) {
+        Some(open) => {
+            TierStatus::Failed { reason: open.reason.clone().unwrap_or_default(), of_baseline: false }
+        }
+        None => TierStatus::Ran,
+    };
+    TierReport { status, judged, findings, notes, ..ran(Tier::Safety) }
+}
+
+/// A number of schedules of one kind, from seed 0 on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Batch {
+    pub(super) is_varied: bool,
+    /// Byzantine replicas of plain schedules.
+    pub(super) byzantine: usize,
+    pub(super) count: u64,
+}
+
+impl Batch {
+    /// Plain schedules without Byzantine replicas, as many with one where the protocol tolerates it, and varied ones.
+    pub(super) fn all(
+        registration: &Registration,
+        plain: u64,
+        varied: u64,
+    ) -> Result<Vec<Batch>, LaunchError> {
+        let protocol = registration.protocol.descriptor();
+        let settings = Settings::checked(registration.settings.clone(), &protocol)?;
+        let tolerates_one = !protocol.particulars.behaviours.is_empty()
+            && (protocol.tolerates)(plan_of(registration).replicas, &settings) > 0;
+        let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
+            is_varied: false,
+            byzantine,
+            count: plain,
+        });
+        Ok(plain.chain([Batch { is_varied: true, byzantine: 0, count: varied }]).collect())
+    }
+
+    fn name(self) -> &'static str {
+        match (self.is_varied, self.byzantine) {
+            (true, _) => "varied schedules",
+            (false, 0) => "plain schedules",
+            (false, _) => "schedules with a Byzantine replica",
+        }
+    }
+
+    /// Has its schedules run, a few at a time, until one breaks a promise or some are not run.
+    fn run<E>(
+        self,
+        protocol: &str,
+        progress: impl Fn(&str),
+        explore: impl Fn(Schedules) -> Result<Explored, E>,
+    ) -> Result<Explored, E> {
+        let (mut all, mut first_seed) = (Explored::default(), 0);
+        while all.schedules < self.count && all.findings.is_empty() {
+            progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
+            let count = AT_ONCE.min(self.count - all.schedules);
+            let Explored { schedules, findings, undecided } = explore(Schedules {
+                protocol: protocol.into(),
+                byzantine: self.byzantine,
+                first_seed,
+                count,
+            })?;
+            (first_seed, all.schedules, all.findings) =
+                (first_seed + count, all.schedules + schedules, findings);
+            let is_rare = self.is_varied && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
+            let was_stopped = schedules + (undecided.len() as u64) < count;
+            if was_stopped || !(undecided.is_empty() || is_rare) {
+                all.undecided = if is_rare { Vec::new() } else { undecided };
+                break;
+            }
+        }
+        Ok(all)
+    }
+
+    /// The same by the program of a commit, which may have other code than this one.
+    pub(super) fn run_in(
+        self,
+        program: &Path,
+        protocol: &str,
+        progress: impl Fn(&str),
+    ) -> Result<Explored, PartError> {
+        let part = if self.is_varied { Part::VariedSchedules } else { Part::Schedules };
+        self.run(protocol, progress, |asked| ask(program, &part(asked), HANGS))
+    }
+
+    /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
+    pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
+        let broken = explored.findings.iter().map(|found| {
+            // The others follow from the first, and the command prints them all.
+            let first = found.violations.first().map(|first| {
+                format!("{}: {}", first.promise.name(), first.what.split("; ").next().unwrap_or_default())
+            });
+            (found.seed, FindingVerdict::Unsafe, first.unwrap_or_default())
+        });
+        let open = |&seed: &u64| {
+            (seed, FindingVerdict::Inconclusive, format!("no verdict: {}", Survey::why_undecided()))
+        };
+        let (kind, flag) = match (self.is_varied, self.byzantine) {
+            (true, _) => ("varied_", " --varied".into()),
+            (false, 0) => ("", String::new()),
+            (false, byzantine) => ("", format!(" --byzantine {byzantine}")),
+        };
+        let finding = |(seed, verdict, why)| Finding {
+            verdict,
+            reason: Some(format!(
+                "{why}; `cargo consensus-bench explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}`"
+            )),
+            ..Finding::about(&format!("safety/{protocol}/{kind}seed={seed}"), effect)
+        };
+        broken.chain(explored.undecided.iter().map(open)).map(finding).collect()
+    }
+}
+
+/// Runs the schedules; how many were run, what they found, and what could not be run.
+pub fn judge_safety(
+    suite: &Suite,
+    policy: &SafetyPolicy,
+    progress: impl Fn(&str),
+) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
+    let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
+    let mut batches = Vec::new();
+    for registration in suite.all() {
+        if let Err(error @ LaunchError::NotSimulated { .. }) = registration.simulates() {
+            notes.push(format!("{}: not explored: {error}", registration.name));
+            continue;
+        }
+        let all =
+            Batch::all(registration, policy.schedules, policy.schedules.saturating_mul(VARIED_PER_PLAIN))?;
+        batches.extend(all.into_iter().map(|batch| (registration, batch)));
+    }
+    // Short ones first: what they leave of their time goes to the long ones.
+    batches.sort_by_key(|(_, batch)| batch.is_varied);
+    let mut broken = Vec::new();
+    for (index, (registration, batch)) in batches.iter().enumerate() {
+        let name = &registration.name;
+        if broken.contains(&name) {
+            continue;
+        }
+        let run = || batch.run(name, &progress, |asked| explore_part(registration, &asked, batch.is_varied));
+        let explored =
+            stoppable(share_of_time(batches.len() - index), run).unwrap_or(Ok(Explored::default()))?;
+        judged += explored.schedules as usize;
+        findings.extend(batch.findings(name, &explored, policy.effect));
+        if !explored.findings.is_empty() {
+            broken.push(name);
+        } else if explored.undecided.is_empty() && explored.schedules < batch.count {
+            notes.push(format!(
+                "{name}: {} of {} {}: the time budget ran out (`minutes` in [budget] of the policy)",
+                explored.schedules,
+                batch.count,
+                batch.name()
+            ));
+        }
+    }
+    Ok((judged, findings, notes))
+}
+
+fn plan_of(registration: &Registration) -> Plan {
+    let protocol = registration.protocol.descriptor();
+    let replicas = Plan::default().replicas.max(protocol.cluster_sizes.0);
+    Plan { replicas, behaviours: protocol.particulars.behaviours, ..Plan::default() }
+}
+
+/// Runs schedules in this program.
+pub(crate) fn explore_part(
+    registration: &Registration,
+    asked: &Schedules,
+    is_varied: bool,
+) -> Result<Explored, ExploreError> {
+    let protocol = &*registration.protocol;
+    let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
+    let plan = Plan { seed: asked.first_seed, liars: asked.byzantine, ..plan_of(registration) };
+    let sweep = Sweep { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
+    let Survey { report, undecided, .. } = match is_varied {
+        true => survey_varied(protocol, &settings, &sweep, None, || {}),
+        false => survey(protocol, &settings, &sweep, || {}),
+    }?;
+    Ok(Explored { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
+}
+
+/// When the next of so many sweeps has to end, for each to have as much of the time that is left; never where time
+/// is not limited.
+fn share_of_time(sweeps: usize) -> Option<Instant> {
+    let now = Instant::now();
+    time_limit().map(|limit| now + limit.saturating_duration_since(now) / sweeps.max(1) as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::GateVerdict;
+
+    #[test]
+    fn a_few_varied_schedules_that_are_cut_off_are_replaced_and_a_storm_is_reported() {
+        let run = |is_varied, one_in: u64| {
+            let explore = |Schedules { first_seed, count, .. }| {
+                let undecided =
+                    Vec::from_iter((first_seed..first_seed + count).filter(|seed| seed % one_in == 1));
+                Ok::<_, ()>(Explored {
+                    schedules: count - undecided.len() as u64,
+                    findings: Vec::new(),
+                    undecided,
+                })
+            };
+            let explored = Batch { is_varied, byzantine: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
+            (explored.schedules, explored.undecided.len())
+        };
+        assert_eq!([run(true, 100), run(true, 10), run(false, 100)], [(1_000, 0), (90, 10), (99, 1)]);
+    }
+
+    #[test]
+    fn a_schedule_that_was_cut_off_is_neither_a_pass_nor_a_violation() {
+        let verdict = |effect| {
+            let open = Finding {
+                verdict: FindingVerdict::Inconclusive,
+                ..Finding::about("safety/a/seed=1", effect)
+            };
+            GateVerdict::of(&[report_of(99, vec![open], Vec::new())])
+        };
+        assert_eq!(verdict(Effect::Block), GateVerdict::ToolFailure);
+        assert_eq!(verdict(Effect::Warn), GateVerdict::Pass);
+    }
+}

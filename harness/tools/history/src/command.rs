@@ -1,0 +1,321 @@
+//! `consensus-bench history`: what earlier runs measured.
+
+mod text;
+mod trend;
+
+use std::path::{Path, PathBuf};
+
+use crate::{
+    DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
+    check_namespace, now_unix_ms,
+};
+use clap::Subcommand;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_data::files::{FileError, Writing, has_no_reader};
+use consensus_bench_data::output::say;
+
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{Format, age, exit_codes, store};
+
+/// The arguments of `history`.
+#[derive(Subcommand)]
+pub enum HistoryCommand {
+    /// Lists entries, newest first
+    #[command(after_help = "Example: cargo consensus-bench history list --namespace default --limit 10")]
+    List {
+        /// Which entries are meant.
+        #[command(flatten)]
+        filters: Filters,
+        /// Maximum number of entries to list
+        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
+        limit: u32,
+        /// Output format
+        #[arg(long, value_enum, default_value_t = Format::Text)]
+        format: Format,
+    },
+    /// Shows an entry: its table, and all its metrics with their intervals
+    #[command(after_help = "Example: cargo consensus-bench history show 12")]
+    Show {
+        /// Id of the entry, as `list` shows it
+        id: String,
+        /// Output format
+        #[arg(long, value_enum, default_value_t = Format::Text)]
+        format: Format,
+    },
+    /// Shows a metric over time, oldest first
+    #[command(after_help = "Example: cargo consensus-bench history query --metric response_ns_p99 \
+                            --protocol raft-rs --scenario high_load --since 7d")]
+    Query {
+        /// Name of the metric, as `show` prints it
+        #[arg(long)]
+        metric: String,
+        /// Which entries are meant.
+        #[command(flatten)]
+        filters: Filters,
+        /// Maximum number of entries to show (the newest are taken); by default all
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+        limit: Option<u32>,
+        /// Output format
+        #[arg(long, value_enum, default_value_t = Format::Text)]
+        format: Format,
+    },
+    /// Shows lasting changes of metrics over many runs, the worst first
+    #[command(
+        after_help = "Examples: cargo consensus-bench history trend, cargo consensus-bench history trend \
+                            --metric response_ns_p99 --protocol raft-rs --scenario high_load"
+    )]
+    Trend(trend::TrendArguments),
+    /// Removes expired or old entries and `tune` trials; pinned entries are kept
+    #[command(after_help = "Example: cargo consensus-bench history prune --older-than 30d --dry-run")]
+    Prune {
+        /// Removes everything older than this, expired or not: 30d, 12h
+        #[arg(long, value_name = "AGE")]
+        older_than: Option<String>,
+        /// Only prints how many would be removed
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Keeps an entry permanently
+    #[command(after_help = "Example: cargo consensus-bench history pin 12")]
+    Pin {
+        /// Id of the entry, as `list` shows it
+        id: String,
+    },
+    /// Lets a pinned entry expire again
+    #[command(after_help = "Example: cargo consensus-bench history unpin 12 --keep-for 30d")]
+    Unpin {
+        /// Id of the entry, as `list` shows it
+        id: String,
+        /// How long to keep it from now on; by default 90d
+        #[arg(long, value_name = "AGE")]
+        keep_for: Option<String>,
+    },
+    /// Lists trials of `tune`, newest first
+    #[command(after_help = "Example: cargo consensus-bench history trials --protocol raft-rs --limit 20")]
+    Trials {
+        /// Only trials of this protocol
+        #[arg(long, value_name = "NAME")]
+        protocol: Option<String>,
+        /// Only trials of this scenario
+        #[arg(long, value_name = "NAME")]
+        scenario: Option<String>,
+        /// Maximum number of trials to list
+        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
+        limit: u32,
+        /// Output format
+        #[arg(long, value_enum, default_value_t = Format::Text)]
+        format: Format,
+    },
+    /// Exports entries for other programs, oldest first
+    #[command(after_help = "Example: cargo consensus-bench history export --format csv --output history.csv")]
+    Export {
+        /// File format
+        #[arg(long, visible_alias = "to", value_enum, default_value_t = ExportFormat::Json)]
+        format: ExportFormat,
+        /// Output file; by default standard output, as with `-`
+        #[arg(long, value_name = "FILE")]
+        output: Option<PathBuf>,
+        /// Which entries are meant.
+        #[command(flatten)]
+        filters: Filters,
+        /// Maximum number of entries to write (the newest are taken); by default all
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+        limit: Option<u32>,
+    },
+}
+
+/// Which entries a command is about.
+#[derive(clap::Args)]
+pub struct Filters {
+    /// Only entries of this namespace
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
+    /// Only entries of this protocol
+    #[arg(long, value_name = "NAME")]
+    protocol: Option<String>,
+    /// Only entries of this scenario
+    #[arg(long, value_name = "NAME")]
+    scenario: Option<String>,
+    /// Only entries newer than this, as in 7d or 12h
+    #[arg(long, value_name = "AGE")]
+    since: Option<String>,
+}
+
+/// Runs the command, and gives its exit code.
+pub fn run(command: HistoryCommand) -> Result<u8, Failure> {
+    match command {
+        HistoryCommand::List { filters, limit, format } => list(&filters.filter(Some(limit))?, format)?,
+        HistoryCommand::Show { id, format } => show(id.parse()?, format)?,
+        HistoryCommand::Query { metric, filters, limit, format } => {
+            query(&metric, &filters.filter(limit)?, format)?;
+        }
+        HistoryCommand::Trend(arguments) => trend::run(&arguments)?,
+        HistoryCommand::Prune { older_than, dry_run } => prune(older_than.as_deref(), dry_run)?,
+        HistoryCommand::Pin { id } => {
+            let id: EntryId = id.parse()?;
+            recorded()?.pin(id)?;
+            say!("entry {id} is kept until it is unpinned");
+        }
+        HistoryCommand::Unpin { id, keep_for } => unpin(id.parse()?, keep_for.as_deref())?,
+        HistoryCommand::Trials { protocol, scenario, limit, format } => {
+            trials(&Filter { protocol, scenario, limit: Some(limit), ..Filter::default() }, format)?;
+        }
+        HistoryCommand::Export { format, output, filters, limit } => {
+            export(&filters.filter(limit)?, format, output.as_deref())?;
+        }
+    }
+    Ok(EXIT_OK)
+}
+
+impl Filters {
+    fn filter(&self, limit: Option<u32>) -> Result<Filter, Failure> {
+        self.namespace.as_deref().map_or(Ok(()), check_namespace)?;
+        let since = self.since.as_deref().map(|text| age("--since", text)).transpose()?;
+        Ok(Filter {
+            namespace: self.namespace.clone(),
+            protocol: self.protocol.clone(),
+            scenario: self.scenario.clone(),
+            since_unix_ms: since.map(|age| before(now_unix_ms(), age)),
+            limit,
+        })
+    }
+}
+
+fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
+    let path = store().history_path();
+    let Some(history) = History::open_existing(&path)? else {
+        // Nothing is a list too, and a program that reads one gets one.
+        match format {
+            Format::Text => say!("{}", nothing_recorded(&path)),
+            Format::Json => say!("[]"),
+        }
+        return Ok(());
+    };
+    // Reads one more than is shown, to see whether there are more.
+    let shown = filter.limit.map_or(usize::MAX, |limit| limit as usize);
+    let one_more = Filter { limit: filter.limit.map(|limit| limit.saturating_add(1)), ..filter.clone() };
+    let mut entries = history.list(&one_more)?;
+    let has_more = entries.len() > shown;
+    entries.truncate(shown);
+    match format {
+        Format::Json => say!("{}", serde_json::to_string_pretty(&entries)?),
+        Format::Text if entries.is_empty() => say!("{}", no_match(&history)?),
+        Format::Text => {
+            say!("{}", text::list(&history, &entries, now_unix_ms()));
+            if has_more {
+                say!("There are older entries: `--limit N` shows more than {shown}");
+            }
+        }
+    }
+    Ok(())
+}
+
+fn trials(filter: &Filter, format: Format) -> Result<(), Failure> {
+    let found = recorded()?.trials(filter)?;
+    match format {
+        Format::Json => say!("{}", serde_json::to_string_pretty(&found)?),
+        Format::Text if found.is_empty() => say!("no trial matches; `cargo consensus-bench tune` makes some"),
+        Format::Text => say!("{}", text::trials(&found)),
+    }
+    Ok(())
+}
+
+fn show(id: EntryId, format: Format) -> Result<(), Failure> {
+    let history = recorded()?;
+    let entry = history.get(id)?;
+    match format {
+        Format::Text => say!("{}", text::entry(&entry.summary, &history.row(id)?, now_unix_ms())),
+        Format::Json => say!("{}", serde_json::to_string_pretty(&history.planned(&entry)?)?),
+    }
+    Ok(())
+}
+
+fn query(metric: &str, filter: &Filter, format: Format) -> Result<(), Failure> {
+    let history = recorded()?;
+    let points = history.query(metric, filter)?;
+    match format {
+        Format::Json => say!("{}", serde_json::to_string_pretty(&points)?),
+        Format::Text if points.is_empty() => say!("{}", no_match(&history)?),
+        Format::Text => say!("{}", text::points(&history, &points)),
+    }
+    Ok(())
+}
+
+fn prune(older_than: Option<&str>, dry_run: bool) -> Result<(), Failure> {
+    let what = match older_than {
+        Some(text) => Prune::OlderThan(age("--older-than", text)?),
+        None => Prune::Expired,
+    };
+    let mut history = recorded()?;
+    let (verb, Pruned { entries, trials }) = match dry_run {
+        true => ("would be removed", history.would_prune(what)?),
+        false => ("removed", history.prune(what)?),
+    };
+    let entries = format!("{entries} {}", if entries == 1 { "entry" } else { "entries" });
+    let trials = format!("{trials} {} of `tune`", if trials == 1 { "trial" } else { "trials" });
+    say!("{entries} and {trials} {verb}");
+    if !dry_run {
+        history.shrink()?;
+    }
+    Ok(())
+}
+
+fn unpin(id: EntryId, keep_for: Option<&str>) -> Result<(), Failure> {
+    let keep_for = keep_for.map_or(Ok(DEFAULT_RETENTION), |text| age("--keep-for", text))?;
+    recorded()?.unpin(id, keep_for)?;
+    say!("entry {id} expires in {}", humantime::format_duration(keep_for));
+    Ok(())
+}
+
+fn export(filter: &Filter, format: ExportFormat, output: Option<&Path>) -> Result<(), Failure> {
+    let history = recorded()?;
+    let mut file = Writing::start(output.unwrap_or(Path::new("-")))?;
+    let mut is_read = true;
+    let mut failed = |error: FileError| {
+        is_read = !has_no_reader(&error);
+        Failure::from(error)
+    };
+    let written = history
+        .export_each(filter, format, |piece| file.add(piece.as_bytes()).map_err(&mut failed))
+        .and_then(|()| file.finish().map_err(&mut failed));
+    if is_read { written } else { Ok(()) }
+}
+
+/// The history of this store, which must be there.
+fn recorded() -> Result<History, Failure> {
+    let path = store().history_path();
+    History::open_existing(&path)?.ok_or_else(|| Failure::usage(nothing_recorded(&path)))
+}
+
+fn nothing_recorded(path: &Path) -> String {
+    format!(
+        "no run was recorded yet ({} is not there); `cargo consensus-bench run` records one",
+        path.display()
+    )
+}
+
+/// What there is, when what was asked for is not.
+fn no_match(history: &History) -> Result<String, HistoryError> {
+    let (namespaces, protocols, scenarios) =
+        (history.namespaces()?, history.protocols()?, history.scenarios()?);
+    if namespaces.is_empty() {
+        return Ok("the history is empty; `cargo consensus-bench run` records results".into());
+    }
+    Ok(format!(
+        "no entry matches; available: namespaces {}; protocols {}; scenarios {}",
+        namespaces.join(", "),
+        protocols.join(", "),
+        scenarios.join(", ")
+    ))
+}
+
+exit_codes! {
+    HistoryError {
+        HistoryError::Folder { .. }
+        | HistoryError::Busy { .. }
+        | HistoryError::Database { .. }
+        | HistoryError::Json(_)
+        | HistoryError::Csv(_) => EXIT_TOOL,
+        _ => EXIT_USAGE,
+    }
+}

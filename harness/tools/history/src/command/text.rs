@@ -1,0 +1,312 @@
+//! The history as terminal tables.
+
+use std::collections::BTreeMap;
+
+use crate::{Entry, History, Point, Summary, TrialEntry, timestamp};
+use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::task::Task;
+use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{Table, full_tables, legend};
+
+/// Milliseconds of a minute.
+const MINUTE: i64 = 60_000;
+/// Of an hour.
+const HOUR: i64 = 60 * MINUTE;
+/// Of a day.
+const DAY: i64 = 24 * HOUR;
+
+/// Entries as a table, as they come.
+pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> String {
+    let heads = ["id", "when", "namespace", "key", "outcome", "commits/s", "p99", "kept"];
+    let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
+    let mut numbers = Vec::new();
+    for entry in entries {
+        let result = result_of(history, entry);
+        // Where the numbers of an entry are withheld, its summary has none.
+        let mut shown = |name, stored: Option<f64>| {
+            let Some(number) = stored.and_then(|_| result.as_ref()?.number(name)) else {
+                return NOTHING.into();
+            };
+            let text = number.value_text();
+            numbers.extend(number.doubt().map(|_| number.clone()));
+            text
+        };
+        table.add_row([
+            entry.id.to_string(),
+            when(entry),
+            entry.namespace.clone(),
+            marked_key(entry),
+            entry.outcome.clone(),
+            shown("throughput_per_s", entry.throughput_per_s),
+            shown("response_ns_p99", entry.response_ns_p99),
+            kept(entry, now_ms),
+        ]);
+    }
+    table.terminal() + &notes(entries, &numbers)
+}
+
+/// What says of which kind the numbers of an entry are; none where a later version wrote it.
+fn result_of(history: &History, entry: &Summary) -> Option<ScenarioResult> {
+    history.get(entry.id).ok().map(|entry| entry.result)
+}
+
+/// What was tried, as it comes.
+pub(super) fn trials(trials: &[TrialEntry]) -> String {
+    let heads =
+        ["when", "protocol", "scenario", "clock", "goal", "settings", "commits/s", "p99", "CPU/commit"];
+    let mut table = Table::new(&heads).right_aligned(&[6, 7, 8]);
+    for trial in trials {
+        let settings: Vec<String> =
+            trial.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let metric = |of: fn(&consensus_bench_data::results::Sample) -> Option<String>| {
+            trial.sample.as_ref().and_then(of).unwrap_or_else(|| NOTHING.into())
+        };
+        table.add_row([
+            timestamp(trial.recorded_unix_ms),
+            trial.protocol.clone(),
+            trial.scenario.clone(),
+            if trial.is_virtual { "virtual" } else { "real" }.into(),
+            trial.goal.name().into(),
+            if settings.is_empty() { "as set".into() } else { settings.join(" ") },
+            metric(|sample| Some(quantity::count(sample.throughput_per_s))),
+            metric(|sample| Some(quantity::in_unit(sample.response_ns_p99, "ns"))),
+            metric(|sample| sample.cpu_ns_per_commit.map(|ns| quantity::in_unit(ns, "ns"))),
+        ]);
+    }
+    table.terminal()
+}
+
+/// A metric over time, as the points come.
+pub(super) fn points(history: &History, points: &[Point]) -> String {
+    let name = points.first().map_or("", |point| point.metric.as_str());
+    let mut table =
+        Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
+    let mut numbers = Vec::new();
+    let mut tasks: BTreeMap<&str, Vec<Task>> = BTreeMap::new();
+    for entry in points.iter().map(|point| &point.summary) {
+        let row = history.row(entry.id).ok();
+        let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(name)?)));
+        let work = row.map(|row| number_among(tasks.entry(&entry.key).or_default(), row.task()));
+        table.add_row([
+            entry.id.to_string(),
+            when(entry),
+            marked_key(entry)
+                + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
+            number.as_ref().map_or(NOTHING.into(), Number::value_text),
+            number.as_ref().and_then(Number::bounds_text).unwrap_or(NOTHING.into()),
+            entry.run_id.clone(),
+        ]);
+        numbers.extend(number);
+    }
+    let other_work = match tasks.values().any(|of_key| of_key.len() > 1) {
+        true => "\n(2), (3), …: other work under the same name; compare only entries with the same mark",
+        false => "",
+    };
+    table.terminal() + &notes(points.iter().map(|point| &point.summary), &numbers) + other_work
+}
+
+/// Which of the known tasks this is, from 1. A new one becomes known.
+fn number_among(known: &mut Vec<Task>, task: Task) -> usize {
+    1 + known.iter().position(|other| *other == task).unwrap_or_else(|| {
+        known.push(task);
+        known.len() - 1
+    })
+}
+
+/// An entry: where it is from, its table, and all its metrics.
+pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
+    let mut text = format!(
+        "entry {}: {} in namespace {}\nrecorded {} by run {}\ncommit {}, machine {}; kept: {}\n\n{}",
+        summary.id,
+        summary.key,
+        summary.namespace,
+        when(summary),
+        summary.run_id,
+        summary.commit.as_deref().unwrap_or("unknown"),
+        summary.fingerprint,
+        kept(summary, now_ms),
+        full_tables(std::slice::from_ref(result))
+    );
+    let metrics = crate::metrics_of(result);
+    if !metrics.is_empty() {
+        let mut table =
+            Table::new(&["metric", "value", "interval or range", "observations"]).right_aligned(&[1, 2, 3]);
+        for metric in metrics {
+            let number = result.number_of(metric);
+            table.add_row([
+                metric.name.clone(),
+                number.value_text(),
+                number.bounds_text().unwrap_or_else(|| NOTHING.into()),
+                metric.n.to_string(),
+            ]);
+        }
+        text += &format!("\n\n{}", table.terminal());
+    }
+    text
+}
+
+/// To the second: `2026-11-21T11:45:00Z`.
+fn when(entry: &Summary) -> String {
+    seconds(entry.recorded_unix_ms)
+}
+
+/// A time to the second.
+pub(super) fn seconds(unix_ms: i64) -> String {
+    let exact = timestamp(unix_ms);
+    exact.split_once('.').map_or(exact.clone(), |(seconds, _)| format!("{seconds}Z"))
+}
+
+/// The key with the marks that tables of results give rows.
+fn marked_key(entry: &Summary) -> String {
+    let disturbed = if entry.disturbed { " *" } else { "" };
+    let interrupted = if entry.outcome == "interrupted" { " ~" } else { "" };
+    format!("{}{disturbed}{interrupted}", entry.key)
+}
+
+/// What the marks mean, if there are any.
+fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number]) -> String {
+    let (mut disturbed, mut interrupted) = ("", "");
+    for entry in entries {
+        if entry.disturbed {
+            disturbed = "\n* disturbed: `cargo consensus-bench history show ID` shows the cause";
+        }
+        if entry.outcome == "interrupted" {
+            interrupted = "\n~ interrupted: the numbers cover the part that ran";
+        }
+    }
+    let signs = String::from_iter(legend(numbers).iter().map(|line| format!("\n{line}")));
+    format!("{signs}{disturbed}{interrupted}")
+}
+
+/// How long an entry is kept yet; cut, so that what is promised holds.
+fn kept(entry: &Summary, now_ms: i64) -> String {
+    let Some(expires) = entry.expires_unix_ms else {
+        return if entry.pinned { "pinned" } else { "until removed" }.into();
+    };
+    match expires.saturating_sub(now_ms) {
+        left if left <= 0 => "expired".into(),
+        left if left < MINUTE => "<1 min".into(),
+        left if left < 2 * HOUR => format!("{} min", left / MINUTE),
+        left if left < 2 * DAY => format!("{} h", left / HOUR),
+        left => format!("{} d", left / DAY),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::{EntryId, ExportFormat, Filter, Retention};
+    use consensus_bench_data::files;
+    use consensus_bench_data::results::{Outcome, RunResults};
+
+    use super::*;
+
+    /// 2026-11-21 11:46:00 UTC.
+    const RECORDED: i64 = 1_795_261_560_000;
+
+    /// A history with an entry of every kind, recorded a minute after the other.
+    fn history(folder: &tempfile::TempDir) -> History {
+        let mut run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let (raft, openraft) = (run.results[0].clone(), run.results[1].clone());
+        let mut disturbed = raft.clone();
+        disturbed.disturbed = vec!["run delay 3.1 % of wall time".into()];
+        let mut interrupted = openraft.clone();
+        interrupted.outcome = Outcome::Interrupted;
+        let mut failed = openraft.clone();
+        failed.outcome = Outcome::Failed { reason: "no leader within 10 s".into() };
+        let mut broken = raft.clone();
+        broken.outcome = Outcome::Unsafe;
+        broken.metrics.clear();
+        broken.safety.violations = vec!["replicas 0 and 2 differ at slot 7".into()];
+
+        let pinned = Retention { pinned: true, namespace: "ci".into(), ..Retention::default() };
+        let kept = Retention { keep_for: None, ..Retention::default() };
+        let days = |days: u64| Retention {
+            keep_for: Some(std::time::Duration::from_secs(days * 24 * 60 * 60)),
+            ..Retention::default()
+        };
+        let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
+        for (minute, (result, retention)) in (0..).zip([
+            (raft, pinned),
+            (disturbed, kept),
+            (interrupted, days(30)),
+            (failed, days(1)),
+            (broken, days(0)),
+        ]) {
+            history.record_at(&run, &result, &retention, RECORDED + minute * MINUTE).unwrap();
+            run.manifest.commit = None;
+        }
+        history
+    }
+
+    #[test]
+    fn every_kind_of_entry_is_listed() {
+        let folder = tempfile::tempdir().unwrap();
+        let history = history(&folder);
+        let shown = list(&history, &history.list(&Filter::default()).unwrap(), RECORDED + 5 * MINUTE);
+        assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
+        insta::assert_snapshot!(shown);
+    }
+
+    #[test]
+    fn a_metric_stands_with_its_interval_and_its_run() {
+        let folder = tempfile::tempdir().unwrap();
+        let history = history(&folder);
+        insta::assert_snapshot!(points(
+            &history,
+            &history.query("response_ns_p99", &Filter::default()).unwrap()
+        ));
+    }
+
+    #[test]
+    fn an_entry_is_shown_with_all_its_metrics() {
+        let folder = tempfile::tempdir().unwrap();
+        let history = history(&folder);
+        let show = |id: &str| {
+            let id: EntryId = id.parse().unwrap();
+            entry(&history.get(id).unwrap().summary, &history.row(id).unwrap(), RECORDED + 5 * MINUTE)
+        };
+        insta::assert_snapshot!(show("1"));
+        let withheld = show("5");
+        assert!(
+            withheld.contains("withheld: safety violation\n  - replicas 0 and 2 differ at slot 7"),
+            "{withheld}"
+        );
+        assert!(!withheld.contains("response_ns"), "{withheld}");
+    }
+
+    #[test]
+    fn the_csv_has_a_line_per_number_and_one_for_an_entry_without() {
+        let folder = tempfile::tempdir().unwrap();
+        let csv = history(&folder).export(&Filter::default(), ExportFormat::Csv).unwrap();
+        let few = |line: &&str| {
+            ["metric", "response_ns_p99,", "success_ratio", "failed", "unsafe"]
+                .iter()
+                .any(|word| line.contains(word))
+        };
+        insta::assert_snapshot!(csv.lines().filter(few).collect::<Vec<_>>().join("\n"));
+        let mut reader = csv::Reader::from_reader(csv.as_bytes());
+        assert_eq!(reader.records().map(|record| record.unwrap().len()).max(), Some(18));
+        assert_eq!(reader.headers().unwrap().len(), 18);
+    }
+
+    #[test]
+    fn what_is_left_is_never_promised_too_long() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut entry = history(&folder).list(&Filter::default()).unwrap().remove(0);
+        for (left, expected) in [
+            (-1, "expired"),
+            (0, "expired"),
+            (1, "<1 min"),
+            (2 * MINUTE - 1, "1 min"),
+            (2 * HOUR - 1, "119 min"),
+            (2 * DAY - 1, "47 h"),
+            (7 * DAY - 1, "6 d"),
+        ] {
+            entry.expires_unix_ms = Some(RECORDED + left);
+            assert_eq!(kept(&entry, RECORDED), expected);
+        }
+    }
+}

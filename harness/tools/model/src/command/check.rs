@@ -1,0 +1,215 @@
+//! `consensus-bench check`: what hosts can do, and what to expect of a cluster on them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::expectation::{
+    Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
+};
+use clap::Args;
+use clap::builder::StringValueParser;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::Store;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_table::{Table, quantity};
+use serde_json::json;
+
+use consensus_bench_command::Format;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_run::place::{Place, use_hosts};
+use consensus_bench_run::serve::survey_hosts;
+
+/// etcd's documents ask for a p99 of flushes below this.
+const FLUSH: Duration = Duration::from_millis(10);
+/// A hypervisor that gives more than this to others is felt.
+const STOLEN: f64 = 0.02;
+/// A thread that sleeps may wake up so late without a leader being suspected.
+const LATE: Duration = Duration::from_millis(100);
+/// Each client's connection is an open file.
+const OPEN_FILES: u64 = 10_000;
+
+/// The arguments of `check`.
+#[derive(Args)]
+pub struct Check {
+    /// Protocols to make predictions for; all by default
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    protocol: Vec<String>,
+    /// Where the cluster will run; by default on this machine
+    #[arg(long, value_enum)]
+    place: Option<Place>,
+    /// Comma-separated hosts for `--place ssh` and `--place kubernetes`, each NAME or NAME=ADDRESS
+    #[arg(long, value_name = "HOSTS", requires = "place")]
+    hosts: Option<String>,
+    /// Data folder on every host; by default the temporary folder
+    #[arg(long, value_name = "FOLDER")]
+    folder: Option<PathBuf>,
+    /// How long to measure
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    seconds: u64,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+}
+
+impl Check {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        if let Some(hosts) = &self.hosts {
+            use_hosts(hosts);
+        }
+        let chosen = suite.select(&self.protocol)?;
+        let place = self.place.unwrap_or(Place::Processes);
+        if self.format == Format::Text {
+            eprintln!("measuring for {} s …", self.seconds);
+        }
+        let lasts = Duration::from_secs(self.seconds);
+        let survey = survey_hosts(suite, place, self.folder.as_deref(), lasts)
+            .map_err(|error| Failure::tool(format!("the hosts can't be measured: {error}")))?;
+        let expected: BTreeMap<String, Expected> = chosen
+            .all()
+            .iter()
+            .map(|one| (one.name.clone(), expected(&*one.protocol, &survey)))
+            .filter(|(_, expected)| expected.held_per_s.is_some() || expected.limit.is_some())
+            .collect();
+        let stalls: BTreeMap<&str, u64> = chosen
+            .all()
+            .iter()
+            .filter_map(|one| Some((one.name.as_str(), outage_of_stall(one, &survey)?.as_nanos() as u64)))
+            .collect();
+        match self.format {
+            Format::Json => {
+                say!("{}", json!({ "survey": survey, "expected": expected, "disk_stall_outage_ns": stalls }));
+            }
+            Format::Text => {
+                self.tell(&survey, &expected);
+                tell_stalls(&survey, &stalls);
+            }
+        }
+        keep(&Store::from_environment(&machine::describe().fingerprint).home, expected)?;
+        Ok(EXIT_OK)
+    }
+
+    fn tell(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
+        let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
+        let mut hosts = Table::new(&["host", "cores", "fsync", "p99", "longest", "host stall", "CPU steal"]);
+        for (name, host) in &survey.hosts {
+            hosts.add_row([
+                name.clone(),
+                host.cores.to_string(),
+                time(host.flush.p50_ns),
+                time(host.flush.p99_ns),
+                time(host.flush.most_ns),
+                time(host.late.most_ns),
+                host.stolen.map_or("-".into(), quantity::share),
+            ]);
+        }
+        say!("{}", hosts.terminal());
+        for ((name, _), &(round_trip_ns, bytes_per_s)) in survey.hosts.iter().zip(&survey.links) {
+            let rate = quantity::in_unit(bytes_per_s as f64, "bytes/s");
+            say!("{name} to the next host: round trip {}, {rate}", time(round_trip_ns));
+        }
+        let found: Vec<String> = survey.hosts.iter().flat_map(|(name, host)| findings(name, host)).collect();
+        if found.is_empty() {
+            say!("\nNo problems were found for a cluster on these hosts.");
+        } else {
+            say!("\nProblems for a cluster on these hosts:");
+            found.iter().for_each(|finding| say!("  {finding}"));
+        }
+        if expected.is_empty() {
+            return;
+        }
+        let heads =
+            ["three nodes of", "highest rate within 100 ms", "leader outage", "limited by", "times to set"];
+        let mut table = Table::new(&heads);
+        for (name, one) in expected {
+            let times = |(heartbeat, election): (f64, f64)| {
+                format!("heartbeat {heartbeat:.0} ms, election {election:.0} ms")
+            };
+            table.add_row([
+                name.clone(),
+                one.held_per_s.map_or("-".into(), |held| quantity::in_unit(held, "1/s")),
+                one.outage_s.map_or("-".into(), |outage| quantity::in_unit(outage * 1e9, "ns")),
+                one.limit.clone().unwrap_or_default(),
+                one.longer_times_ms.map_or("its defaults".into(), times),
+            ]);
+        }
+        say!("\n{}", table.terminal());
+        say!(
+            "Rates are accurate within a factor of {RATE_WITHIN}, and outages within {:.0} %. The next run reports \
+             the actual error.",
+            100.0 * OUTAGE_WITHIN
+        );
+    }
+}
+
+/// What the longest flush would do at a leader.
+fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
+    if stalls.is_empty() {
+        return;
+    }
+    let length = quantity::in_unit(longest_flush(survey).as_nanos() as f64, "ns");
+    let mut table = Table::new(&["protocol", "outage"]);
+    for (name, &outage) in stalls {
+        let outage = if outage == 0 { "no time".into() } else { quantity::in_unit(outage as f64, "ns") };
+        table.add_row([name.to_string(), outage]);
+    }
+    say!("\nDuring a leader disk stall of {length}, the longest fsync measured here:\n{}", table.terminal());
+}
+
+/// What is wrong with a host, with its remedy.
+fn findings(name: &str, host: &HostSurvey) -> Vec<String> {
+    let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
+    let mut found = Vec::new();
+    if host.flush.p99_ns > FLUSH.as_nanos() as u64 {
+        found.push(format!(
+            "{name}: the p99 of fsync is {}, and should be below 10 ms: use a dedicated SSD",
+            time(host.flush.p99_ns)
+        ));
+    }
+    if let Some(stolen) = host.stolen.filter(|&stolen| stolen > STOLEN) {
+        found.push(format!("{name}: CPU steal time is {}: use dedicated cores", quantity::share(stolen)));
+    }
+    if host.late.most_ns > LATE.as_nanos() as u64 {
+        found.push(format!(
+            "{name}: the host stalled for {}, which can trigger elections: check for other load and for swapping",
+            time(host.late.most_ns)
+        ));
+    }
+    if let Some(files) = host.open_files.filter(|&files| files < OPEN_FILES) {
+        found.push(format!(
+            "{name}: a process may open {files} files, and every client needs one: raise `ulimit -n`"
+        ));
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::expectation::Times;
+
+    use super::*;
+
+    #[test]
+    fn what_is_wrong_has_a_line_with_its_remedy() {
+        let fine = HostSurvey {
+            flush: Times { p50_ns: 200_000, p99_ns: 900_000, most_ns: 20_000_000, n: 1_000 },
+            late: Times { p50_ns: 60_000, p99_ns: 200_000, most_ns: 9_000_000, n: 1_000 },
+            stolen: Some(0.001),
+            cores: 2,
+            work_ns: 1,
+            open_files: Some(1_048_576),
+        };
+        assert_eq!(findings("a", &fine), Vec::<String>::new());
+        let mut bad = fine;
+        (bad.flush.p99_ns, bad.late.most_ns) = (25_000_000, 300_000_000);
+        (bad.stolen, bad.open_files) = (Some(0.1), Some(1_024));
+        let found = findings("a", &bad);
+        let signs = ["SSD", "steal time is 10 %", "stalled for 300 ms", "ulimit -n"];
+        assert_eq!(found.len(), signs.len());
+        assert!(found.iter().zip(signs).all(|(line, sign)| line.contains(sign)), "{found:#?}");
+    }
+}

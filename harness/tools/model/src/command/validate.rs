@@ -1,0 +1,113 @@
+//! `consensus-bench calibrate validate`: virtual time against real time.
+
+use std::path::PathBuf;
+
+use crate::calibration::{self, costs_path, read_for};
+use crate::validate::{Effort, Load, Validation, loads, markdown, text, validate};
+use clap::builder::StringValueParser;
+use clap::{Args, ValueEnum};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::Document;
+use consensus_bench_data::machine;
+use consensus_bench_data::output::say;
+use consensus_bench_data::store::Store;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::Suite;
+
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::{Trimmed, unless_all};
+use consensus_bench_command::step_line;
+
+/// The results of a validation, within its run's folder.
+const VALIDATION_FILE: &str = "validation.json";
+const VALIDATION: Document = Document { what: "validation", version: 1 };
+const BRIEF: Effort = Effort { blocks: 2, block_s: 0.2 };
+
+/// The arguments of `calibrate validate`.
+#[derive(Args)]
+pub struct Validate {
+    /// Protocols to validate, by name; all by default
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    pub protocol: Vec<String>,
+    /// Loads, by name; all by default
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    load: Vec<String>,
+    /// Number of real runs per load
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    blocks: u64,
+    /// Length of each real run in seconds
+    #[arg(long, default_value_t = 1.0)]
+    block_s: f64,
+    /// Runs a short smoke test: two real runs of 0.2 s each
+    #[arg(long, conflicts_with_all = ["blocks", "block_s"])]
+    brief: bool,
+    /// Costs to simulate with, instead of `baselines/<machine>/costs.json`
+    #[arg(long, value_name = "FILE")]
+    costs: Option<PathBuf>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
+    format: ReportFormat,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum ReportFormat {
+    /// A table
+    Text,
+    /// Machine-readable JSON
+    Json,
+    /// A Markdown table
+    Markdown,
+}
+
+impl Validate {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let suite = suite.select(&self.protocol)?;
+        let loads = self.chosen_loads()?;
+        let effort = match self.brief {
+            true => BRIEF,
+            false => Effort { blocks: self.blocks as usize, block_s: self.block_s },
+        };
+        if !(0.05..=3_600.0).contains(&effort.block_s) {
+            return Err(Failure::usage(format!("--block-s = {} is outside 0.05 to 3600", effort.block_s)));
+        }
+        let fingerprint = machine::describe().fingerprint;
+        let store = Store::from_environment(&fingerprint);
+        let path = self.costs.clone().unwrap_or_else(|| costs_path(&store));
+        let costs: calibration::Calibration = read_for(&path, &fingerprint)?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose results: {error}");
+        }
+        let folder = store.create_run("validate")?;
+        let line = step_line();
+        let step = |what: &str| line.set_message(what.to_string());
+        let found = validate(suite.all(), &loads, &costs, effort, &folder.path, step)?;
+        line.finish_and_clear();
+        VALIDATION.write(&folder.path.join(VALIDATION_FILE), &found)?;
+        self.print(&found, &serde_json::to_string_pretty(&found)?);
+        Ok(EXIT_OK)
+    }
+
+    fn print(&self, found: &Validation, json: &str) {
+        match self.format {
+            ReportFormat::Text => say!("{}", text(found)),
+            ReportFormat::Json => say!("{json}"),
+            ReportFormat::Markdown => say!("{}", markdown(found)),
+        }
+    }
+
+    fn chosen_loads(&self) -> Result<Vec<Load>, Failure> {
+        let all = loads();
+        let names = unless_all(&self.load, |name| all.iter().any(|load| load.name == name));
+        if names.is_empty() {
+            return Ok(all);
+        }
+        let find = |name: &String| {
+            all.iter().find(|load| load.name == name).cloned().ok_or_else(|| {
+                let known: Vec<&str> = all.iter().map(|load| load.name).collect();
+                Failure::usage(format!("no load `{name}`; available: {}", known.join(", ")))
+            })
+        };
+        names.iter().map(find).collect()
+    }
+}

@@ -1,0 +1,395 @@
+//! `consensus-bench profile`: a scenario's load under a profiler, and what two profiles differ in.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::{
+    AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
+    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
+    Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
+    watch_load,
+};
+use clap::{Args, Subcommand};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::scenario::Place;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::run::Pair;
+use consensus_bench_run::subject::{at_its_own_size, beyond_one_load};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
+use protocol_core::{Counters, MessageKind, Order, check_size};
+use serde::Serialize;
+
+use consensus_bench_command::admit::single_job;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::overrides::Overrides;
+use consensus_bench_command::{Format, Source, help, settings, step_line, store};
+
+/// How long it is counted what functions cause.
+const CAUSES_TIME: Duration = Duration::from_millis(300);
+/// With `--growth`: this many times the clients, and so many replicas more.
+const MORE_CLIENTS: usize = 4;
+const MORE_REPLICAS: usize = 4;
+/// How long a load may be profiled.
+const TIMES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
+const NOTHING: &str =
+    "what to profile? `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff A B`";
+/// The difference's flame graph, in the folder of the second profile.
+const DIFFERENCE_GRAPH: &str = "flamegraph-diff.svg";
+
+/// The arguments of `profile`.
+#[derive(Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct Profile {
+    #[command(subcommand)]
+    command: Option<ProfileCommand>,
+    /// What to profile, without a subcommand.
+    #[command(flatten)]
+    pub make: MakeProfile,
+}
+
+#[derive(Subcommand)]
+enum ProfileCommand {
+    /// Shows which kinds of work and which crates cost more or less per commit in B than in A
+    #[command(after_help = "Example: cargo consensus-bench profile diff \
+                            20261121T114500.123Z-profile latest")]
+    Diff(ProfileDifference),
+}
+
+/// What to profile.
+#[derive(Args)]
+pub struct MakeProfile {
+    /// Scenario that defines the cluster and its commands
+    scenario: Option<String>,
+    /// Protocol to profile
+    pub protocol: Option<String>,
+    #[command(flatten)]
+    source: Source,
+    /// How long to profile: 500ms, 3s, 1m; extended up to five times while there are too few samples
+    #[arg(long, default_value = "3s", value_name = "TIME", help_heading = help::MEASUREMENT)]
+    time: String,
+    /// Number of replicas
+    #[arg(long, help_heading = help::OVERRIDES)]
+    replicas: Option<usize>,
+    /// Number of clients in the closed loop
+    #[arg(long, help_heading = help::OVERRIDES)]
+    clients: Option<usize>,
+    /// Uses an open loop at this rate instead of a closed loop
+    #[arg(long, value_name = "PER_SECOND", conflicts_with = "clients", allow_negative_numbers = true, help_heading = help::OVERRIDES)]
+    rate: Option<f64>,
+    /// Sets a tunable of the protocol, as NAME=VALUE; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
+    settings: Vec<String>,
+    /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
+    #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
+    settings_file: Option<PathBuf>,
+    /// Also profiles with four times as many clients and with up to four more replicas, to find costs that grow
+    #[arg(long, conflicts_with_all = ["rate", "allocations"], help_heading = help::MEASUREMENT)]
+    growth: bool,
+    /// Profiles memory allocations instead of CPU time; needs a build with the feature `dhat`
+    #[arg(long, help_heading = help::MEASUREMENT)]
+    allocations: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
+    format: Format,
+}
+
+#[derive(Args)]
+struct ProfileDifference {
+    /// A profile's folder, its run id, or `latest`
+    a: String,
+    /// The profile to compare it with
+    b: String,
+    /// Where to write the differential flame graph; by default in B's folder
+    #[arg(long, value_name = "SVG")]
+    output: Option<PathBuf>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+}
+
+impl Profile {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        match &self.command {
+            Some(ProfileCommand::Diff(compared)) => compared.run(),
+            None => self.make.run(suite),
+        }
+    }
+}
+
+impl MakeProfile {
+    fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let time = self.time()?;
+        let pair = self.pair(suite)?;
+        let load = self.load(&pair)?;
+        if self.allocations && !HeapProfile::IS_BUILT {
+            return Err(ProfileError::from(HeapProfileError::NotBuilt).into());
+        }
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose the profile: {error}");
+        }
+        let store = store();
+        let run_folder = store.create_run("profile")?.path;
+        let made = match self.allocations {
+            true => self.profile_heap(&pair, load, time, &run_folder),
+            false => self.profile_cpu(&pair, load, time, &run_folder),
+        };
+        if made.is_err() {
+            // Each fails when something is in the folder, and then it is to stay.
+            std::fs::remove_dir(run_folder.join(PROFILE_FOLDER)).ok();
+            std::fs::remove_dir(&run_folder).ok();
+        }
+        made?;
+        Ok(if interrupt::requested() { interrupt::EXIT_INTERRUPTED } else { EXIT_OK })
+    }
+
+    fn time(&self) -> Result<Duration, Failure> {
+        let time = humantime::parse_duration(&self.time).ok();
+        time.filter(|time| (TIMES.0..=TIMES.1).contains(time)).ok_or_else(|| {
+            Failure::usage(format!("`--time {}` is not a duration from 100ms to 10m", self.time))
+        })
+    }
+
+    fn pair(&self, suite: &Suite) -> Result<Pair, Failure> {
+        let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
+            return Err(Failure::usage(NOTHING));
+        };
+        let mut plan = self.source.plans()?.take(scenario)?;
+        Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut plan);
+        let scenario = &plan.scenario;
+        if plan.work.is_virtual() {
+            return Err(Failure::usage(format!(
+                "scenario `{}` runs in virtual time, where nothing takes real CPU time: profile another one",
+                scenario.name
+            )));
+        }
+        if let Some(why) = beyond_one_load(&plan.work, "a profile") {
+            return Err(Failure::usage(format!("{}: {why}", scenario.name)));
+        }
+        let suite = settings::applied(
+            suite,
+            std::slice::from_ref(protocol),
+            self.settings_file.as_deref(),
+            &self.settings,
+        )?;
+        for one in suite.all() {
+            if let Some(remedy) = out_of_sight(one, plan.placement.place) {
+                let why = "a profile samples this process only, and the replicas run in others";
+                return Err(Failure::usage(format!("{}: {why}: {remedy}", one.name)));
+            }
+            if let Some(replicas) = self.replicas {
+                check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
+            }
+        }
+        Ok(single_job(&suite, at_its_own_size(plan))?.pair)
+    }
+
+    /// The scenario's clients in a closed loop, unless something else is asked for or can't be had.
+    fn load(&self, pair: &Pair) -> Result<LoadKind, Failure> {
+        if let Some(rate_per_s) = self.rate {
+            return match rate_per_s {
+                rate_per_s if (1.0..=1e7).contains(&rate_per_s) => Ok(LoadKind::Open { rate_per_s }),
+                _ => Err(Failure::usage(format!("`--rate {rate_per_s}` is outside 1 to 10000000"))),
+            };
+        }
+        if pair.protocol.descriptor().order == Order::Set {
+            return Err(Failure::usage(format!(
+                "{} has no closed loop, because gossip does not guarantee delivery: give a `--rate`",
+                pair.name
+            )));
+        }
+        let clients = self.clients.unwrap_or(pair.scenario.clients);
+        if (1..=100_000).contains(&clients) {
+            Ok(LoadKind::Closed { clients })
+        } else {
+            Err(Failure::usage(format!("`--clients {clients}` is outside 1 to 100000")))
+        }
+    }
+
+    fn profile_cpu(
+        &self,
+        pair: &Pair,
+        load: LoadKind,
+        time: Duration,
+        run_folder: &Path,
+    ) -> Result<(), Failure> {
+        let line = step_line();
+        line.set_message(format!("profiling {} for {}", pair.id(), humantime::format_duration(time)));
+        let taken = take_profile(pair, load.into(), time, run_folder).and_then(|taken| {
+            line.set_message(format!(
+                "measuring per-function costs of {}, and the effect of saving CPU time",
+                pair.id()
+            ));
+            let more = self.beside_time(pair, load, taken.attribution.cpu_ns_per_commit, run_folder)?;
+            Ok((taken, more))
+        });
+        line.finish_and_clear();
+        let (mut taken, (seen, commits, sensitivity)) = taken?;
+        taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
+        taken.places.sensitivity = sensitivity;
+        if self.growth {
+            let messages =
+                messages_per_commit(&taken.counters, taken.attribution.profiled.commits.unwrap_or(0));
+            self.compare_sizes(pair, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
+        }
+        let files = taken.write(run_folder)?;
+        self.print(&taken.attribution, &taken.places, &files)
+    }
+
+    /// Notes which functions cost more per commit in a larger cluster and with more clients.
+    fn compare_sizes(
+        &self,
+        pair: &Pair,
+        (load, messages): (LoadKind, f64),
+        time: Duration,
+        run_folder: &Path,
+        authors: &Authors,
+        places: &mut Places,
+    ) -> Result<(), Failure> {
+        let LoadKind::Closed { clients } = load else { return Ok(()) };
+        let replicas = pair.scenario.replicas;
+        let descriptor = pair.protocol.descriptor();
+        let more =
+            (replicas + 1..=replicas + MORE_REPLICAS).rev().find(|replicas| descriptor.fits(*replicas));
+        let sizes = [
+            (Size::Clients, Some((clients * MORE_CLIENTS, replicas))),
+            (Size::Replicas, more.map(|more| (clients, more))),
+        ];
+        for (size, (clients, replicas)) in
+            sizes.into_iter().filter_map(|(size, cluster)| Some((size, cluster?)))
+        {
+            if interrupt::requested() {
+                break;
+            }
+            let line = step_line();
+            line.set_message(format!(
+                "profiling {} with {clients} clients and {replicas} replicas",
+                pair.id()
+            ));
+            let mut larger = pair.clone();
+            larger.scenario.replicas = replicas;
+            let load = LoadKind::Closed { clients };
+            let start = || Ok(Sampling::start()?);
+            let watched =
+                watch_load(&larger, load.into(), time, run_folder, start, |one| Ok(one.stop_with_details()?));
+            line.finish_and_clear();
+            let watched = watched?;
+            // Each replica more does its part, and handles as many messages more as the protocol has.
+            let more_replicas = replicas as f64 / pair.scenario.replicas as f64;
+            let more_messages = messages_per_commit(&watched.counters, watched.record.commits) / messages;
+            let expected = more_replicas.max(if more_messages.is_finite() { more_messages } else { 1.0 });
+            places.compare_with(size, &Places::of(&watched.seen, authors, watched.measured()), expected);
+        }
+        Ok(())
+    }
+
+    /// What functions cause, in how many commits, and what a saving is worth to the whole. Each has a cluster of its own,
+    /// so that nothing of it is in the samples.
+    fn beside_time(
+        &self,
+        pair: &Pair,
+        load: LoadKind,
+        cpu_ns_per_commit: Option<Bounded>,
+        run_folder: &Path,
+    ) -> Result<(Vec<SeenCauses>, u64, Option<Sensitivity>), ProfileError> {
+        if interrupt::requested() {
+            return Ok((Vec::new(), 0, None));
+        }
+        let start = || Ok(Causes::start());
+        let stop = |causes: Option<Causes>| Ok(causes.map(Causes::stop).unwrap_or_default());
+        let (counted, seen) = run_load(pair, load.into(), CAUSES_TIME, run_folder, start, stop)?;
+        let sensitivity = match (load, cpu_ns_per_commit) {
+            (LoadKind::Closed { clients }, Some(cpu)) => {
+                Sensitivity::measure(pair, clients, cpu.value, run_folder)?
+            }
+            _ => None,
+        };
+        Ok((seen, counted.commits, sensitivity))
+    }
+
+    fn print(&self, attribution: &Attribution, places: &Places, files: &ProfileFiles) -> Result<(), Failure> {
+        #[derive(Serialize)]
+        struct Whole<'a> {
+            #[serde(flatten)]
+            attribution: &'a Attribution,
+            places: &'a Places,
+        }
+        if self.format == Format::Json {
+            say!("{}", serde_json::to_string_pretty(&Whole { attribution, places })?);
+            return Ok(());
+        }
+        say!("{}\n", profile_text(attribution, places));
+        say!("{}", with_own_command("hotspots, ranked: `cargo consensus-bench recommend`"));
+        say!("flame graph: {}", files.flame_graph().display());
+        say!("profile: {} with {PLACES_FILE}, {}", files.folder.display(), ProfileFiles::names());
+        Ok(())
+    }
+
+    fn profile_heap(
+        &self,
+        pair: &Pair,
+        load: LoadKind,
+        time: Duration,
+        run_folder: &Path,
+    ) -> Result<(), Failure> {
+        let folder = run_folder.join(PROFILE_FOLDER);
+        std::fs::create_dir(&folder)
+            .map_err(|source| ProfileError::Folder { path: folder.clone(), source })?;
+        let start = {
+            let folder = folder.clone();
+            move || Ok(HeapProfile::start(&folder)?)
+        };
+        let (record, heap) = run_load(pair, load.into(), time, run_folder, start, |heap| Ok(heap.stop()?))?;
+        let sites = AllocationSites::of(&heap, Profiled::of(pair, load.into(), &record), record.commits);
+        let path = sites.write(&folder)?;
+        if self.format == Format::Json {
+            say!("{}", serde_json::to_string_pretty(&sites)?);
+            return Ok(());
+        }
+        say!("{}\n", allocations_text(&sites));
+        say!("allocations: {}, and {} for dhat's viewer", path.display(), heap.path.display());
+        Ok(())
+    }
+}
+
+/// What to do instead if a protocol's replicas run in other processes; none if they run in this one.
+fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
+    if is_server(&*protocol.protocol) {
+        return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
+    }
+    if is_program(&*protocol.protocol) {
+        return Some("use a profiler of the program's language, or `perf record -p`, during a `run`".into());
+    }
+    if let Some(place) = protocol.place() {
+        let here = protocol.name.replace(&place.name_of(""), "");
+        return Some(format!("profile `{here}`, which runs the same code in this process"));
+    }
+    place_of_file.map(|_| "remove `place` from the file to run the same code in this process".into())
+}
+
+fn messages_per_commit(counters: &Counters, commits: u64) -> f64 {
+    counters.of(MessageKind::Protocol).messages as f64 / commits.max(1) as f64
+}
+
+impl ProfileDifference {
+    fn run(&self) -> Result<u8, Failure> {
+        let store = store();
+        let before = ProfileFiles::find(&self.a, &store)?;
+        let after = ProfileFiles::find(&self.b, &store)?;
+        let compared = difference(&before.attribution()?, &after.attribution()?);
+        let graph = self.output.clone().unwrap_or_else(|| after.folder.join(DIFFERENCE_GRAPH));
+        let drawn = after.draw_difference(&before, compared.measured)?;
+        write_atomically(&graph, &drawn)?;
+        if self.format == Format::Json {
+            say!("{}", serde_json::to_string_pretty(&compared)?);
+        } else {
+            say!("{}\n", difference_text(&compared));
+            say!("flame graph: {}", graph.display());
+        }
+        Ok(EXIT_OK)
+    }
+}

@@ -1,0 +1,166 @@
+//! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
+
+use consensus_bench_advise::advice::is_defect;
+use consensus_bench_advise::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
+use consensus_bench_data::metric::{Key, Kind};
+use consensus_bench_data::output::with_own_command;
+use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_table::quantity;
+use maud::{Markup, html};
+
+use super::charts::{Card, ids};
+use super::material::Material;
+use super::profiles::PROFILE_TITLE;
+
+/// Recommendations that are shown without a click.
+const UNFOLDED: usize = 3;
+
+/// What was measured, and apart from it the settings that no trial has confirmed.
+pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
+    let Some(advice) = &material.advice else {
+        let command = with_own_command("cargo consensus-bench recommend");
+        return html! { p.muted { "Not analysed yet: run " code { (command) } "." } };
+    };
+    let places = Places { cards, profiled: !material.profiles.is_empty() };
+    let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
+    let item =
+        |one: &Recommendation| html! { li data-protocol=(one.protocol) { (recommendation(one, &places)) } };
+    let (measured, unconfirmed): (Vec<_>, Vec<_>) =
+        advice.recommendations.iter().partition(|one| is_measured(one));
+    let (first, more) = measured.split_at(UNFOLDED.min(measured.len()));
+    html! {
+        @if first.is_empty() { p { "Nothing to recommend." } }
+        ol.advice { @for one in first { (item(one)) } }
+        @if !more.is_empty() {
+            details {
+                summary { (more.len()) " more" }
+                ol.advice start=(UNFOLDED + 1) { @for one in more { (item(one)) } }
+            }
+        }
+        @if !unconfirmed.is_empty() {
+            details {
+                summary { "Not confirmed by a trial: " (quantity::counted(unconfirmed.len(), "setting")) }
+                p { code { (with_own_command("cargo consensus-bench recommend --verify")) } " measures gain and price." }
+                ol.advice { @for one in &unconfirmed { (item(one)) } }
+            }
+        }
+        @if !defects.is_empty() {
+            h3 { "Defects" }
+            ul { @for one in defects { li { (one.protocol) ", " (one.scenario) ": " (one.bottleneck.evidence) } } }
+        }
+        @if !advice.withheld.is_empty() {
+            details {
+                summary { "No advice on " (quantity::counted(advice.withheld.len(), "result")) }
+                ul { @for one in &advice.withheld { li { (one.protocol) ", " (one.scenario) ": " (one.reason) } } }
+            }
+        }
+    }
+}
+
+/// What of the page evidence may be linked to.
+struct Places<'a> {
+    cards: &'a [Card],
+    /// Whether it has flame graphs, which are a section and no card.
+    profiled: bool,
+}
+
+impl<'a> Places<'a> {
+    fn title_of(&self, id: &str) -> Option<&'a str> {
+        if id == ids::PROFILE {
+            return self.profiled.then_some(PROFILE_TITLE);
+        }
+        self.cards.iter().find(|card| card.id == id).map(|card| card.title.as_str())
+    }
+}
+
+fn recommendation(one: &Recommendation, places: &Places) -> Markup {
+    html! {
+        h3 { (change_in_words(one)) }
+        p {
+            strong { (one.protocol) } ", " (one.scenario)
+            @if let Some(cell) = &one.cell { " (" (cell) ")" }
+            ": " (one.reason)
+        }
+        ul.evidence { @for evidence in &one.evidence { li { (evidence_of(evidence, places)) } } }
+        @if let Some(effect) = one.expected.as_ref().filter(|_| !is_measured(one)) {
+            p { "Expected: " (effect_of(effect)) "." }
+        }
+        @if let Some(outcome) = gain_and_price(one) { p { "Effect: " strong { (outcome) } "." } }
+        p {
+            (status_of(&one.status)) " "
+            @for (reason, blocks) in one.status.disturbed().into_iter().flatten() {
+                span.warn { "Disturbed in " (blocks) " of its blocks: " (reason) "." } " "
+            }
+            span.muted {
+                "Cause: " (sure(one.confidence)) " (rule " code { (one.rule) }
+                ")."
+            }
+        }
+    }
+}
+
+fn evidence_of(evidence: &Evidence, places: &Places) -> Markup {
+    let card = card_of(&evidence.what, &evidence.source);
+    let number = |value: f64| quantity::of_metric(&evidence.what, value, &evidence.unit);
+    html! {
+        code { (evidence.what) } ": " (number(evidence.value))
+        @if let Some(threshold) = evidence.threshold { " against " (number(threshold)) }
+        span.muted { ", " (evidence.source) }
+        @if let Some(title) = places.title_of(card).filter(|_| !is_of_trial(evidence)) { " – " a href={ "#" (card) } { (title) } }
+    }
+}
+
+/// The chart that shows a piece of evidence: a metric, a setting, or a number that a rule derived.
+fn card_of(what: &str, source: &str) -> &'static str {
+    match (what, Key::of(what).quantity.kind) {
+        _ if source.contains("profile") || source.contains("flame") => ids::PROFILE,
+        ("allocation_share" | "encoding_share", _) => ids::PROFILE,
+        ("sustainable_per_s", _) => ids::LOAD,
+        ("election_min_ms" | "election_max_ms" | "heartbeats_per_election", _) => ids::RECOVERY,
+        (_, Kind::Outage | Kind::Recovery) => ids::RECOVERY,
+        (_, Kind::Stage) => ids::PARTS,
+        (_, Kind::Traffic) => ids::COST,
+        (_, Kind::Resource) => ids::RESOURCES,
+        ("response_ns_p99_over_p50", _) | (_, Kind::Response) => ids::PERCENTILES,
+        _ => ids::OVER_TIME,
+    }
+}
+
+fn effect_of(effect: &Effect) -> String {
+    let change = |ratio: f64| quantity::change(ratio - 1.0);
+    let ends = match effect.lower < effect.upper {
+        true => format!(" [{} to {}]", change(effect.lower), change(effect.upper)),
+        false => String::new(),
+    };
+    format!("{} {}{ends}, {}", effect.metric, change(effect.ratio), effect.basis)
+}
+
+fn status_of(status: &Status) -> Markup {
+    match status {
+        Status::Untested => html! { span.muted { "Not tested." } },
+        Status::Verified { effect, .. } => {
+            html! { span.good { "✓ tested: gain confirmed" } ": " (effect_of(effect)) "." }
+        }
+        Status::Refuted { effect, .. } => {
+            html! { span.bad { "✗ tested: not better" } ": " (effect_of(effect)) "." }
+        }
+        Status::Inconclusive { effect, .. } => {
+            html! { span.warn { "? tested: inconclusive" } ": " (effect_of(effect)) "." }
+        }
+        Status::Rescued { rounds, .. } => {
+            html! { span.good { "✓ tested: commits where the current settings did \
+            not" } ": " (rounds) " rounds." }
+        }
+        Status::Refused { reason } => {
+            html! { span.bad { "✗ tested: refused" } ": " (reason) "." }
+        }
+    }
+}
+
+fn sure(confidence: Confidence) -> &'static str {
+    match confidence {
+        Confidence::Low => "one of several possible causes",
+        Confidence::Medium => "likely",
+        Confidence::High => "the only explanation of the numbers",
+    }
+}

@@ -1,0 +1,184 @@
+//! The summary as a reader meets it.
+
+use consensus_bench_advise::measured::{CPU_SHARE, Shift, enter_trial};
+use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
+use consensus_bench_data::scenario::StorageConfig;
+
+use super::*;
+use crate::report::samples;
+
+#[test]
+fn the_summary_is_eighty_columns_and_says_the_same_without_colours() {
+    let material = samples::material();
+    let plain = summary(&material, false);
+    assert!(plain.lines().all(|line| line.chars().count() <= COLUMNS), "{plain}");
+    assert!(!plain.contains('\u{1b}'));
+    let coloured = summary(&material, true);
+    let codes = regex::Regex::new("\u{1b}\\[[0-9]+m").unwrap();
+    assert!(codes.is_match(&coloured));
+    assert_eq!(codes.replace_all(&coloured, ""), plain);
+    insta::assert_snapshot!(plain);
+}
+
+#[test]
+fn nothing_is_well_while_something_failed() {
+    let mut material = samples::material();
+    let run = &mut material.runs[0];
+    run.rows.retain(|result| result.scenario.name == "latency");
+    run.rows.iter_mut().for_each(|result| result.disturbed.clear());
+    let well = "✓ all targets that were measured are met";
+    let tell =
+        |material: &Material| summary(material, false).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(tell(&material).contains(well), "{}", tell(&material));
+    let mut failed = material.clone();
+    failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
+    let mut ended = material.clone();
+    ended.runs[0].run.complete = false;
+    let mut interrupted = material.clone();
+    interrupted.runs[0].rows[1].outcome = Outcome::Interrupted;
+    for (material, expected) in [
+        (failed, "✗ openraft failed: latency: no cluster"),
+        (ended, "did not finish"),
+        (interrupted, "† 1 of the results were interrupted"),
+    ] {
+        let reported = tell(&material);
+        assert!(reported.contains(expected) && !reported.contains(well), "{reported}");
+    }
+}
+
+#[test]
+fn targets_are_not_all_met_while_a_protocol_beside_the_families_fails_most_requests() {
+    let mut material = samples::material();
+    let results = &mut material.runs[0].rows;
+    results.retain(|result| result.scenario.name != "resources");
+    for result in results.iter_mut() {
+        result.disturbed.clear();
+        result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
+    }
+    let mut swim = results.iter().find(|result| result.scenario.name == "latency").unwrap().clone();
+    (swim.protocol, swim.family) = ("swim".into(), "gossip".into());
+    let success = swim.metrics.iter_mut().find(|metric| metric.name == "success_ratio").unwrap();
+    (success.lower, success.value, success.upper) = (Some(0.1), 0.17, Some(0.2));
+    results.push(swim);
+    assert!(is_by_family(&material));
+    let shown = summary(&material, false);
+    assert!(shown.contains("✗ swim misses") && shown.contains("17 % success"), "{shown}");
+    material.runs[0].rows.last_mut().unwrap().disturbed = vec!["noise".into()];
+    let shown = summary(&material, false);
+    assert!(shown.contains("? inconclusive") && !shown.contains('✓'), "{shown}");
+}
+
+#[test]
+fn two_rows_of_one_protocol_are_told_apart() {
+    let mut material = samples::material();
+    let mut durable = material.runs[0].rows.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
+    durable.scenario.storage = StorageConfig::Wal;
+    material.runs[0].rows.retain(|one| one.scenario.name == durable.scenario.name);
+    material.runs[0].rows.push(durable);
+    let reported = summary(&material, false);
+    assert!(reported.contains("[channel, memory]") && reported.contains("[channel, wal]"), "{reported}");
+    assert!(reported.lines().all(|line| line.chars().count() <= COLUMNS), "{reported}");
+}
+
+#[test]
+fn a_sparkline_shows_an_outage() {
+    let mut commits = vec![40; 100];
+    commits[30..60].fill(0);
+    assert_eq!(sparkline(&commits, 10), "███   ████");
+    assert_eq!(sparkline(&[0, 10, 80, 10, 10], 9), " ▅█▅▅", "a burst does not flatten the rest");
+    assert_eq!((sparkline(&[], 9), sparkline(&[0, 0], 9)), (String::new(), "  ".into()));
+}
+
+#[test]
+fn long_words_are_cut_and_lines_are_wrapped() {
+    let lines = paragraph(&format!("{} {}", "word ".repeat(40), "x".repeat(200)), 2);
+    assert!(lines.len() > 2 && lines.iter().all(|line| line.chars().count() <= COLUMNS), "{lines:?}");
+}
+
+fn advised(change: Change) -> Recommendation {
+    Recommendation {
+        rule: "costly-function".into(),
+        protocol: "raft-rs".into(),
+        scenario: "resources".into(),
+        cell: None,
+        severity: Severity::Medium,
+        impact: 0.2,
+        change,
+        with: Default::default(),
+        reason: String::new(),
+        evidence: Vec::new(),
+        expected: Some(less_cpu_time(0.85)),
+        confidence: Confidence::Medium,
+        status: Status::Untested,
+    }
+}
+
+fn less_cpu_time(ratio: f64) -> Effect {
+    Effect {
+        metric: "cpu_ns_per_commit".into(),
+        ratio,
+        lower: ratio - 0.01,
+        upper: ratio + 0.01,
+        basis: String::new(),
+    }
+}
+
+fn hotspot() -> Recommendation {
+    let share = Evidence {
+        what: CPU_SHARE.into(),
+        value: 0.2,
+        threshold: None,
+        unit: "1".into(),
+        source: String::new(),
+    };
+    let change = Change::Code { place: "raft/src/raft.rs:7 (step)".into(), action: String::new() };
+    Recommendation { evidence: vec![share], ..advised(change) }
+}
+
+fn linger(status: Status) -> Recommendation {
+    let mut one = advised(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 });
+    let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
+        .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
+    enter_trial(&mut one, status, &shifts, 0);
+    one
+}
+
+/// The summary of raft-rs in this family and openraft in another.
+fn of_two_families(family: &str, recommendations: Vec<Recommendation>) -> String {
+    let mut material = samples::material();
+    for result in material.runs.iter_mut().flat_map(|run| &mut run.rows) {
+        result.family = if result.protocol == "openraft" { "paxos" } else { family }.into();
+    }
+    material.advice = Some(Advice { recommendations, ..Advice::default() });
+    summary(&material, false)
+}
+
+#[test]
+fn several_families_are_one_table_with_a_next_step_for_each() {
+    let confirmed = linger(Status::Verified { effect: less_cpu_time(0.75), disturbed: Default::default() });
+    let shown = of_two_families("raft", vec![linger(Status::Untested), hotspot(), confirmed]);
+    assert!(shown.lines().count() <= 40, "{shown}");
+    insta::assert_snapshot!(shown);
+}
+
+#[test]
+fn a_setting_without_a_confirmed_gain_is_no_step() {
+    let (effect, none) = (|| less_cpu_time(0.75), Default::default);
+    for status in [
+        Status::Untested,
+        Status::Inconclusive { effect: effect(), disturbed: none() },
+        Status::Refuted { effect: effect(), disturbed: none() },
+        Status::Refused { reason: String::new() },
+        Status::Verified { effect: effect(), disturbed: [("threads waited".into(), 20)].into() },
+        Status::Verified { effect: less_cpu_time(0.98), disturbed: none() },
+    ] {
+        let shown = of_two_families("raft", vec![linger(status)]);
+        assert!(shown.contains("raft-rs: nothing to recommend"), "{shown}");
+    }
+}
+
+#[test]
+fn no_command_is_offered_that_verifies_nothing() {
+    let shown = of_two_families("gossip", vec![hotspot()]);
+    assert!(shown.contains("takes 20 % of the CPU time") && !shown.contains("verify"), "{shown}");
+}
