@@ -1,5 +1,7 @@
 //! Files that are whole or not there: written aside, synced and renamed; and result files read back
 //! with errors that say which file, where in it, and what to do.
+//!
+//! Folders are protected by locks: a process that obtains the exclusive lock of a folder may remove its temporary files.
 
 mod leftovers;
 mod name;

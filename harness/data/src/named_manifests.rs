@@ -1,5 +1,8 @@
 //! The manifests that the user named on the command line. Every process of a run has to know them, so they are in the
 //! environment. The gate's copies of this program have them in a file beside the copy instead.
+//!
+//! Only the command line can name a manifest. Stored files hold the protocol's name, so that no result or receipt starts a
+//! program.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,6 @@
 //! The quantities that the summary of a run shows for a protocol, and where a result keeps them. This module is for the
 //! crates of the harness, and not exported to programs.
 
-use crate::released::placement::placement_of;
 use crate::results::key::Part;
 use crate::results::metrics::RUNG_CPU;
 use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
@@ -39,5 +38,5 @@ fn name_of_rung(rate_per_s: f64) -> String {
 pub fn resident_memory(result: &ScenarioResult) -> Option<Number> {
     // The messages of servers are not counted.
     let is_server = result.metric("messages_per_commit").is_none();
-    result.number("rss_bytes_max").filter(|_| is_server || placement_of(&result.protocol).place.is_some())
+    result.number("rss_bytes_max").filter(|_| is_server || result.is_placed())
 }

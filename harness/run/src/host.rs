@@ -1,4 +1,7 @@
 //! A cluster on its own thread and runtime, so that one that hangs can be left behind.
+//!
+//! The runtime has one thread. Several workers would wake each other for tiny batches, which is slower for state machines in
+//! memory.
 
 use std::future::Future;
 use std::sync::Arc;

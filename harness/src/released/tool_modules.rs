@@ -221,11 +221,12 @@ pub mod report {
     pub use consensus_bench_report::report::DEFAULT_FILE;
 
     pub mod brief {
-        pub use consensus_bench_report::report::brief::brief_tables;
+        pub use consensus_bench_report::released::brief_tables;
     }
 
     pub mod charts {
-        pub use consensus_bench_report::report::charts::{Card, ChartData, MOST_POINTS, View, cards, draw};
+        pub use consensus_bench_report::released::cards;
+        pub use consensus_bench_report::report::charts::{Card, ChartData, MOST_POINTS, View, draw};
 
         pub mod axes {
             pub use consensus_bench_report::report::charts::axes::{Ruler, Tick, percentile, tick_label};
@@ -250,7 +251,7 @@ pub mod report {
     }
 
     pub mod data {
-        pub use consensus_bench_report::report::data::{files, json};
+        pub use consensus_bench_report::released::{files, json};
     }
 
     pub mod identity {
@@ -260,24 +261,28 @@ pub mod report {
     }
 
     pub mod material {
+        pub use consensus_bench_report::released::{Material, Rows};
         pub use consensus_bench_report::report::material::{
-            Material, Percentiles, Rows, RunProfile, TRENDS_OF,
+            Percentiles, RunProfile, TRENDS_OF,
         };
     }
 
     pub mod page {
-        pub use consensus_bench_report::report::page::{MOST_BYTES, compare_page, page};
+        pub use consensus_bench_report::released::{compare_page, page};
+        pub use consensus_bench_report::report::page::MOST_BYTES;
     }
 
     pub mod story {
         pub use consensus_bench_report::report::story::{
-            Board, Cell, Column, Family, Group, Held, Matrix, ProtocolStory, Row, Story, Targets, families,
-            family_table, is_rising, ordinal, shown, step_in_words,
+            Board, Cell, Column, Family, Group, Held, Matrix, ProtocolStory, Row, Story, Targets,
+            family_table, ordinal,
         };
+        pub use consensus_bench_report::released::{families, is_rising, shown, step_in_words};
     }
 
     pub mod terminal {
-        pub use consensus_bench_report::report::terminal::{colours, is_by_family, sparkline, summary};
+        pub use consensus_bench_report::report::terminal::{colours, sparkline};
+        pub use consensus_bench_report::released::{is_by_family, summary};
     }
 }
 

@@ -4,12 +4,14 @@
 
 mod bootstrap;
 mod change_points;
+mod cholesky;
 #[cfg(test)]
 mod coverage;
 mod harmonic;
 mod hodges_lehmann;
 mod holm;
 mod jackknife;
+mod levenberg_marquardt;
 mod median;
 mod non_negative;
 mod order;

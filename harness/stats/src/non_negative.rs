@@ -1,7 +1,7 @@
 //! Least squares with coefficients that can't be negative, by relative deviations: what each of several
 //! kinds of work costs, from totals of mixed work.
 
-use nalgebra::{DMatrix, DVector};
+use crate::cholesky::{Cholesky, dot};
 
 /// Columns of [`fit_non_negative`], at most.
 pub const MOST_COLUMNS: usize = 12;
@@ -64,43 +64,40 @@ pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) ->
 }
 
 /// AᵀA and Aᵀ1 for columns of length 1, and the lengths that they had.
-fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (DMatrix<f64>, DVector<f64>, Vec<f64>) {
+fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (Vec<Vec<f64>>, Vec<f64>, Vec<f64>) {
     let columns = rows[0].len();
-    let mut normal = DMatrix::zeros(columns, columns);
-    let mut target = DVector::zeros(columns);
+    let mut normal = vec![vec![0.0; columns]; columns];
+    let mut target = vec![0.0; columns];
     for (row, total) in rows.iter().zip(measured) {
         for first in 0..columns {
             let share = row[first] / total;
             target[first] += share;
             for second in 0..=first {
-                normal[(first, second)] += share * row[second] / total;
+                normal[first][second] += share * row[second] / total;
             }
         }
     }
-    let scales: Vec<f64> = (0..columns).map(|column| f64::sqrt(normal[(column, column)])).collect();
+    let scales: Vec<f64> = (0..columns).map(|column| f64::sqrt(normal[column][column])).collect();
     for first in 0..columns {
         target[first] = if scales[first] > 0.0 { target[first] / scales[first] } else { 0.0 };
         for second in 0..=first {
             let scale = scales[first] * scales[second];
-            let value = if scale > 0.0 { normal[(first, second)] / scale } else { 0.0 };
-            (normal[(first, second)], normal[(second, first)]) = (value, value);
+            let value = if scale > 0.0 { normal[first][second] / scale } else { 0.0 };
+            (normal[first][second], normal[second][first]) = (value, value);
         }
-        normal[(first, first)] += RIDGE;
+        normal[first][first] += RIDGE;
     }
     (normal, target, scales)
 }
 
 /// The column outside that would lower the sum of squares most; none when none would.
 fn steepest(
-    normal: &DMatrix<f64>,
-    target: &DVector<f64>,
+    normal: &[Vec<f64>],
+    target: &[f64],
     solution: &[f64],
     active: &[bool],
 ) -> Option<usize> {
-    let slope = |column: usize| {
-        target[column]
-            - solution.iter().enumerate().map(|(j, value)| normal[(column, j)] * value).sum::<f64>()
-    };
+    let slope = |column: usize| target[column] - dot(&normal[column], solution);
     let outside = (0..solution.len()).filter(|&column| !active[column]).map(|column| (column, slope(column)));
     let best = outside.max_by(|(_, a), (_, b)| a.total_cmp(b))?;
     (best.1 > SLOPE_TOLERANCE).then_some(best.0)
@@ -108,8 +105,8 @@ fn steepest(
 
 /// Solves for the active columns, and takes out those that would become negative on the way there.
 fn settle(
-    normal: &DMatrix<f64>,
-    target: &DVector<f64>,
+    normal: &[Vec<f64>],
+    target: &[f64],
     solution: &mut [f64],
     active: &mut [bool],
 ) -> Option<()> {
@@ -118,12 +115,11 @@ fn settle(
         if chosen.is_empty() {
             return Some(());
         }
-        let part = DMatrix::from_fn(chosen.len(), chosen.len(), |i, j| normal[(chosen[i], chosen[j])]);
-        let wanted = DVector::from_fn(chosen.len(), |i, _| target[chosen[i]]);
-        let solver = part.cholesky()?;
-        let mut free = solver.solve(&wanted);
+        let solver = Cholesky::new(chosen.len(), |row, column| normal[chosen[row]][chosen[column]])?;
+        let mut free = solver.solve(&Vec::from_iter(chosen.iter().map(|&column| target[column])));
         // The ridge has made the solution smaller; one step gives that back where the rows determine it.
-        free += solver.solve(&(RIDGE * &free));
+        let lost = solver.solve(&free);
+        free.iter_mut().zip(lost).for_each(|(value, lost)| *value += RIDGE * lost);
         // How far the way goes until the first column would leave the allowed side.
         let mut step = 1.0;
         for (index, &column) in chosen.iter().enumerate() {

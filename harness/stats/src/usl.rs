@@ -3,14 +3,13 @@
 //! Gunther, *Guerrilla Capacity Planning* (Springer 2007), chapters 4 to 6; Schwartz, *Practical
 //! Scalability Analysis with the Universal Scalability Law* (VividCortex 2015) for the form with λ.
 
-use levenberg_marquardt::{LeastSquaresProblem, LevenbergMarquardt};
-use nalgebra::{Dyn, Matrix, OMatrix, OVector, U3, Vector3, storage::Owned};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 
 use super::bootstrap::widened_interval;
 use super::harmonic::harmonic_mean;
+use super::levenberg_marquardt::{Residual, minimise};
 
 /// How far beyond the data the law is believed: a peak at more than this many times the largest
 /// load measured is not a peak, and a limit of more than this many times the highest throughput
@@ -249,10 +248,9 @@ impl Data {
 
     /// The best of the fits from all starts; none when no start leads to a number.
     fn fit(&self, starts: &[Start]) -> Option<Usl> {
-        let solver = LevenbergMarquardt::new();
         let ends = starts.iter().map(|start| {
-            let (problem, _) = solver.minimize(Problem { data: self, parameters: self.parameters(start) });
-            (problem.cost(), problem.law())
+            let (parameters, cost) = minimise(self.parameters(start), |at| self.residuals(law_of(at)));
+            (cost, law_of(parameters))
         });
         let usable =
             ends.filter(|(cost, law)| cost.is_finite() && law.lambda.is_finite() && law.lambda > 0.0);
@@ -261,14 +259,25 @@ impl Data {
     }
 
     /// Parameters of a start, with λ such that the first point is met.
-    fn parameters(&self, start: &Start) -> Vector3<f64> {
+    fn parameters(&self, start: &Start) -> [f64; 3] {
         let ln_kappa = start.kappa_at_largest.ln() - 2.0 * self.largest().ln();
-        let unscaled = law_of(&Vector3::new(0.0, start.logit_sigma, ln_kappa));
+        let unscaled = law_of([0.0, start.logit_sigma, ln_kappa]);
         let lambda = match (self.clients.first(), self.throughput.first()) {
             (Some(&clients), Some(&throughput)) => throughput / unscaled.throughput(clients),
             _ => 1.0,
         };
-        Vector3::new(lambda.ln(), start.logit_sigma, ln_kappa)
+        [lambda.ln(), start.logit_sigma, ln_kappa]
+    }
+
+    /// ln(law / measured) at each load, with its derivatives by the parameters of [`law_of`].
+    fn residuals(&self, law: Usl) -> impl Iterator<Item = Residual<3>> {
+        self.clients.iter().zip(&self.throughput).map(move |(&clients, measured)| {
+            let more = clients - 1.0;
+            let below = 1.0 + law.sigma * more + law.kappa * clients * more;
+            let by_sigma = -more / below * law.sigma * (1.0 - law.sigma);
+            let by_kappa = if law.kappa == LARGEST_KAPPA { 0.0 } else { -clients * more / below * law.kappa };
+            (law.throughput(clients).ln() - measured.ln(), [1.0, by_sigma, by_kappa])
+        })
     }
 
     fn peak(&self, law: &Usl) -> Option<f64> {
@@ -296,66 +305,11 @@ impl Data {
 }
 
 /// The law of ln λ, logit σ and ln κ.
-fn law_of(parameters: &Vector3<f64>) -> Usl {
+fn law_of(parameters: [f64; 3]) -> Usl {
     Usl {
         lambda: parameters[0].exp(),
         sigma: (1.0 + (-parameters[1]).exp()).recip(),
         kappa: parameters[2].exp().min(LARGEST_KAPPA),
-    }
-}
-
-/// The least-squares problem as the solver wants it.
-struct Problem<'a> {
-    data: &'a Data,
-    parameters: Vector3<f64>,
-}
-
-impl Problem<'_> {
-    fn law(&self) -> Usl {
-        law_of(&self.parameters)
-    }
-
-    fn deviations(&self) -> impl Iterator<Item = f64> {
-        let law = self.law();
-        let points = self.data.clients.iter().zip(&self.data.throughput);
-        points.map(move |(&clients, measured)| law.throughput(clients).ln() - measured.ln())
-    }
-
-    fn cost(&self) -> f64 {
-        self.deviations().map(|deviation| deviation * deviation).sum()
-    }
-}
-
-impl LeastSquaresProblem<f64, Dyn, U3> for Problem<'_> {
-    type ResidualStorage = Owned<f64, Dyn>;
-    type JacobianStorage = Owned<f64, Dyn, U3>;
-    type ParameterStorage = Owned<f64, U3>;
-
-    fn set_params(&mut self, parameters: &OVector<f64, U3>) {
-        self.parameters = *parameters;
-    }
-
-    fn params(&self) -> OVector<f64, U3> {
-        self.parameters
-    }
-
-    fn residuals(&self) -> Option<OVector<f64, Dyn>> {
-        Some(OVector::<f64, Dyn>::from_iterator(self.data.clients.len(), self.deviations()))
-    }
-
-    fn jacobian(&self) -> Option<OMatrix<f64, Dyn, U3>> {
-        let law = self.law();
-        Some(Matrix::from_fn_generic(Dyn(self.data.clients.len()), U3, |row, column| {
-            let clients = self.data.clients[row];
-            let more = clients - 1.0;
-            let below = 1.0 + law.sigma * more + law.kappa * clients * more;
-            match column {
-                0 => 1.0,
-                1 => -more / below * law.sigma * (1.0 - law.sigma),
-                _ if law.kappa == LARGEST_KAPPA => 0.0,
-                _ => -clients * more / below * law.kappa,
-            }
-        }))
     }
 }
 

@@ -1,5 +1,8 @@
 //! The application above every protocol: it applies commands, remembers which and in which order,
 //! and so proves agreement.
+//!
+//! It ignores duplicate commands, as the Raft paper requires of state machines, because a client may resend a command after a
+//! change of leader. Command ids are dense, so the safety check costs one bit for each command and replica.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 

@@ -1,4 +1,7 @@
 //! Which [changes](Change) are refused, and how an operator sees what became of the others.
+//!
+//! A change returns no answer. The operator repeats its request until the leader's standing shows the change, so adapters need
+//! no code for a change that a crash interrupts.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;

@@ -1,4 +1,6 @@
 //! Whom clients ask, and what they take for an answer.
+//!
+//! The driver routes requests, not the adapter, so that no protocol appears faster because of its client.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! What the benchmark drives: a running cluster, regardless of who owns its runtime.
+//!
+//! Answers are callbacks: a future and a channel for each request would cost more than a whole commit does in some libraries.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,6 @@
 //! Locks that outlast a panic: a replica that fails is a result, and what it left behind is still read.
+//!
+//! Mutexes come from the standard library, because `Application::log` returns their guard.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,8 @@
 //! The sans-IO contract: time, messages and randomness go in as data, effects come out as data.
+//!
+//! A driver passes every available input to `step`, and ends the round with one call to `flush`, because Raft's *ready* loop
+//! needs this structure. Effects are separate queues: a delivery takes 40 bytes and a Raft message over 200, and in one enum
+//! every delivery would take the space of the largest message.
 
 use std::collections::BTreeSet;
 use std::ops::Add;

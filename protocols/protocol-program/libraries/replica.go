@@ -1,5 +1,5 @@
 // Connects replicas written in Go to consensus-bench, with version 1 of its frames.
-// Copy this file next to your adapter. docs/frames.md of consensus-bench explains every input and effect.
+// Copy this file next to your adapter. docs/reference/frames.md of consensus-bench explains every input and effect.
 
 package main
 

@@ -1,5 +1,5 @@
 /* Connects replicas written in C to consensus-bench, with version 1 of its frames.
- * Include this file in one source file. docs/frames.md of consensus-bench explains every input and effect. */
+ * Include this file in one source file. docs/reference/frames.md of consensus-bench explains every input and effect. */
 #ifndef CONSENSUS_BENCH_REPLICA_H
 #define CONSENSUS_BENCH_REPLICA_H
 

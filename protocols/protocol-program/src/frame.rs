@@ -1,4 +1,6 @@
-//! The frames between the harness and a replica program. `docs/frames.md` specifies them.
+//! The frames between the harness and a replica program. `docs/reference/frames.md` specifies them.
+//!
+//! Frames are binary, because lines of JSON take about five times the CPU time at 64 clients.
 
 use std::io::{ErrorKind, Read};
 

@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
 use super::{Class, KneeLimit, Knob, Metric, ScenarioResult};
-use crate::released::placement::placement_of;
 use crate::scenario::plan::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
@@ -316,7 +315,7 @@ impl ScenarioResult {
     fn saturation(&self) -> Option<f64> {
         // The messages of servers are not counted.
         let is_library = self.metric("messages_per_commit").is_some();
-        let shares_a_thread = is_library && placement_of(&self.protocol).place.is_none();
+        let shares_a_thread = is_library && !self.is_placed();
         let busy = self.requests_during(self.value_of("cpu_ns_per_commit")?)?.min(1.0);
         let in_protocol = self.requests_during(self.value_of("response_ns_p50")?)?;
         (shares_a_thread && busy >= SATURATED && in_protocol >= 1.0).then_some(busy)

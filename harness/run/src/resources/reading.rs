@@ -1,4 +1,7 @@
 //! One look at everything, and what the difference of two looks says.
+//!
+//! It reads `/proc` directly, from files that stay open. A library would allocate over two hundred times for each sample,
+//! inside the process whose allocations are counted.
 
 use std::collections::BTreeMap;
 

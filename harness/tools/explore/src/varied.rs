@@ -1,5 +1,8 @@
 //! Varied schedules: the seed also decides the size of the cluster, its settings and its load, and faults strike at decisive
 //! moments. Each seed leaves most kinds of faults out (swarm testing, Groce et al., 2012), so that the others come often.
+//!
+//! Plain and varied schedules use separate series of seeds, so that a recorded seed keeps its meaning. The released `Schedule`
+//! has no fields for strikes or settings, so a shrunk varied schedule is reported as text.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,9 @@
 //! A timer that runs with the CPU time of the process interrupts one of its threads. The kernel looks at this timer
 //! only at its own clock tick, often 250 times a second, whatever is asked for; so the samples that came are compared
 //! with the CPU time that the kernel counted, and each stands for its part of that.
+//!
+//! On Linux the signal handler is our own. That of pprof keeps one address for each function on a stack, so all code inlined
+//! into a function would be attributed to the first address seen.
 
 mod causes;
 mod encoding;

@@ -1,4 +1,7 @@
 //! One cycle of an episode, the same in both clocks: undisturbed time, the events, recovery, observation.
+//!
+//! Every cycle gets a new cluster, because a fault leaves traces that can't be observed. Servers with a log keep theirs, as
+//! they start slowly and show that they have caught up.
 
 use std::time::Duration;
 

@@ -1,6 +1,9 @@
 //! Which rates are probed, and in which order. Short probes at doubling rates estimate the capacity. A ladder of rates, as
 //! shares of that estimate, is then probed in several rounds, each on a fresh cluster and in another order. At last rungs
 //! are added near the knee, until the highest rate that holds is known precisely enough.
+//!
+//! The capacity is measured, because a short probe passes a rate at which the queue grows slowly. The commits per second of a
+//! saturated cluster, counted until its last answer, can't exceed the capacity, and so they bound the highest rate.
 
 mod curve;
 #[cfg(test)]

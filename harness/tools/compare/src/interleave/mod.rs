@@ -1,4 +1,4 @@
-//! The engine of every A/B comparison: the gate's paired tier, `--baseline`, `pair`, trials and the studies of their errors.
+//! The engine of A/B comparisons in rounds: the gate's paired tier, `--baseline`, `pair`, trials and the studies of their errors.
 //!
 //! A *round* measures one block of every side, in an order that is drawn and then reversed. Comparisons take turns round by
 //! round, so whatever drifts meets all sides and all comparisons alike. [`screen_and_confirm`] gives every comparison a few

@@ -1,5 +1,8 @@
 //! Tier 1: what is counted in virtual time. The same on every machine, so whatever differs was changed by
 //! someone.
+//!
+//! A changed count must be committed even if it improved, because an outdated count would hide the next change. So this tier
+//! needs no build of the base, and the reviewer decides whether the new count is acceptable.
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;

@@ -1,4 +1,6 @@
 //! The two sides of a change: the commit that it is compared with and its own, as folders and as programs.
+//!
+//! Each side keeps its own lock file, because a changed dependency is part of the change. A base without one uses the head's.
 
 use std::path::{Path, PathBuf};
 
