@@ -1,6 +1,6 @@
 //! The definition of the command line: its help, and its current and former spellings.
 
-use clap::Command;
+use clap::{Command, ValueEnum};
 use clap_complete::Shell;
 use consensus_bench_data::store::Store;
 

@@ -262,9 +262,7 @@ pub mod report {
 
     pub mod material {
         pub use consensus_bench_report::released::{Material, Rows};
-        pub use consensus_bench_report::report::material::{
-            Percentiles, RunProfile, TRENDS_OF,
-        };
+        pub use consensus_bench_report::report::material::{Percentiles, RunProfile, TRENDS_OF};
     }
 
     pub mod page {
@@ -273,16 +271,16 @@ pub mod report {
     }
 
     pub mod story {
+        pub use consensus_bench_report::released::{families, is_rising, shown, step_in_words};
         pub use consensus_bench_report::report::story::{
             Board, Cell, Column, Family, Group, Held, Matrix, ProtocolStory, Row, Story, Targets,
             family_table, ordinal,
         };
-        pub use consensus_bench_report::released::{families, is_rising, shown, step_in_words};
     }
 
     pub mod terminal {
-        pub use consensus_bench_report::report::terminal::{colours, sparkline};
         pub use consensus_bench_report::released::{is_by_family, summary};
+        pub use consensus_bench_report::report::terminal::{colours, sparkline};
     }
 }
 

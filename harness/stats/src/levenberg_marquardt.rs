@@ -22,7 +22,8 @@ pub(crate) fn minimise<const N: usize, R: Iterator<Item = Residual<N>>>(
     let mut damping = 1e-3 * (0..N).map(|index| here.normal[index][index]).fold(0.0, f64::max);
     let mut growth = 2.0;
     for _ in 0..MOST_STEPS {
-        let damped = |row: usize, column: usize| here.normal[row][column] + if row == column { damping } else { 0.0 };
+        let damped =
+            |row: usize, column: usize| here.normal[row][column] + if row == column { damping } else { 0.0 };
         if let Some(factors) = Cholesky::new(N, damped) {
             let step = factors.solve(&here.descent);
             if dot(&step, &step) <= SHORTEST_STEP.powi(2) * dot(&parameters, &parameters) {
@@ -73,7 +74,8 @@ mod tests {
 
     #[test]
     fn the_minimum_of_rosenbrocks_valley_is_found() {
-        let valley = |[x, y]: [f64; 2]| [(10.0 * (y - x * x), [-20.0 * x, 10.0]), (1.0 - x, [-1.0, 0.0])].into_iter();
+        let valley =
+            |[x, y]: [f64; 2]| [(10.0 * (y - x * x), [-20.0 * x, 10.0]), (1.0 - x, [-1.0, 0.0])].into_iter();
         let ([x, y], cost) = minimise([-1.2, 1.0], valley);
         assert!((x - 1.0).abs() < 1e-10 && (y - 1.0).abs() < 1e-10 && cost < 1e-20, "{x}, {y}: {cost}");
     }

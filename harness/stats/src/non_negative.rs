@@ -91,12 +91,7 @@ fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (Vec<Vec<f64>>, Vec<
 }
 
 /// The column outside that would lower the sum of squares most; none when none would.
-fn steepest(
-    normal: &[Vec<f64>],
-    target: &[f64],
-    solution: &[f64],
-    active: &[bool],
-) -> Option<usize> {
+fn steepest(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active: &[bool]) -> Option<usize> {
     let slope = |column: usize| target[column] - dot(&normal[column], solution);
     let outside = (0..solution.len()).filter(|&column| !active[column]).map(|column| (column, slope(column)));
     let best = outside.max_by(|(_, a), (_, b)| a.total_cmp(b))?;
@@ -104,12 +99,7 @@ fn steepest(
 }
 
 /// Solves for the active columns, and takes out those that would become negative on the way there.
-fn settle(
-    normal: &[Vec<f64>],
-    target: &[f64],
-    solution: &mut [f64],
-    active: &mut [bool],
-) -> Option<()> {
+fn settle(normal: &[Vec<f64>], target: &[f64], solution: &mut [f64], active: &mut [bool]) -> Option<()> {
     loop {
         let chosen: Vec<usize> = (0..solution.len()).filter(|&column| active[column]).collect();
         if chosen.is_empty() {

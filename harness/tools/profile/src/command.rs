@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use crate::{
     AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
-    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling, SeenCauses,
-    Sensitivity, Size, allocations_text, difference, difference_text, profile_text, run_load, take_profile,
-    watch_load,
+    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, Sampling, SeenCauses, Sensitivity, Size,
+    allocations_text, difference, difference_text, profile_text, run_load, take_profile, watch_load,
 };
 use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;

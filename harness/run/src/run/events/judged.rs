@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use consensus_bench_data::plan::{Clock, EventKind, Seizure};
 use consensus_bench_data::metric::{Key, Kind};
+use consensus_bench_data::plan::{Clock, EventKind, Seizure};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
@@ -60,7 +60,8 @@ impl Judged {
             };
             seen.iter().map(cycle).collect()
         };
-        let false_acknowledgements = seen.iter().map(|one| false_acknowledgements(tolerance, one, &trace)).sum();
+        let false_acknowledgements =
+            seen.iter().map(|one| false_acknowledgements(tolerance, one, &trace)).sum();
         let (judged, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
             (trace.writes, cycles_of(&trace.reads))
         } else {
@@ -185,7 +186,10 @@ fn false_acknowledgements(tolerance: &Tolerance, seen: &Seen, trace: &Trace) -> 
     let lacks_disks = tolerance.episode.faults().any(|event| event.seizes() == Some(Seizure::Disk));
     let reads = if tolerance.leaderless && !lacks_disks { &trace.reads[..] } else { &[] };
     let count = |time: Range<u64>| {
-        acknowledged_in(trace.writes.iter().chain(reads), &(seen.zero_ns + time.start..seen.zero_ns + time.end))
+        acknowledged_in(
+            trace.writes.iter().chain(reads),
+            &(seen.zero_ns + time.start..seen.zero_ns + time.end),
+        )
     };
     seen.record.stretches(Demand::MustStop).into_iter().map(count).sum()
 }

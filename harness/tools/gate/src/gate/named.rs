@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use consensus_bench_advise::trial::LoadKind;
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
 

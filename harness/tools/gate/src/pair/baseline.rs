@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use consensus_bench_advise::trial::LoadKind;
 use consensus_bench_compare::{
     Change, JudgedComparison, RanMetric, RanRow, Verdict, compare_rows, rows_of_both,
 };

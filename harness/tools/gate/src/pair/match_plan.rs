@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use consensus_bench_advise::trial::LoadKind;
 use consensus_bench_compare::interleave::time_per_block;
 use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::load_kind::LoadKind;
 
 use crate::policy::PairedPolicy;
 

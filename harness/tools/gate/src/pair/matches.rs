@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use consensus_bench_advise::trial::LoadKind;
 use consensus_bench_compare::interleave::{
     self, Design, Look, Screening, Sides, interleave, screen_and_confirm,
 };
 use consensus_bench_data::child::{PartError, ask};
 use consensus_bench_data::results::Better;
+use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_stats::median;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Entry, History, Point, Summary, TrialEntry, timestamp};
+use crate::{History, Point, Summary, TrialEntry, timestamp};
 use consensus_bench_data::results::{Number, ScenarioResult};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::task::Task;

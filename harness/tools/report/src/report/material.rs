@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_advise::{advice, kept_advice};
 use consensus_bench_data::analysis::rankings_of;
+use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,

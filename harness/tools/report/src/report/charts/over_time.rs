@@ -45,7 +45,11 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
     scenarios.sort_by_key(|rows| Reverse(phases(rows)));
     for rows in scenarios.iter().filter(|rows| phases(rows) > 0) {
         for (index, (what, unit, of)) in OF_INTERVALS.into_iter().enumerate() {
-            let chart = load_chart(rows, what, unit, of);
+            let mut chart = load_chart(rows, what, unit, of);
+            if index == 0 {
+                let offered = rows.shown().flat_map(intervals).map(|(_, one)| one.offered_per_s);
+                chart.clip_bursts(MOST_OF_OFFERED * offered.fold(0.0, f64::max));
+            }
             // Where nothing failed there is nothing to see.
             let is_idle = index == 2
                 && chart.series.iter().flat_map(|series| &series.points).all(|point| point.y == 0.0);
@@ -79,10 +83,6 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
         Axis::of(what, unit, Scale::Linear),
         series,
     );
-    if what.starts_with("commits") {
-        let offered = rows.shown().flat_map(intervals).map(|(_, one)| one.offered_per_s);
-        chart.clip_bursts(MOST_OF_OFFERED * offered.fold(0.0, f64::max));
-    }
     chart.bands = longest.map(phases).unwrap_or_default();
     chart
 }
