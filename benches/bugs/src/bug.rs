@@ -85,7 +85,7 @@ mod tests {
         let record = fs::read_to_string(root.join("ci/studies/track-record.md")).unwrap();
         assert!(bugs.len() >= 24);
         for bug in bugs {
-            assert!(record.contains(&format!("{FOLDER}/{}.toml", bug.name)), "{}", bug.name);
+            assert!(record.contains(&format!("(../planted/bugs/{}.toml)", bug.name)), "{}", bug.name);
             for edit in bug.edit {
                 let folder = edit.package.as_ref().map_or(&root, |name| &libraries[name]);
                 edit.applied_to(&fs::read_to_string(folder.join(&edit.file)).unwrap()).unwrap();

@@ -21,12 +21,12 @@ pub mod named_manifests;
 pub mod output;
 /// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
 pub mod plan {
-    pub use crate::released::placement::{generators, placement_of, use_generators, use_hosts};
     pub use crate::released::stored_work::StoredWork;
-    pub use crate::released::work::scenario_of;
     pub use crate::results::topic::{Topic, groups_in};
     pub use crate::scenario::file::Plans;
     pub use crate::scenario::plan::*;
+    pub use crate::scenario::released::placement::{generators, placement_of, use_generators, use_hosts};
+    pub use crate::scenario::released::work::scenario_of;
     pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
     pub use crate::store::rows::{RecordedRows, RowOfRun, RunRows};
 }

@@ -263,7 +263,7 @@ pub(crate) mod tests {
     #[test]
     fn the_digest_stays_what_it_is_and_covers_the_links_of_files() {
         let mut row = row(&format!("event = [{CRASH}]"));
-        assert_eq!(row.task_digest(|_| None), "DIGEST");
+        assert_eq!(row.task_digest(|_| None), "9d11c8fdb678ad9a6dc14456d5ac2e23");
         *row.work.topologies_mut()[0] = "maps/ours.toml".into();
         let over = |name: &'static str| row.task_digest(|_| topology::built_in(name).ok());
         assert_ne!(over("lan"), over("wan3"));

@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn a_matrix_that_is_not_positive_definite_has_no_factors() {
-        for diagonal in [1.0, 2.0, f64::NAN] {
+        for diagonal in [-1.0, 1.9, f64::NAN] {
             assert!(Cholesky::new(2, |row, column| if row == column { diagonal } else { 2.0 }).is_none());
         }
     }

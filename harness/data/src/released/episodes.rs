@@ -55,7 +55,7 @@ mod tests {
         for (faults, topic) in [
             ("{ kind = 'add_member' }, { kind = 'move_leader' }", Topic::Members),
             ("{ kind = 'join', state_mb = 3 }", Topic::Joining),
-            ("{ kind = 'flush_error_once', target = 'follower' }", Topic::Disks),
+            ("{ kind = 'flush_error_once', target = 'minority' }", Topic::Disks),
             (
                 "{ kind = 'cut', target = 'minority', for_s = 2 }, { kind = 'disk_full', target = 'leader' }",
                 Topic::Events,

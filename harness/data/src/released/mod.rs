@@ -1,13 +1,8 @@
-//! The rules of released versions, and the conversions between their types and plans or rows.
-//!
-//! Released types can't gain fields or variants. So released versions took from a name, from an empty list or from a static
-//! what a plan states. Those rules hold for old files and programs, and only this module knows them.
+//! The rules by which released versions read a result, and the conversions between released results and rows. Those for
+//! scenarios are in `scenario::released`.
 
 mod episodes;
 pub(crate) mod failure;
-pub(crate) mod measure;
 mod metric_names;
-pub(crate) mod placement;
-pub(crate) mod series;
+mod row;
 pub(crate) mod stored_work;
-pub(crate) mod work;

@@ -12,7 +12,7 @@ use super::plan::{Plan, Where};
 use super::tables::ScenarioTable;
 use super::{Place, Scenario, ScenarioError};
 use crate::output::printable;
-use crate::released::work::scenario_of;
+use crate::scenario::released::work::scenario_of;
 use crate::{text, topology};
 
 /// More than this on one machine would be a mistake, and hosts have no more.

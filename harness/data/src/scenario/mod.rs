@@ -10,6 +10,8 @@ pub(crate) mod measure;
 pub(crate) mod place;
 pub(crate) mod plan;
 mod procedure;
+mod ranges;
+pub(crate) mod released;
 mod tables;
 
 use std::net::IpAddr;
@@ -24,8 +26,8 @@ use thiserror::Error;
 
 use crate::output::read_printable;
 
-pub use crate::released::measure::Measure;
-pub use crate::released::series::{PlannedFault, Series};
+pub use crate::scenario::released::measure::Measure;
+pub use crate::scenario::released::series::{PlannedFault, Series};
 pub use consensus_bench_load::phase::{Arrivals, Phase, PhaseKind, Ramp};
 pub use costs::{CostsConfig, NamedCosts, WorkCosts};
 pub use disk_trouble::DiskTrouble;

@@ -13,8 +13,8 @@ use super::{
     TimingConfig,
 };
 use crate::output::{read_printable, shown};
-use crate::released::series::hint_for;
-use crate::released::work::without_idle_keys;
+use crate::scenario::released::series::hint_for;
+use crate::scenario::released::work::without_idle_keys;
 
 /// `[[scenario]]`. [`Scenario`] explains the keys and has their defaults.
 #[derive(Deserialize, JsonSchema)]

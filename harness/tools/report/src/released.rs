@@ -220,7 +220,7 @@ fn rows<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Row> {
 }
 
 /// A run whose plans are not known.
-pub(crate) fn with_rows(run: RunResults) -> RunRows {
+fn with_rows(run: RunResults) -> RunRows {
     RunRows { rows: rows(&run.results), run }
 }
 

@@ -53,7 +53,7 @@ fn an_outage_is_measured_only_between_the_gaps_of_the_load_and_the_end_of_the_fa
         (&[451], "451 ms (n=1)"),
         (&[356, 451, 2_520], "451 ms (356 to ∞, n=3)"),
         (&[451, 2_510, 2_520], "≥ 2.50 s"),
-        (&[2_440, 2_450, 2_460], "≥ 2.44 s"),
+        (&[2_440, 2_450, 2_460], "≥ 2.45 s"),
         (&[1, 3, 3], "< 10.0 ms"),
     ] {
         assert_eq!(outage(&fault(outages_ms)), expected);

@@ -167,7 +167,7 @@ impl Event {
     }
 
     /// The keys that only some kinds have: each with its value, its range, and whether this kind has it.
-    pub(super) fn own_keys(&self) -> Vec<OwnKey> {
+    pub(crate) fn own_keys(&self) -> Vec<OwnKey> {
         let is_slow =
             matches!(self.kind, EventKind::Fault(FaultKind::Slow) | EventKind::Disk(DiskTrouble::Slow));
         let has_state = matches!(self.kind, EventKind::Join | EventKind::Return);
@@ -294,7 +294,7 @@ impl Event {
 }
 
 /// A key's name, its value, its range with the words for that, and whether the event's kind has the key.
-pub(super) type OwnKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
+pub(crate) type OwnKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
 
 /// Seconds as whole nanoseconds, in which 0.1 + 0.2 is 0.3.
 pub fn nanos(seconds: f64) -> u64 {

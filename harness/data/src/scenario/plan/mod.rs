@@ -3,14 +3,13 @@
 
 mod episode;
 mod event;
-mod ranges;
 mod work;
 
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
 pub use event::{Event, EventKind, Line, Seizure, nanos};
 pub use work::{Work, disk_faults, joinings, member_changes};
 
-use super::{Place, Scenario, ScenarioError};
+use super::{Place, Scenario};
 
 /// A scenario with all that its file and the command line say about it.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,11 +36,6 @@ pub struct Where {
 }
 
 impl Plan {
-    /// Checks every value against its range; `source` names where it comes from in errors.
-    pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
-        ranges::check(source, self)
-    }
-
     /// Changes the work, and with it what the scenario says of the work.
     pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
         let is_described_by_work = self.scenario.about == self.work.description();

@@ -164,7 +164,7 @@ fn leader_missed(one_way_ms: f64) -> RunResults {
     let result = &mut results.results[0];
     set_timing(result, [50.0, 4_000.0, 8_000.0]);
     result.scenario.network.delay_ms = one_way_ms;
-    let crash = "[[scenario]]\nname = 'crash'\n\
+    let crash = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\n\
                  measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }";
     Plans::parse("test", crash).unwrap().all[0].work.write_into(&mut result.scenario);
     let mut fault = FaultResult::empty("crash_leader".into(), true);

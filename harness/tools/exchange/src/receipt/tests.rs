@@ -163,7 +163,7 @@ fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
     let result = &mut run.results[0];
     (result.timing.election_min_ms, result.timing.election_max_ms) = (300.0, 600.0);
     result.metrics.clear();
-    let crash = "[[scenario]]\nname = 'crash'\n\
+    let crash = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\n\
                  measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }";
     Plans::parse("test", crash).unwrap().all[0].work.write_into(&mut result.scenario);
     result.faults = vec![consensus_bench_data::results::FaultResult::empty("crash_leader".into(), true)];

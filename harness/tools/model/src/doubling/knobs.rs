@@ -110,7 +110,7 @@ mod tests {
         use Knob::{Duration, FaultLength, Rate, Timeout};
         let phases = plan("phase = [{ kind = 'steady', duration_s = 1, rate_per_s = 100 }]");
         let crash =
-            plan("measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }");
+            plan("storage = 'wal'\nmeasure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }");
         let on_disks = Work::apart(crash.work.event_load().unwrap().clone(), disk_faults());
         let cases: [(Work, &[Knob]); 10] = [
             (Work::Load, &[Rate, Timeout, Duration]),

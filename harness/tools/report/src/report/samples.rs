@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::read_results;
+use consensus_bench_data::plan::{RunPlans, RunRows};
 use consensus_bench_data::results::RunResults;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::Store;
 use consensus_bench_profile::{FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute};
 
 use super::material::{Material, RunProfile};
-pub(crate) use crate::released::with_rows;
 
 /// Where the stored run is.
 pub fn folder() -> PathBuf {
@@ -56,4 +56,9 @@ pub fn profile_of(profiled: Profiled, folder: &Path, hashing: u64) -> RunProfile
     let files = ProfileFiles::write(folder, &samples, &attribution).unwrap();
     let svg = std::fs::read_to_string(files.flame_graph()).unwrap();
     RunProfile { profile: FoundProfile { files, attribution }, svg }
+}
+
+/// A run with the rows that its results state.
+pub(crate) fn with_rows(run: RunResults) -> RunRows {
+    RunRows::new(run, &RunPlans::default())
 }

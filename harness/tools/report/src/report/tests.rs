@@ -234,7 +234,7 @@ fn two_sides_show_what_their_profiles_differ_in() {
     // What else differs is reported for all runs of a side, and not of its last.
     assert!(text(&page).contains("Nothing: same commit, machine and command."));
     let mut mixed = b.clone();
-    mixed.runs.insert(0, crate::released::with_rows(samples::run()));
+    mixed.runs.insert(0, samples::with_rows(samples::run()));
     mixed.runs[0].run.manifest.commit = Some("another".into());
     assert!(text(&compare_page(&a, &mixed, &comparison)).contains("another"));
     // One profile on both sides shows no difference.

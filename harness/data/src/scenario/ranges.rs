@@ -1,10 +1,8 @@
 //! The ranges of a plan's values beyond those of its scenario: events, groups and reads.
 
-use super::super::check::Checker;
-use super::super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageConfig};
-use super::episode::{Clock, Episode, EventLoad};
-use super::event::{Event, EventKind};
-use super::{Plan, Work};
+use super::check::Checker;
+use super::plan::{Clock, Episode, Event, EventKind, EventLoad, Plan, Work};
+use super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageConfig};
 use crate::output::shown;
 
 /// Requests of one episode in real time, at most: the end of each is kept, in 24 bytes.
@@ -14,20 +12,22 @@ const MOST_EVENTS: usize = 1_000;
 
 type Checked = Result<(), ScenarioError>;
 
-/// Checks a plan; `file` names it in errors.
-pub(super) fn check(file: &str, plan: &Plan) -> Checked {
-    let (scenario, name) = (&plan.scenario, shown(&plan.scenario.name));
-    let checker = Checker { file, scenario: &name };
-    checker.check(scenario, &plan.work)?;
-    checker.within("read_percent", plan.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
-    match &plan.work {
-        Work::Groups { counts } => groups(&checker, counts),
-        Work::Events { load, faults, timeline } => {
-            let lists = Lists { checker: &checker, scenario, load: load.clone() };
-            lists.check(faults, timeline)?;
-            plan.work.episodes(scenario).iter().try_for_each(|episode| lists.check_episode(episode))
+impl Plan {
+    /// Checks every value against its range; `source` names where it comes from in errors.
+    pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
+        let (scenario, name) = (&self.scenario, shown(&self.scenario.name));
+        let checker = Checker { file: source, scenario: &name };
+        checker.check(scenario, &self.work)?;
+        checker.within("read_percent", self.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
+        match &self.work {
+            Work::Groups { counts } => groups(&checker, counts),
+            Work::Events { load, faults, timeline } => {
+                let lists = Lists { checker: &checker, scenario, load: load.clone() };
+                lists.check(faults, timeline)?;
+                self.work.episodes(scenario).iter().try_for_each(|episode| lists.check_episode(episode))
+            }
+            _ => Ok(()),
         }
-        _ => Ok(()),
     }
 }
 

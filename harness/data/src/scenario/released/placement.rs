@@ -2,7 +2,6 @@
 
 use std::sync::OnceLock;
 
-use crate::results::ScenarioResult;
 use crate::scenario::place::AT;
 use crate::scenario::{Place, Where};
 
@@ -28,13 +27,6 @@ pub fn use_generators(count: u64) {
 /// What [`use_generators`] chose; none when this process sends the load.
 pub fn generators() -> Option<u64> {
     GENERATORS.get().copied()
-}
-
-impl ScenarioResult {
-    /// Whether each of its replicas ran in a process of its own.
-    pub(crate) fn is_placed(&self) -> bool {
-        Place::in_name(&self.protocol).is_some()
-    }
 }
 
 impl Place {

@@ -1,13 +1,8 @@
 //! Conversions between a released scenario and the work of a plan. The scenario of a plan always says as much of the plan's
 //! work as it can hold, because results store it and released functions read it.
 
-use super::episodes::work_that_ran;
-use super::failure::served_nothing;
 use super::measure::Measure;
-use super::placement::placement_of;
 use super::series::Series;
-use crate::results::ScenarioResult;
-use crate::row::{Record, Row};
 use crate::scenario::measure::{LOSS, SLOW_BY_MS};
 use crate::scenario::plan::{
     Clock, Event, EventKind, EventLoad, Plan, Where, Work, disk_faults, joinings, member_changes,
@@ -17,15 +12,6 @@ use crate::scenario::{FaultConfig, FaultKind, FaultPlan, Scenario, ScenarioError
 impl From<Scenario> for Plan {
     fn from(scenario: Scenario) -> Plan {
         Plan { work: Work::from(&scenario), scenario, read_percent: None, placement: Where::default() }
-    }
-}
-
-/// The row of a result that is all there is: that of an old file, or of a released function.
-impl From<ScenarioResult> for Row {
-    fn from(result: ScenarioResult) -> Row {
-        let placement = Where { place: placement_of(&result.protocol).place, ..Where::default() };
-        let served_nothing = served_nothing(&result.outcome);
-        Row { work: work_that_ran(&result), placement, record: Record::default(), served_nothing, result }
     }
 }
 
