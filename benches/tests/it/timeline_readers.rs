@@ -174,7 +174,7 @@ fn the_targets_of_the_gate_take_timelines_and_reads_that_other_protocols_lack() 
         let tier = &project.json(&format!("gate --tier targets --protocol {protocol}"), 3)["tiers"][0];
         (tier["judged"].as_u64().unwrap(), list(&tier["notes"]).len())
     };
-    assert_eq!((judged("raft-rs"), judged("plumtree")), ((4, 0), (1, 1)));
+    assert_eq!((judged("raft-rs"), judged("raft-rs,plumtree")), ((4, 0), (4, 1)));
 }
 
 #[test]

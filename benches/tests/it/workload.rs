@@ -134,7 +134,7 @@ fn skew_is_set_on_the_command_line_and_reads_stay_linearizable() {
         even.iter().zip(&skewed).all(|(&even, &skewed)| even > 0.9 && skewed < 0.3),
         "{even:?}, {skewed:?}"
     );
-    assert!(place.says("list").contains("--set keys_skew=0 (0 to 3)"));
+    assert!(place.says("list raft-rs").contains("--set keys_skew=0 (0 to 3)"));
     let refused = place.run("run --file s.toml --protocol swim --set keys_skew=1");
     assert_eq!(refused.status.code(), Some(2), "{}", text(&refused.stderr));
 }

@@ -45,7 +45,6 @@ pub use released::{
 };
 pub use scalability::scalability_table;
 pub use sheet::Sheet;
-pub use timeline::{timeline_as_it_ran, timeline_departures};
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
 mod resources;
 
@@ -64,6 +63,7 @@ pub use {
     series::{in_terminal, sheets_about},
     sheet::{Filled, filled},
     throughput::limit_of_search,
+    timeline::timeline_departures,
 };
 
 /// The rows whose numbers may be seen.

@@ -7,6 +7,7 @@ use consensus_bench_data::results::{
 use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
+use super::timeline::{timeline_as_it_ran, timeline_departures};
 use super::{legend, missing_numbers, no_numbers, response_notes, results_of, shown_rows};
 
 const CPU_PER_COMMIT: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
@@ -36,6 +37,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     read_notes(&results_of(&shown)).into_iter().for_each(&mut note);
     for result in rows {
         let name = result.row_name();
+        timeline_as_it_ran(result).into_iter().chain(timeline_departures(result)).for_each(&mut note);
         if !result.disturbed.is_empty() {
             note(format!("* {name}: disturbed: {}", result.disturbed.join("; ")));
         }

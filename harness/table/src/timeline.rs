@@ -9,7 +9,7 @@ const MOST_LISTED: usize = 12;
 const PUNCTUAL_NS: u64 = 20_000_000;
 
 /// The events of the cycle with the median outage, a line each; nothing for a row without the record of a timeline.
-pub fn timeline_as_it_ran(row: &Row) -> Vec<String> {
+pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
     let cycles = row.faults.iter().filter(|fault| fault.fault == TIMELINE).flat_map(|fault| &fault.cycles);
     let mut cycles = cycles.zip(row.record.cycles_of(TIMELINE)).enumerate();
     let Some((index, (cycle, record))) = cycles.find(|(_, (cycle, _))| cycle.timeline.is_some()) else {

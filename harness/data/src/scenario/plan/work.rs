@@ -106,6 +106,8 @@ impl Work {
     /// The events of its timeline in words, for a scenario that does not describe itself; empty without a timeline.
     pub fn description(&self) -> String {
         let Work::Events { timeline, .. } = self else { return String::new() };
+        let mut timeline = timeline.clone();
+        timeline.sort_by(Event::order);
         let one = |event: &Event| format!("{} at {} s", event.name(), event.at_s.unwrap_or(0.0));
         let mut words: Vec<String> = timeline.iter().take(DESCRIBED).map(one).collect();
         if timeline.len() > DESCRIBED {

@@ -34,7 +34,16 @@ impl Gate<'_> {
         }
         let suite = self.suite.select(&protocols)?;
         let (plans, mut notes) = that_can_run(&suite, plans);
-        let jobs = jobs_of(&suite, &plans, Limits::default())?;
+        let mut jobs = jobs_of(&suite, &plans, Limits::default())?;
+        // As in `run`, a protocol that can't run a scenario has no row, unless the policy asks for it by name.
+        jobs.retain(|job| {
+            let refusal = job.refusal().filter(|_| named.is_empty());
+            notes.extend(refusal.iter().map(|why| format!("{}: not run: {why}", job.pair.id())));
+            refusal.is_none()
+        });
+        if jobs.is_empty() && !notes.is_empty() {
+            return nothing(notes.join("; "));
+        }
         if !jobs.iter().any(|job| policy.has_target(&job.pair.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }

@@ -109,8 +109,9 @@ mod tests {
     fn every_kind_of_work_has_the_knobs_that_it_uses_and_no_others() {
         use Knob::{Duration, FaultLength, Rate, Timeout};
         let phases = plan("phase = [{ kind = 'steady', duration_s = 1, rate_per_s = 100 }]");
-        let crash =
-            plan("storage = 'wal'\nmeasure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }");
+        let crash = plan(
+            "storage = 'wal'\nmeasure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }",
+        );
         let on_disks = Work::apart(crash.work.event_load().unwrap().clone(), disk_faults());
         let cases: [(Work, &[Knob]); 10] = [
             (Work::Load, &[Rate, Timeout, Duration]),
