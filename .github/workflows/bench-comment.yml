@@ -16,7 +16,9 @@ jobs:
     runs-on: ubuntu-latest
     if: github.event.workflow_run.event == 'pull_request'
     steps:
+      # A run that failed before the gate has no report, and its pull request must not keep the verdict of an earlier commit.
       - uses: actions/download-artifact@v8
+        continue-on-error: true
         with:
           name: consensus-bench
           path: report
@@ -26,11 +28,20 @@ jobs:
         with:
           script: |
             const fs = require('fs');
+            const run = context.payload.workflow_run;
             // Both files are a stranger's: the number must be one, and the text is only ever shown.
-            const number = Number(fs.readFileSync('report/pull-request', 'utf8').trim());
-            const pull = Number.isInteger(number) && number > 0
-              && (await github.rest.pulls.get({ ...context.repo, pull_number: number })).data;
-            if (!pull || pull.head.sha !== context.payload.workflow_run.head_sha) {
+            const named = async () => {
+              const number = Number(fs.readFileSync('report/pull-request', 'utf8').trim());
+              return Number.isInteger(number) && number > 0
+                && (await github.rest.pulls.get({ ...context.repo, pull_number: number })).data;
+            };
+            const ofBranch = async () => {
+              const head = `${run.head_repository.owner.login}:${run.head_branch}`;
+              const { data } = await github.rest.pulls.list({ ...context.repo, head });
+              return data.find(pull => pull.head.sha === run.head_sha);
+            };
+            const pull = await (fs.existsSync('report/pull-request') ? named() : ofBranch());
+            if (!pull || pull.head.sha !== run.head_sha) {
               core.notice('no comment: the report is not of the pull request that it names');
               return;
             }
@@ -42,10 +53,10 @@ jobs:
             // Without the marker the next run would not find this comment.
             const body = report.startsWith(marker) ? report : `${marker}\n${report}`;
             const comments = await github.paginate(github.rest.issues.listComments,
-              { ...context.repo, issue_number: number });
+              { ...context.repo, issue_number: pull.number });
             const own = comments.find(comment => comment.user.type === 'Bot' && comment.body.startsWith(marker));
             if (own) {
               await github.rest.issues.updateComment({ ...context.repo, comment_id: own.id, body });
             } else {
-              await github.rest.issues.createComment({ ...context.repo, issue_number: number, body });
+              await github.rest.issues.createComment({ ...context.repo, issue_number: pull.number, body });
             }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub const VARIABLE: &str = "CONSENSUS_BENCH_PROGRAM_MANIFESTS";
 
 /// Commands that need a manifest, although their hints name no protocol.
-const OF_ALL_PROTOCOLS: [&str; 2] = ["baseline exact", "recommend"];
+const OF_ALL_PROTOCOLS: [&str; 3] = ["baseline exact", "calibrate noise", "recommend"];
 
 /// A manifest whose program is built.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -41,10 +41,14 @@ pub fn use_command(command: &'static str) {
 
 /// A hint with the command that this suite is called by.
 pub fn with_own_command(hint: impl Into<String>) -> String {
+    let hint = hint.into();
+    if !hint.contains(USUAL_COMMAND) {
+        return hint;
+    }
     let called = std::env::args().next().unwrap_or_default();
     let own = COMMAND.get().copied().unwrap_or(USUAL_COMMAND.trim_end());
     let here = std::env::current_dir().unwrap_or_default();
-    let hint = named_manifests::in_commands(&hint.into(), USUAL_COMMAND, &named_manifests::all());
+    let hint = named_manifests::in_commands(&hint, USUAL_COMMAND, &named_manifests::all());
     hint_for(&called, own, knows(&here, own), hint)
 }
 

@@ -216,13 +216,20 @@ fn shown(folder: &Path) -> String {
 
 /// A workflow for a package with this place in its repository.
 fn placed(text: &str, place: &str) -> String {
-    match place {
-        "" => {
-            let lines = text.lines().filter(|line| !line.ends_with("working-directory: PLACE"));
-            lines.map(|line| line.replace("PLACE/", "") + "\n").collect()
+    let is_plain = place.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
+    let filled = |text: &str| text.replace("'PLACE", &format!("'{}", place.replace('\'', "''")));
+    let line = |line: &str| match (line.split_once(": ").filter(|_| line.contains("PLACE")), place) {
+        (Some((_, "PLACE")), "") => String::new(),
+        (_, "") => line.replace("PLACE/", "") + "\n",
+        // YAML reads a string of JSON as it is, whatever ` #` or `: ` it has. It would take a number for one.
+        (Some((key, value)), _) if !is_plain || place.starts_with(|letter: char| !letter.is_alphabetic()) => {
+            let value = if value == "PLACE" { place.into() } else { filled(value) };
+            format!("{key}: {}\n", serde_json::Value::from(value))
         }
-        place => text.replace("PLACE", place),
-    }
+        _ if line.contains("'PLACE") => filled(line) + "\n",
+        _ => line.replace("PLACE", place) + "\n",
+    };
+    text.lines().map(line).collect()
 }
 
 fn check(what: &str, name: &str) -> Result<(), Failure> {
@@ -330,7 +337,7 @@ mod tests {
         assert!(!folder.path().join("library/of mine/bench/.github").exists());
         assert!(alone.contains("hashFiles('Cargo.lock')") && !alone.contains("working-directory"), "{alone}");
         assert!(within.contains("hashFiles('of mine/bench/Cargo.lock')"), "{within}");
-        assert!(within.contains("working-directory: of mine/bench\n"), "{within}");
+        assert!(within.contains("working-directory: \"of mine/bench\"\n"), "{within}");
         // Another suite in the same repository leaves them.
         let (other, shared) =
             (folder.path().join("library/other"), folder.path().join("library").join(workflow));
@@ -353,5 +360,21 @@ mod tests {
         let error = add_protocol(folder.path(), "fine").unwrap_err();
         assert!(error.message.starts_with("there is no src/lib.rs here"), "{error}");
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+    }
+
+    #[test]
+    fn any_folder_is_one_value_of_the_workflow() {
+        let text =
+            "path: |\n  PLACE/target\nkey: a-${{ hashFiles('PLACE/lock') }}\nworking-directory: PLACE\n";
+        for (place, expected) in [
+            ("", "path: |\n  target\nkey: a-${{ hashFiles('lock') }}\n"),
+            ("b/c", "path: |\n  b/c/target\nkey: a-${{ hashFiles('b/c/lock') }}\nworking-directory: b/c\n"),
+            (
+                "it's: #2",
+                "path: |\n  it's: #2/target\nkey: \"a-${{ hashFiles('it''s: #2/lock') }}\"\nworking-directory: \"it's: #2\"\n",
+            ),
+        ] {
+            assert_eq!(placed(text, place), expected);
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use consensus_bench_data::exit::EXIT_BASELINE;
 use consensus_bench_data::machine;
+use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
@@ -126,6 +127,16 @@ pub(super) fn report_of(
         true => tiers,
         false => tiers.into_iter().map(TierReport::relied_on).collect(),
     };
+    // Every command has to work as it is pasted in this project.
+    let (mut tiers, mut notes) = (tiers, notes);
+    let texts = tiers.iter_mut().flat_map(|tier| {
+        let status = match &mut tier.status {
+            TierStatus::Ran => None,
+            TierStatus::NotRun { reason, .. } | TierStatus::Failed { reason, .. } => Some(reason),
+        };
+        tier.findings.iter_mut().flat_map(|finding| &mut finding.reason).chain(&mut tier.notes).chain(status)
+    });
+    texts.chain(&mut notes).for_each(|text| *text = with_own_command(std::mem::take(text)));
     GateReport {
         schema_version: GATE_SCHEMA_VERSION,
         verdict: GateVerdict::of(&tiers),

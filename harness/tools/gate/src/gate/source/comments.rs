@@ -4,12 +4,40 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Whether two versions of a file make the same program. `None` is a file that does not exist.
 pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Option<Vec<u8>>; 2]) -> bool {
-    if !file.ends_with(".rs") {
-        return file.ends_with(".md");
-    }
-    let code = |text: Option<Vec<u8>>| Some(tokens(String::from_utf8(text?).ok()?.parse().ok()?));
-    let [before, after] = versions().map(code);
+    let code: fn(&str) -> Option<Vec<String>> = match file.rsplit_once('.').map(|(_, extension)| extension) {
+        Some("md") => return true,
+        Some("rs") => |text| Some(tokens(text.parse().ok()?)),
+        Some("c" | "h") => |text| Some(lines_of_code(text, "//", &[])),
+        // The comment before this import is C.
+        Some("go") => |text| (!text.contains("import \"C\"")).then(|| lines_of_code(text, "//", &["`"])),
+        Some("py" | "toml") => |text| Some(lines_of_code(text, "#", &["\"\"\"", "'''"])),
+        _ => return false,
+    };
+    let [before, after] = versions().map(|text| code(&String::from_utf8(text?).ok()?));
     before.is_some() && before == after
+}
+
+/// The lines that hold more than a comment. `quotes` enclose text of several lines. A comment behind code, or of several lines
+/// without this `start`, counts as code: that costs a measurement, and hides nothing.
+fn lines_of_code(text: &str, start: &str, quotes: &[&str]) -> Vec<String> {
+    const DIRECTIVES: [&str; 4] = ["//go:", "// +build", "#!", "# -*-"];
+    let (mut open, mut is_continued) = (vec![false; quotes.len()], false);
+    let is_code = |line: &&str| {
+        let words = line.trim();
+        let is_enclosed = start == "//"
+            && words.starts_with("/*")
+            && words.find("*/").is_some_and(|end| end + 2 == words.len());
+        let is_comment = words.is_empty() || is_enclosed || words.starts_with(start) && !words.contains("*/");
+        let matters =
+            words.ends_with('\\') || DIRECTIVES.iter().any(|directive| words.starts_with(directive));
+        let is_code = !is_comment || matters || is_continued || open.contains(&true);
+        is_continued = words.ends_with('\\');
+        for (open, quote) in open.iter_mut().zip(quotes).filter(|_| is_code) {
+            *open ^= line.matches(quote).count() % 2 == 1;
+        }
+        is_code
+    };
+    text.lines().filter(is_code).map(String::from).collect()
 }
 
 /// The tokens as text, without the attributes that doc comments are read as.
@@ -43,6 +71,25 @@ fn tokens(stream: TokenStream) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lines_of_comments_in_other_languages_are_not_code_unless_they_do_something() {
+        for (file, before, after, is_same) in [
+            ("a.c", "int a;", "// Why.\n\n/* And how. */\nint a;", true),
+            ("a.c", "int a;", "/* Why. */ int b;\nint a;", false),
+            ("a.c", "int a;", "// Why. \\\nint a;", false),
+            ("a.go", "func f() {}", "// A `quote.\nfunc f() {}\n// More.", true),
+            ("a.go", "func f() {}", "//go:noinline\nfunc f() {}", false),
+            ("a.go", "s := `\n// x\n`", "s := `\n// y\n`", false),
+            ("a.py", "if a:\n  b()", "if a:\n  # Why.\n  b()", true),
+            ("a.py", "if a:\n  b()\nc()", "if a:\n  b()\n  c()", false),
+            ("a.py", "s = '''\n# x\n'''", "s = '''\n# y\n'''", false),
+            ("protocol.toml", "a = 1", "# Why.\na = 1", true),
+            ("a.js", "f()", "// Why.\nf()", false),
+        ] {
+            assert_eq!(is_same_code(file, || [Some(before.into()), Some(after.into())]), is_same, "{after}");
+        }
+    }
 
     #[test]
     fn comments_and_layout_are_not_code_and_text_in_quotes_is() {
