@@ -10,6 +10,7 @@ use std::path::Path;
 use consensus_bench_data::caller::{calling_cargo, command_line};
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::store::{RESULTS_FILE, Store};
+use consensus_bench_gate::baseline::Deferred;
 use serde::{Deserialize, Serialize};
 
 use self::targets::{Asked, own_name};
@@ -47,6 +48,9 @@ struct Made {
     call: Call,
     /// Ids of runs, in their order.
     runs: Vec<String>,
+    /// What they left to the comparison with a baseline.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    deferred: Vec<Deferred>,
 }
 
 impl Call {
@@ -75,16 +79,31 @@ impl Call {
 
     /// The runs that the call made so far, in their order.
     pub(crate) fn runs(self, store: &Store) -> Vec<String> {
-        made(store).filter(|made| made.call == self).map(|made| made.runs).unwrap_or_default()
+        self.made(store).runs
+    }
+
+    /// What its targets so far have left to the comparison with a baseline.
+    pub(crate) fn deferred(self, store: &Store) -> Vec<Deferred> {
+        self.made(store).deferred
+    }
+
+    /// Leaves a scenario to that comparison.
+    pub(crate) fn defer(self, store: &Store, scenario: Deferred) -> Result<(), FileError> {
+        let mut made = self.made(store);
+        made.deferred.push(scenario);
+        RUNS.write(&store.home.join(FILE), &made)
+    }
+
+    fn made(self, store: &Store) -> Made {
+        let nothing = Made { call: self, runs: Vec::new(), deferred: Vec::new() };
+        made(store).filter(|made| made.call == self).unwrap_or(nothing)
     }
 
     /// Adds a run to those of the call, and gives all of them. What another call left there is forgotten.
     pub fn add(self, store: &Store, run: &str) -> Result<Vec<String>, FileError> {
-        let path = store.home.join(FILE);
-        let mut runs = self.runs(store);
-        runs.push(run.into());
-        let made = Made { call: self, runs };
-        RUNS.write(&path, &made)?;
+        let mut made = self.made(store);
+        made.runs.push(run.into());
+        RUNS.write(&store.home.join(FILE), &made)?;
         Ok(made.runs)
     }
 }

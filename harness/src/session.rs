@@ -110,6 +110,8 @@ pub struct Session {
     knobs: Vec<Knob>,
     /// The protocols that the last target of a plain `cargo bench` profiles, and tries settings of.
     to_profile: Option<Suite>,
+    /// Whether it is part of an overview that is compared with a baseline, and so prints only the answer.
+    only_compares: bool,
     stopped: bool,
     worst: u8,
 }
@@ -160,6 +162,7 @@ impl Session {
             fails_on_regression: false,
             knobs: Vec::new(),
             to_profile: None,
+            only_compares: false,
             stopped: false,
             worst: EXIT_OK,
         })
@@ -319,14 +322,20 @@ impl Session {
             self.results.complete = !self.is_over();
             self.results.analysis = Some(analysis_of(&self.rows()));
             self.write("results", &folder);
-            self.show(&folder);
+            if self.details || !self.only_compares {
+                self.show(&folder);
+            }
             self.use_baselines();
             self.advise(&folder);
             if !self.options.is_test {
                 reported = self.report(&folder);
             }
+        } else if self.only_compares {
+            self.use_baselines();
         }
-        self.tell(reported);
+        if !self.only_compares {
+            self.tell(reported);
+        }
         if interrupt::requested() {
             return self.worst.max(interrupt::EXIT_INTERRUPTED);
         }

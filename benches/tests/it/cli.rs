@@ -234,12 +234,13 @@ fn a_run_is_saved_compared_and_listed() {
         "{table}"
     );
     assert_eq!(results_in(&place)["complete"], true);
-    // One row, as every one takes its time side by side.
     let second =
         place.run("run -q --file scenarios.toml --scenario brief --protocol raft-rs --baseline before");
     assert_eq!(second.status.code(), Some(0), "{}", text(&second.stderr));
     assert!(!text(&second.stdout).contains("Failure detection"), "that is for those who ask for every table");
-    assert!(text(&second.stdout).contains("throughput_per_s"), "{}", text(&second.stdout));
+    let said = text(&second.stdout);
+    assert!(said.contains("the same program, nothing was timed") && !said.contains("throughput_per_s"), "{said}");
+    assert!(place.says("compare before latest --all").contains("throughput_per_s"));
     let comparison = place.json("compare before latest --format json --budget 0s");
     assert_eq!(comparison["rows"].as_array().unwrap().len(), 1);
     let apart = place.run("run -q --file scenarios.toml --scenario brief --protocol pbft --baseline before");

@@ -29,10 +29,8 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
         assert_eq!(compared.status.code(), Some(code), "{said}");
         let lines = said.lines().filter(|line| line.contains(reason)).count();
         assert_eq!(lines, 1, "{reason}: {said}");
-        assert!(
-            said.contains("No verdict: no metric could be judged") && said.contains("throughput_per_s"),
-            "{said}"
-        );
+        assert!(said.contains("No verdict: nothing could be judged"), "{said}");
+        assert!(text(&place.run("compare before latest --all").stdout).contains("throughput_per_s"));
     };
     std::fs::write(program, &whole[..whole.len() - 1]).unwrap();
     compared(5, "its program has changed since it was saved");

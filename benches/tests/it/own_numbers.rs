@@ -46,7 +46,7 @@ fn groups_never_pass_against_a_baseline() {
     let error = place.refuses(&format!("{RUN} --baseline before --fail-on-regression"), 2);
     assert!(error.contains("groups_2: `--fail-on-regression` can't judge it"), "{error}");
 
-    let compared = place.run("compare before latest --fail-on-regression");
+    let compared = place.run("compare before latest --all --fail-on-regression");
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(5), "{said}");
     assert!(said.contains("No verdict") && said.contains("groups_2_heap_bytes_per_group"), "{said}");

@@ -63,7 +63,7 @@ fn ids(args: &BenchArgs, suite: &Suite, plans: &[Plan], loops: Closed) -> Vec<St
         let clients: &[usize] = match loops {
             Closed::Only(clients) => clients,
             Closed::Scenario if *work == Work::Load => &own,
-            Closed::Scenario | Closed::Nothing => &[],
+            Closed::Scenario | Closed::Nothing | Closed::Overview => &[],
         };
         for protocol in suite.all() {
             if protocol.protocol.descriptor().order != Order::Set {

@@ -69,6 +69,8 @@ pub fn commit(suite: &Suite) -> ExitCode {
 /// As [`commit`], of only these protocols in the [overview](overview()) of a plain `cargo bench`.
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     take_over(suite).unwrap_or_else(|| match overview::is_plain(&BenchArgs::from_env()) {
+        // Blocks of both programs stand for its closed loops. As the first target, it checks the baseline.
+        true if BenchArgs::from_env().baseline.is_some() => target("commit", suite, &[], Closed::Overview),
         true => selected(suite, protocols).map_or_else(|error| usage(&error), |suite| commit(&suite)),
         false => commit(suite),
     })
@@ -142,8 +144,9 @@ pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCo
 }
 
 /// The short form of a target in a plain `cargo bench`: these scenarios of these protocols, or of all if none is named, with the first faults and sizes
-/// of a list and without Criterion's closed loop, which the target `commit` measures. None if `cargo bench` was given a target, a
-/// filter or a baseline, or the environment chooses protocols or scenarios.
+/// of a list and without Criterion's closed loop, which the target `commit` measures. None if `cargo bench` was given a target or a
+/// filter, or the environment chooses protocols or scenarios. With `--baseline` it measures only what decides: counts, and in the last
+/// target short blocks of both programs.
 pub fn overview(names: &[&str], protocols: &[&str], suite: &Suite) -> Option<ExitCode> {
     take_over(suite).or_else(|| {
         let take = |file: Plans| {
@@ -152,7 +155,7 @@ pub fn overview(names: &[&str], protocols: &[&str], suite: &Suite) -> Option<Exi
         overview::is_plain(&BenchArgs::from_env()).then(|| {
             match (configured_plans().and_then(take), selected(suite, protocols)) {
                 (Ok(plans), Ok(suite)) => {
-                    target(names.first().unwrap_or(&"overview"), &suite, &plans, Closed::Nothing)
+                    target(names.first().unwrap_or(&"overview"), &suite, &plans, Closed::Overview)
                 }
                 (Err(error), _) => usage(&error),
                 (_, Err(error)) => usage(&error),
@@ -244,6 +247,8 @@ fn from_caller(path: PathBuf) -> PathBuf {
 enum Closed {
     /// Nothing.
     Nothing,
+    /// Nothing, and it is part of the overview.
+    Overview,
     /// Each scenario about load, with its own number of clients.
     Scenario,
     /// These numbers of clients, and nothing else: the harness measures nothing.
@@ -281,6 +286,14 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
         }
     };
     session = session.profiling(overview::is_plain(&args).then_some(suite));
+    let defers = match closed_loops == Closed::Overview {
+        true => session.compare_overview(),
+        false => Ok(false),
+    };
+    let defers = match defers {
+        Ok(defers) => defers,
+        Err(why) => return failed(&why, EXIT_BASELINE),
+    };
     let samples = Samples::of(&args, &manner);
     if let Some(missing) = samples.missing(&args, label).filter(|_| !measures) {
         return failed(&missing, EXIT_BASELINE);
@@ -292,16 +305,18 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
         let clients = match closed_loops {
             Closed::Only(clients) => clients,
             Closed::Scenario if plan.work == Work::Load => &own_clients,
-            Closed::Scenario | Closed::Nothing => &[],
+            Closed::Scenario | Closed::Nothing | Closed::Overview => &[],
         };
         if !clients.is_empty() {
             loops.run(&mut session, suite, scenario, clients);
         }
-        if measures {
+        if defers && !plan.work.is_virtual() {
+            session.defer(plan, suite);
+        } else if measures {
             open(&mut session, &args, suite, plan);
         }
     }
-    if closed_loops != Closed::Nothing {
+    if matches!(closed_loops, Closed::Scenario | Closed::Only(_)) {
         loops.finish();
     }
     ExitCode::from(session.finish())

@@ -11,9 +11,9 @@ use consensus_bench_data::plan::{Plans, RowOfRun};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{EXACT_BASELINE, ExactValues, Store, StoreError};
+use consensus_bench_gate::baseline::{Rematch, SideRows, USUAL_BUDGET, answer};
 use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_gate::pair::{Rematch, SideRows, USUAL_BUDGET, compare_rows_side_by_side};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::{Suite, job_of};
@@ -34,7 +34,7 @@ pub(super) struct Compare {
     pub(super) a: String,
     /// What to compare with A; it must be of the same kind
     pub(super) b: String,
-    /// Shows every metric, not only the changed ones and the five main ones of each row
+    /// Also shows all stored numbers, with or without a verdict
     #[arg(long, help_heading = FOR_RUNS)]
     all: bool,
     /// Exits with 3 if anything is worse, and otherwise with 5 if a row of B could not be compared
@@ -180,17 +180,16 @@ impl Compare {
         let line = step_line();
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
         let how = Rematch { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
-        let judged = compare_rows_side_by_side(
-            SideRows { recorded: &a, reference: Some(&self.a) },
-            SideRows { recorded: &b, reference: Some(&self.b) },
-            &how,
-            |text| eprintln!("{text}"),
-            |step| line.set_message(step.to_string()),
-        )?;
+        let sides = [(&a, &self.a), (&b, &self.b)]
+            .map(|(recorded, name)| SideRows { recorded, reference: Some(name) });
+        let mut answer =
+            answer(sides, &[], &how, |text| eprintln!("{text}"), |step| line.set_message(step.to_string()))?;
+        answer.notes.extend((!self.all).then(|| "`--all` adds the stored numbers.".into()));
+        let judged = &answer.judged;
         line.finish_and_clear();
         match self.format() {
-            Format::Text => say!("{}", judged.shown(self.all)),
-            Format::Json => say!("{}", serde_json::to_string_pretty(&judged)?),
+            Format::Text => say!("{}", answer.shown(self.all)),
+            Format::Json => say!("{}", serde_json::to_string_pretty(judged)?),
         }
         if interrupt::requested() {
             return Ok(interrupt::EXIT_INTERRUPTED);

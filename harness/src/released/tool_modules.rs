@@ -171,12 +171,14 @@ pub mod model {
 
 #[doc(hidden)]
 pub mod pair {
+    pub use consensus_bench_gate::baseline::{
+        Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged,
+    };
     pub use consensus_bench_gate::pair::{
         Arm, Arms, BLOCK_VERSION, BenchNoise, Block, BlockSpec, Blocks, DetectedEffect, Evidence, Judged,
-        NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, PAIRED_METRICS, PairError, Rematch, Round,
-        Rules, Side, Stage, Study, StudyPlan, USUAL_BUDGET, burn_ns, calibrate_commits, compare_side_by_side,
-        cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all, measure_block, order, pairs_of, run_round,
-        shift_of, study_of, suspicious, why_not_judged,
+        NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, PAIRED_METRICS, PairError, Round, Rules, Stage,
+        Study, StudyPlan, burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all,
+        measure_block, order, pairs_of, run_round, shift_of, study_of, suspicious,
     };
 }
 

@@ -1,21 +1,28 @@
 //! What a run does with baselines: it saves its numbers with its program, and lets an earlier program run beside this
 //! one. The targets of one `cargo bench` are judged together, at the end of the last.
 
+use consensus_bench_command::step_line;
+use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::compare_rows;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE};
+use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::{RecordedRows, RunRows};
+use consensus_bench_data::plan::{Plan, RecordedRows, RunRows};
 use consensus_bench_data::store::RESULTS_FILE;
-use consensus_bench_gate::pair::{
-    Rematch, SideRows, USUAL_BUDGET, compare_rows_side_by_side, why_work_is_not_judged,
+use consensus_bench_gate::baseline::{
+    Deferred, OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, why_unusable, why_work_is_not_judged,
 };
-use consensus_bench_run::job::Job;
+use consensus_bench_report::report::page::answer_page;
+use consensus_bench_run::job::{Job, job_of};
+use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
 use super::{Report, Session, print_saved};
 
 /// Where there are no flags of ours: `cargo bench` has Criterion's.
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
+/// The page of the last comparison, within the home.
+const PAGE: &str = "compared.html";
 
 impl Session {
     /// Ends with 3 when anything is worse than in the baseline, whatever the environment says.
@@ -30,6 +37,34 @@ impl Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
         self
+    }
+
+    /// Makes it a part of the overview's comparison with a baseline, and returns whether there is one. An error says why the
+    /// baseline is of no use.
+    pub(crate) fn compare_overview(&mut self) -> Result<bool, String> {
+        let Some((baseline, call)) = self.baseline.as_ref().zip(self.options.call) else { return Ok(false) };
+        let is_first = call.runs(&self.store).is_empty() && call.deferred(&self.store).is_empty();
+        if let Some(why) = is_first.then(|| why_unusable(&self.store, baseline)).flatten() {
+            return Err(format!("baseline `{}`: {why}", baseline.name));
+        }
+        self.only_compares = true;
+        Ok(true)
+    }
+
+    /// Leaves a plan in real time to the comparison at the end of the last target.
+    pub(crate) fn defer(&mut self, plan: &Plan, suite: &Suite) {
+        let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
+        let protocols =
+            jobs.filter(|job| job.refusal().is_none()).map(|job| (job.pair.name, job.pair.settings));
+        let deferred = std::env::current_exe().map_err(|error| error.to_string()).and_then(|program| {
+            let deferred =
+                Deferred { scenario: plan.scenario.name.clone(), program, protocols: protocols.collect() };
+            self.options
+                .call
+                .map_or(Ok(()), |call| call.defer(&self.store, deferred))
+                .map_err(|error| error.to_string())
+        });
+        deferred.unwrap_or_else(|reason| self.failed(&plan.scenario.name, &reason));
     }
 
     /// Says before the start which scenarios a baseline can't judge, and returns whether they may run. A run that is to fail
@@ -48,7 +83,7 @@ impl Session {
                 self.worst = self.worst.max(EXIT_USAGE);
                 return false;
             }
-            eprintln!("{name}: its numbers will be shown beside the baseline's without a verdict: {why}");
+            eprintln!("{name}: it will get no verdict: {why}");
         }
         true
     }
@@ -67,14 +102,19 @@ impl Session {
             name: "this run".into(),
             runs: vec![RunRows::new(self.results.clone(), &self.plans)],
         };
-        if compare_rows(baseline, &now).rows.is_empty() && !self.options.baselines.lenient {
+        // The overview goes on, and names at its end what the baseline lacks.
+        let needs_a_row = !(self.options.baselines.lenient || self.only_compares);
+        if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
             // What failed says more: it may be why.
             self.worst = if self.worst == EXIT_OK { EXIT_BASELINE } else { self.worst };
         }
         if let Some(call) = self.options.call {
             if call.ends_here(self.worst != EXIT_OK || self.is_over()) == Some(false) {
-                return say!("baseline `{}`: compared at the end of the last target", baseline.name);
+                if !self.only_compares {
+                    say!("baseline `{}`: compared at the end of the last target", baseline.name);
+                }
+                return;
             }
             let results_of = |run: &String| self.store.home.join(run).join(RESULTS_FILE);
             now.runs
@@ -84,26 +124,46 @@ impl Session {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
-        let how = Rematch { store: &self.store, known: &known, budget: USUAL_BUDGET, planted: None };
+        let deferred = self.options.call.map(|call| call.deferred(&self.store)).unwrap_or_default();
+        let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
+        let how = Rematch { store: &self.store, known: &known, budget, planted: None };
         let sides = [
             SideRows { recorded: baseline, reference: Some(&baseline.name) },
             SideRows { recorded: &now, reference: None },
         ];
-        match compare_rows_side_by_side(sides[0], sides[1], &how, |text| eprintln!("{text}"), |_| ()) {
-            Ok(judged) => {
-                match self.options.report {
-                    Report::Tables => say!("\n{}", judged.shown(self.details)),
-                    Report::Json => eprintln!("{}", judged.shown(self.details)),
-                }
-                if let Some(line) = judged.not_compared().filter(|_| self.fails_on_regression) {
-                    eprintln!("{line}");
-                }
-                let code = judged.exit_code(self.fails_on_regression);
-                if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
-                    self.worst = if self.worst == EXIT_OK { code } else { self.worst };
-                }
-            }
+        let line = step_line();
+        let found = answer(
+            sides,
+            &deferred,
+            &how,
+            |text| eprintln!("{text}"),
+            |step| line.set_message(step.to_string()),
+        );
+        line.finish_and_clear();
+        match found {
+            Ok(answer) => self.tell_answer(&answer),
             Err(error) => self.failed("baseline", &error.to_string()),
+        }
+    }
+
+    fn tell_answer(&mut self, answer: &Answer) {
+        match self.options.report {
+            Report::Tables => say!("\n{}", answer.shown(self.details)),
+            Report::Json => eprintln!("{}", answer.shown(self.details)),
+        }
+        if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
+            eprintln!("{line}");
+        }
+        let code = answer.judged.exit_code(self.fails_on_regression);
+        if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
+            self.worst = if self.worst == EXIT_OK { code } else { self.worst };
+        }
+        if self.only_compares {
+            let path = self.store.home.join(PAGE);
+            match write_atomically(&path, answer_page(answer).as_bytes()) {
+                Ok(()) => say!("report: {}", path.display()),
+                Err(error) => self.failed("report", &error.to_string()),
+            }
         }
     }
 

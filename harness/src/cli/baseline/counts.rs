@@ -18,8 +18,8 @@ use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::Settings;
 
 use super::super::failure::Failure;
-use super::super::gate::workspace_policy;
 use super::super::step_line;
+use consensus_bench_gate::policy::workspace_policy;
 
 /// Violations of a row that are named, at most: under each seed the same one may come again.
 const NAMED_VIOLATIONS: usize = 3;

@@ -88,8 +88,15 @@ impl JudgedComparison {
     pub fn not_compared(&self) -> Option<String> {
         let Comparison { rows, refused, only_in_b, .. } = &self.comparison;
         let open = rows.iter().filter(|row| !self.is_compared(row)).map(|row| &row.name);
-        let names: Vec<&str> =
-            open.chain(refused.iter().map(|row| &row.name)).chain(only_in_b).map(String::as_str).collect();
+        // These rows were only run side by side.
+        let is_deferred = |name: &String| rows.iter().all(|row| row.name != *name);
+        let not_run = self.side_by_side.iter().filter(|ran| ran.metrics.is_empty() && is_deferred(&ran.name));
+        let names: Vec<&str> = open
+            .chain(not_run.map(|ran| &ran.name))
+            .chain(refused.iter().map(|row| &row.name))
+            .chain(only_in_b)
+            .map(String::as_str)
+            .collect();
         let more = match names.len() {
             0 => return None,
             1..=ROWS_NAMED => String::new(),
@@ -108,7 +115,7 @@ impl JudgedComparison {
         let judged = self.verdicts().any(|verdict| verdict != Verdict::Unknown);
         let lost = self.side_by_side.iter().any(|row| row.lost_program);
         match () {
-            () if self.comparison.rows.is_empty() => EXIT_BASELINE,
+            () if self.comparison.rows.is_empty() && !judged => EXIT_BASELINE,
             () if fail_on_regression && self.has_regressed() => EXIT_REGRESSION,
             () if !judged && (lost || fail_on_regression) => EXIT_BASELINE,
             () if fail_on_regression && self.not_compared().is_some() => EXIT_BASELINE,

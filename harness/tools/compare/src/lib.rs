@@ -16,6 +16,7 @@ const THROUGHPUT: &str = "throughput_per_s";
 /// How the note on a metric ends that the second side lacks.
 const ONLY_IN_A: &str = "only A has it";
 
+pub mod answer;
 mod exact;
 pub mod interleave;
 mod judged;
@@ -142,7 +143,7 @@ pub enum Verdict {
 }
 
 /// What pairs rows: scenario, protocol, network and storage.
-fn name_of(result: &ScenarioResult) -> String {
+pub fn name_of(result: &ScenarioResult) -> String {
     format!("{} {}", result.scenario.name, result.row_name())
 }
 

@@ -11,6 +11,7 @@ use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
 
+use crate::baseline::sample_block;
 use crate::gate::explore_part;
 use crate::gate::instructions::count_work;
 use crate::pair::measure_row_block;
@@ -70,6 +71,7 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
             serde_json::to_string(&names)?
         }
         Part::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
+        Part::Profile { block, seconds } => serde_json::to_string(&sample_block(suite, &block, seconds)?)?,
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         Part::Schedules(asked) => {
             serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, false)?)?

@@ -3,6 +3,7 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod answer;
+pub mod baseline;
 pub mod command;
 pub mod gate;
 pub mod pair;

@@ -18,6 +18,8 @@ pub(crate) enum Part {
     Protocols,
     /// One block of a row, as a [`Block`](crate::pair::Block).
     Block(Box<RowBlock>),
+    /// Where the CPU time of a block goes, by function. Earlier versions refuse it.
+    Profile { block: Box<RowBlock>, seconds: f64 },
     /// Commits in virtual time for a tool that counts what they take, as [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountedWork),
     /// Schedules of faults, and what they found.
@@ -52,7 +54,7 @@ pub(crate) struct RowBlock {
     pub(crate) burn: u64,
 }
 
-/// The load of a block with its length, as programs of every version read it.
+/// The load of a block with its length, as programs read it. Earlier versions know only the two loops.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum BlockLoad {
@@ -60,6 +62,10 @@ pub(crate) enum BlockLoad {
     Closed { clients: usize, commits: u64 },
     /// So many requests a second for so long.
     Open { rate_per_s: f64, seconds: f64 },
+    /// This many commits, after which the heap is read.
+    Heap { commits: u64 },
+    /// The load and the one fault that the cluster's scenario states.
+    Fault,
 }
 
 impl BlockLoad {

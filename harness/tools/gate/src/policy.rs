@@ -2,6 +2,9 @@
 //! anything runs.
 
 mod scenarios;
+mod workspace;
+
+pub use workspace::workspace_policy;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};

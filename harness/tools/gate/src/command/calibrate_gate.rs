@@ -25,7 +25,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::median;
 use consensus_bench_table::{Table, quantity};
 
-use super::gate::workspace_policy;
+use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, step_line};

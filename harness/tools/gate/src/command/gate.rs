@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use crate::gate::output::{OutputFormat, render, render_details, write};
-use crate::gate::policy::{Policy, PolicyError};
+use crate::gate::policy::PolicyError;
 use crate::gate::report::{GateReport, Tier};
 use crate::gate::{GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair};
 use clap::builder::{EnumValueParser, StringValueParser};
@@ -17,13 +17,11 @@ use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
+use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line};
 use consensus_bench_run::place::{is_program, typed_arguments};
-
-/// Where a workspace keeps its own policy.
-const POLICY_PATH: &str = "ci/policy.toml";
 
 /// Whose cluster and clients two protocols are compared on.
 const CLUSTER: &str = "high_load";
@@ -229,16 +227,6 @@ impl Judging {
         let text = if is_detailed { render_details(&report) } else { render(&report, self.format)? };
         say!("{}", text.trim_end());
         Ok(report.verdict.exit_code(self.strict))
-    }
-}
-
-/// The policy that is given, that of the workspace, or the one that ships; and how to call it in an error.
-pub fn workspace_policy(store: &Store, given: Option<&Path>) -> Result<(Policy, PathBuf), PolicyError> {
-    let workspace = store.committed.as_deref().and_then(Path::parent);
-    let own = workspace.map(|root| root.join(POLICY_PATH)).filter(|path| path.is_file());
-    match given.map(Path::to_path_buf).or(own) {
-        Some(path) => Ok((Policy::read(&path)?, path)),
-        None => Ok((Policy::shipped()?, "policy.toml".into())),
     }
 }
 

@@ -11,7 +11,8 @@ use consensus_bench_data::output::say;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
-use super::gate::{Output, make_folders, workspace_policy};
+use super::gate::{Output, make_folders};
+use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{step_line, store};

@@ -42,6 +42,7 @@ pub use error::GateError;
 pub use exact::judge_counts;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
+pub(crate) use paired::are_stripped_alike;
 pub use paired::{CLIENTS, Contest, blocked_unmeasured, judge_contest, row};
 pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,

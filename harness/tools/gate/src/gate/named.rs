@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::place::is_server;
@@ -13,7 +12,7 @@ use super::options::GateOptions;
 use super::run::report_of;
 use super::sides::io;
 use super::tiers::{or_not_run, ran};
-use crate::pair::{Match, MatchPlan, PAIRED_METRICS, Played, Player, START, play, play_itself};
+use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, play, play_itself};
 use crate::policy::PairedPolicy;
 use crate::report::{Finding, GateReport, Side, Tier, TierReport};
 
@@ -25,12 +24,13 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let (one, plan) = match_of(base, head, scenario, &options.policy.paired)?;
-    let (started, tolerance) = (Instant::now(), plan.policy.tolerance);
-    let played = play(&[one], &plan, progress);
-    let mut findings = played.first().map(|played| findings(played, head, options)).unwrap_or_default();
-    findings.iter_mut().for_each(|finding| finding.tolerance = tolerance);
-    let notes = played.into_iter().filter_map(|played| played.why_not).collect();
+    let ruled = |quantity: Quantity| quantity.under(&options.policy, &head.name);
+    let (one, plan) = match_of([base, head], scenario, &options.policy.paired, ruled)?;
+    let started = Instant::now();
+    let played = play(std::slice::from_ref(&one), &plan, progress).pop().unwrap_or_default();
+    let findings = findings(&played, &one.quantities, head, options);
+    let busy = played.was_busy.then(|| "the machine was too busy for anything but CPU time".into());
+    let notes = played.why_not.into_iter().chain(busy).collect();
     let judged = findings.len();
     let tier = or_not_run(TierReport { judged, findings, notes, ..ran(Tier::Paired) });
     let tiers = vec![TierReport { seconds: started.elapsed().as_secs_f64(), ..tier }];
@@ -50,15 +50,17 @@ pub fn false_verdicts(
     (rounds, matches): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    let (one, plan) = match_of(server, server, scenario, policy).map_err(|error| error.to_string())?;
+    let ruled = |quantity: Quantity| quantity.tolerating(policy.tolerance);
+    let (one, plan) =
+        match_of([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
     play_itself(&one, &plan, (rounds, matches), progress)
 }
 
 fn match_of(
-    base: &Registration,
-    head: &Registration,
+    [base, head]: [&Registration; 2],
     scenario: &Scenario,
     policy: &PairedPolicy,
+    ruled: impl Fn(Quantity) -> Quantity,
 ) -> Result<(Match, MatchPlan), GateError> {
     let itself = std::env::current_exe().map_err(|source| io("this program", source))?;
     let player = |one: &Registration| Player {
@@ -66,21 +68,29 @@ fn match_of(
         protocol: one.name.clone(),
         settings: one.settings.clone(),
     };
+    let are_servers = is_server(&*base.protocol);
+    let ruled = |quantity: Quantity| ruled(if are_servers { quantity.of_servers() } else { quantity });
     let one = Match {
         name: format!("{} and {}", base.name, head.name),
         cluster: scenario.cluster("pair"),
-        load: LoadKind::Closed { clients: scenario.clients.max(1) },
+        load: MatchLoad::Timed(LoadKind::Closed { clients: scenario.clients.max(1) }),
+        quantities: Quantity::OF_LOADS.map(ruled).into(),
         old: player(base),
-        copy: Some(itself.clone()),
+        copy: itself.clone(),
         new: player(head),
     };
-    let plan = MatchPlan { start: START, policy: policy.clone(), seed: USUAL_SEED, planted: 0.0 };
-    Ok((one, if is_server(&*base.protocol) { plan.of_servers() } else { plan }))
+    let plan = MatchPlan::new(policy.clone(), USUAL_SEED);
+    Ok((one, if are_servers { plan.of_servers() } else { plan }))
 }
 
-fn findings(played: &Played, head: &Registration, options: &GateOptions) -> Vec<Finding> {
+fn findings(
+    played: &Played,
+    quantities: &[Quantity],
+    head: &Registration,
+    options: &GateOptions,
+) -> Vec<Finding> {
     let row = super::row(&head.name);
-    let finding = |&(metric, unit, better): &(&'static str, &str, Better)| {
+    let finding = |&Quantity { metric, unit, better, tolerance, .. }: &Quantity| {
         let judged = played.metrics.get(metric)?;
         let ruling = options.policy.ruling(Tier::Paired, &row, metric);
         let medians = played.medians.get(metric);
@@ -92,9 +102,10 @@ fn findings(played: &Played, head: &Registration, options: &GateOptions) -> Vec<
             base: medians.map(|medians| medians.0),
             head: medians.map(|medians| medians.1),
             shift: Some(judged.shift),
+            tolerance,
             owner: ruling.owner,
             ..Finding::about(&row, ruling.effect)
         })
     };
-    PAIRED_METRICS.iter().filter_map(finding).collect()
+    quantities.iter().filter_map(finding).collect()
 }

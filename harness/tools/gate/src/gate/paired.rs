@@ -19,6 +19,7 @@ pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
 use super::sides::Built;
 use super::tiers::{Gate, broken_promise, ran};
+pub use crate::pair::row;
 use crate::pair::{
     Arm, Arms, Block, BlockSpec, Blocks, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
 };
@@ -162,12 +163,19 @@ impl Gate<'_> {
 /// Whether two programs differ in nothing that runs, as after a change of comments.
 pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
     let Ok(folder) = tempfile::tempdir() else { return false };
-    let content = |program: &Path| {
-        let stripped = folder.path().join("stripped");
-        write_stripped(program, &stripped).ok()?;
-        std::fs::read(stripped).ok()
+    let stripped = |program: &Path, name: &str| {
+        let path = folder.path().join(name);
+        write_stripped(program, &path).ok().map(|_| path)
     };
-    content(one).zip(content(other)).is_some_and(|(one, other)| differ_in_names_alone(&one, &other))
+    stripped(one, BASE)
+        .zip(stripped(other, HEAD))
+        .is_some_and(|(one, other)| are_stripped_alike(&one, &other))
+}
+
+/// The same of programs without debug sections.
+pub(crate) fn are_stripped_alike(one: &Path, other: &Path) -> bool {
+    let contents = std::fs::read(one).ok().zip(std::fs::read(other).ok());
+    contents.is_some_and(|(one, other)| one == other || differ_in_names_alone(&one, &other))
 }
 
 /// Whether the bytes of two programs differ only in what names a build: the linker's id, and the folder that it was made in,
@@ -198,11 +206,6 @@ fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
     let protocols = listed["protocols"].as_array().ok_or_else(|| no_list("it lists no protocols".into()))?;
     let closed = protocols.iter().filter(|protocol| protocol["closed_loop"] != false);
     Ok(closed.filter_map(|protocol| Some(protocol["name"].as_str()?.to_string())).collect())
-}
-
-/// The name of a protocol's row.
-pub fn row(protocol: &str) -> String {
-    format!("commit/{protocol}")
 }
 
 /// Measures and judges. `progress` is called with what runs.

@@ -77,6 +77,11 @@ pub fn measure_block(
     folder: &Path,
 ) -> Result<Block, RunError> {
     let pair = registration.pair(&Scenario::named("commit"), Limits::default());
+    if pair.protocol.descriptor().order == Order::Set {
+        return Err(RunError::Failed(
+            "gossip does not guarantee delivery, so a closed loop might never finish".into(),
+        ));
+    }
     closed_block(&pair, spec.clients, spec.commits, spec.burn, folder)
 }
 
@@ -88,11 +93,6 @@ pub(super) fn closed_block(
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    if pair.protocol.descriptor().order == Order::Set {
-        return Err(RunError::Failed(
-            "gossip does not guarantee delivery, so a closed loop might never finish".into(),
-        ));
-    }
     let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
     let closed = launch_serving(pair, &scenario, folder)?;
     closed.burn(burn);

@@ -83,6 +83,11 @@ fn detectable(logs: &[f64]) -> f64 {
     (student(Z_SIGNIFICANT) + student(Z_POWER)) * standard_error
 }
 
+/// How many pairs with the spread of these would show a relative change of this size.
+pub(crate) fn pairs_to_show(shift: &Shift, change: f64) -> f64 {
+    shift.pairs as f64 * (shift.detectable / change).powi(2)
+}
+
 /// Whether screening blocks ask for fresh ones: a change beyond the tolerance either shows or can't be
 /// excluded.
 pub fn suspicious(shift: &Shift, rules: &Rules) -> bool {

@@ -8,17 +8,19 @@ use consensus_bench_compare::interleave::time_per_block;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load_kind::LoadKind;
 
+use super::quantity::Quantity;
+use crate::part::{BlockLoad, RowBlock};
 use crate::policy::PairedPolicy;
 
-pub(super) const OLD: &str = "old";
-pub(super) const NEW: &str = "new";
-pub(super) const COPY: &str = "copy";
-/// Who takes part. What shows at first is only a reason to look closer, so noise needs no control there.
-pub(super) const FIRST_LOOK: &[&str] = &[OLD, NEW];
-pub(super) const CLOSER_LOOK: &[&str] = &[OLD, NEW, COPY];
+pub(super) const OLD: usize = 0;
+pub(super) const NEW: usize = 1;
+pub(super) const COPY: usize = 2;
+/// How many sides take part. What shows at first is only a reason to look closer, so noise needs no control there.
+pub(super) const FIRST_LOOK: usize = 2;
+pub(super) const CLOSER_LOOK: usize = 3;
 /// What a process takes beside the time that it measures, as a share of that and for its start and end.
 const BESIDE: f64 = 0.3;
-pub(crate) const START: Duration = Duration::from_millis(60);
+const START: Duration = Duration::from_millis(30);
 /// A server takes seconds to start, so its blocks are longer, and fewer, and can't show small changes.
 const START_OF_SERVERS: Duration = Duration::from_secs(3);
 const BLOCK_OF_SERVERS_MS: f64 = 1_500.0;
@@ -26,6 +28,8 @@ const CONFIRM_SERVERS: usize = 12;
 const TOLERANCE_OF_SERVERS: f64 = 0.1;
 /// A block of an open loop lasts for at least this many requests.
 const FEWEST_REQUESTS: f64 = 12.0;
+/// With fewer, a tail of 2 % would miss the p99 of many blocks.
+const FEWEST_FOR_P99: f64 = 300.0;
 
 /// One side of a match.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,36 +50,67 @@ pub(crate) struct Match {
     /// The cluster.
     pub(crate) cluster: Scenario,
     /// How it is loaded.
-    pub(crate) load: LoadKind,
+    pub(crate) load: MatchLoad,
+    /// What is judged.
+    pub(crate) quantities: Vec<Quantity>,
     /// What is compared with.
     pub(crate) old: Player,
-    /// A byte copy of the old program; none when the new one is no other, and so the control itself.
-    pub(crate) copy: Option<PathBuf>,
+    /// A byte copy of the old program.
+    pub(crate) copy: PathBuf,
     /// What is compared.
     pub(crate) new: Player,
+}
+
+/// The load of a match's blocks.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum MatchLoad {
+    /// For as long as the plan lets a block take.
+    Timed(LoadKind),
+    /// This work, which takes about so many seconds.
+    Fixed(BlockLoad, f64),
+}
+
+impl Match {
+    /// What one of its sides is asked for.
+    pub(crate) fn block_of(&self, player: &Player, load: BlockLoad) -> RowBlock {
+        let Player { protocol, settings, .. } = player.clone();
+        RowBlock { protocol, settings, cluster: self.cluster.clone(), load, burn: 0 }
+    }
+}
+
+impl Quantity {
+    /// The same where the blocks are those of servers.
+    pub(crate) fn of_servers(self) -> Quantity {
+        self.tolerating(TOLERANCE_OF_SERVERS)
+    }
 }
 
 /// By which rules matches are judged.
 #[derive(Clone, Debug)]
 pub(crate) struct MatchPlan {
-    /// What a block takes before it measures anything.
-    pub(crate) start: Duration,
-    /// Pairs, tolerance and significance.
+    /// Pairs, the length of blocks, and significance.
     pub(crate) policy: PairedPolicy,
     /// Seed of the order.
     pub(crate) seed: u64,
     /// How much more CPU time a commit of the new side costs, on purpose: 0.1 is a tenth.
     pub(crate) planted: f64,
+    /// After this time, only matches whose CPU time is undecided are screened again.
+    pub(super) screens_again_for: Duration,
+    /// Whether servers that others wrote are among the protocols.
+    pub(super) has_servers: bool,
 }
 
 impl MatchPlan {
-    /// The plan where servers that others wrote are among the protocols.
+    pub(crate) fn new(policy: PairedPolicy, seed: u64) -> MatchPlan {
+        MatchPlan { policy, seed, planted: 0.0, screens_again_for: Duration::MAX, has_servers: false }
+    }
+
+    /// The plan where servers are among the protocols.
     pub(crate) fn of_servers(mut self) -> MatchPlan {
-        self.start = START_OF_SERVERS;
+        self.has_servers = true;
         let policy = &mut self.policy;
         policy.block_ms = policy.block_ms.max(BLOCK_OF_SERVERS_MS);
         policy.confirm_pairs = policy.confirm_pairs.min(CONFIRM_SERVERS);
-        policy.tolerance = policy.tolerance.max(TOLERANCE_OF_SERVERS);
         // Servers and their clients always wait for each other's cores. Whether more than that went on, the control says.
         policy.run_delay = f64::INFINITY;
         self
@@ -84,34 +119,31 @@ impl MatchPlan {
     /// The plan with blocks as long as fit into a time, within limits: shorter ones say nothing.
     pub(crate) fn within(mut self, budget: Duration, matches: &[Match]) -> MatchPlan {
         const SHORTEST_MS: f64 = 60.0;
-        let each = time_per_block(budget, self.screened_blocks(matches)).saturating_sub(self.start);
-        let each = each.as_secs_f64() / (1.0 + BESIDE);
+        let blocks = FIRST_LOOK * matches.len() * self.policy.screen_pairs;
+        let each = time_per_block(budget, blocks).saturating_sub(START).as_secs_f64() / (1.0 + BESIDE);
         self.policy.block_ms =
             (each * 1e3).clamp(SHORTEST_MS.min(self.policy.block_ms), self.policy.block_ms);
+        self.screens_again_for = budget;
         self
     }
 
-    /// How long the matches take when none looks different, and when all do.
-    pub(crate) fn takes(&self, matches: &[Match]) -> (Duration, Duration) {
-        let block = |one: &Match| self.start + Duration::from_secs_f64(self.block_s(one) * (1.0 + BESIDE));
-        let (all, suspects) = (matches.iter(), matches.iter().filter(|one| one.copy.is_some()));
-        let screened =
-            all.map(block).sum::<Duration>() * (FIRST_LOOK.len() * self.policy.screen_pairs) as u32;
-        let confirmed =
-            suspects.map(block).sum::<Duration>() * (CLOSER_LOOK.len() * self.policy.confirm_pairs) as u32;
-        (screened, screened + confirmed)
+    /// How long the first look at the matches takes.
+    pub(crate) fn takes(&self, matches: &[Match]) -> Duration {
+        let start = if self.has_servers { START_OF_SERVERS } else { START };
+        let block = |one: &Match| start + Duration::from_secs_f64(self.block_s(one) * (1.0 + BESIDE));
+        matches.iter().map(block).sum::<Duration>() * (FIRST_LOOK * self.policy.screen_pairs) as u32
     }
 
     /// The seconds that a block of a match measures.
     pub(super) fn block_s(&self, of: &Match) -> f64 {
         let usual = self.policy.block_ms / 1e3;
+        let has_p99 = of.quantities.iter().any(|quantity| quantity.metric == Quantity::P99.metric);
         match of.load {
-            LoadKind::Open { rate_per_s } => usual.max(FEWEST_REQUESTS / rate_per_s),
-            LoadKind::Closed { .. } => usual,
+            MatchLoad::Timed(LoadKind::Open { rate_per_s }) => {
+                usual.max(if has_p99 { FEWEST_FOR_P99 } else { FEWEST_REQUESTS } / rate_per_s)
+            }
+            MatchLoad::Timed(LoadKind::Closed { .. }) => usual,
+            MatchLoad::Fixed(_, seconds) => seconds,
         }
-    }
-
-    fn screened_blocks(&self, matches: &[Match]) -> usize {
-        FIRST_LOOK.len() * matches.len() * self.policy.screen_pairs
     }
 }

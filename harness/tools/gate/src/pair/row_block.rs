@@ -1,46 +1,129 @@
-//! One block of a row's own cluster: its replicas, payload, links, storage and settings, under a closed loop where
-//! that ends, and under an open one where updates may miss a replica.
+//! One block of a row's own cluster: its replicas, payload, links, storage and settings, under a closed loop, an open one or a
+//! fault.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use consensus_bench_advise::trial::open_loop;
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_load::load::burn;
-use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::block::{ROUND_LIMIT, launch_serving, require_safe};
+use consensus_bench_run::resources::HeapCounts;
+use consensus_bench_run::run::{Limits, Pair, RunError, complete};
 use consensus_bench_run::suite::{Registration, Suite};
+use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
 
 use super::block::{BLOCK_VERSION, Block, closed_block};
+use super::quantity::Quantity;
 use crate::part::{BlockLoad, RowBlock};
 
+/// The clients of a block that only fills the heap.
+const FILLING_CLIENTS: usize = 16;
+
+/// What a block of a row found. Programs of earlier versions report only the block.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Readings {
+    #[serde(flatten)]
+    pub(super) block: Block,
+    response_ns_p99: Option<f64>,
+    own_heap_bytes: Option<f64>,
+    unavailability_ns: Option<f64>,
+}
+
+impl From<Block> for Readings {
+    fn from(block: Block) -> Readings {
+        Readings { block, response_ns_p99: None, own_heap_bytes: None, unavailability_ns: None }
+    }
+}
+
+impl Readings {
+    fn none() -> Readings {
+        let (throughput_per_s, response_ns_p50) = (0.0, 0.0);
+        Block {
+            version: BLOCK_VERSION,
+            cpu_ns_per_commit: None,
+            throughput_per_s,
+            response_ns_p50,
+            run_delay: None,
+        }
+        .into()
+    }
+
+    /// The value of a quantity's metric; none when it was not measured.
+    pub(super) fn metric(&self, name: &str) -> Option<f64> {
+        let others = [
+            (Quantity::P99, self.response_ns_p99),
+            (Quantity::MEMORY, self.own_heap_bytes),
+            (Quantity::OUTAGE, self.unavailability_ns),
+        ];
+        let other = others.into_iter().find(|(quantity, _)| quantity.metric == name);
+        other.map_or_else(|| self.block.metric(name), |(_, value)| value)
+    }
+}
+
+impl RowBlock {
+    /// Its protocol on its cluster, and a folder for their logs.
+    pub(crate) fn staged(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
+        let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
+        let registration = Registration { settings: self.settings.clone(), ..known.clone() };
+        let folder = log_folder().map_err(|source| RunError::Io {
+            what: "folder for logs in",
+            path: std::env::temp_dir(),
+            source,
+        })?;
+        Ok((registration.pair(&self.cluster, Limits::default()), folder))
+    }
+}
+
 /// Measures the block in this process, and checks the safety of its cluster.
-pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Block, RunError> {
-    let known = suite.get(&spec.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
-    let registration = Registration { settings: spec.settings.clone(), ..known.clone() };
-    let pair = registration.pair(&spec.cluster, Limits::default());
-    let folder = log_folder().map_err(|source| RunError::Io {
-        what: "folder for logs in",
-        path: std::env::temp_dir(),
-        source,
-    })?;
+pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, RunError> {
+    let (pair, folder) = spec.staged(suite)?;
     match spec.load {
         BlockLoad::Closed { clients, commits } => {
-            closed_block(&pair, clients, commits, spec.burn, folder.path())
+            closed_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
         BlockLoad::Open { rate_per_s, seconds } => {
             let length = Duration::from_secs_f64(seconds);
             let measure = || open_loop(&pair, rate_per_s, length, folder.path());
             let result = burning(spec.burn as f64 * rate_per_s, measure)?;
             let metric = |name: &str| result.metric(name).map(|metric| metric.value);
-            Ok(Block {
+            let block = Block {
                 version: BLOCK_VERSION,
                 cpu_ns_per_commit: metric("cpu_ns_per_commit"),
                 throughput_per_s: metric("throughput_per_s").unwrap_or_default(),
                 response_ns_p50: metric("response_ns_p50").unwrap_or_default(),
                 run_delay: metric("run_delay_ratio"),
+            };
+            let response_ns_p99 = result.headline(Quantity::P99.metric).map(|metric| metric.value);
+            Ok(Readings { response_ns_p99, ..block.into() })
+        }
+        BlockLoad::Heap { commits } => {
+            Ok(Readings { own_heap_bytes: heap_after(&pair, commits, folder.path())?, ..Readings::none() })
+        }
+        BlockLoad::Fault => {
+            let result = complete(pair.run(folder.path(), &Progress::default()))?;
+            let cycle = result.faults.iter().flat_map(|fault| &fault.cycles).next();
+            Ok(Readings {
+                unavailability_ns: cycle.map(|one| one.unavailability_ns as f64),
+                ..Readings::none()
             })
         }
     }
+}
+
+/// What a fresh cluster holds after so many commits; none if no allocator counts.
+fn heap_after(pair: &Pair, commits: u64, folder: &Path) -> Result<Option<f64>, RunError> {
+    let before = HeapCounts::now();
+    let closed = launch_serving(pair, &pair.scenario, folder)?;
+    closed.round(FILLING_CLIENTS, commits, ROUND_LIMIT)?;
+    // The check waits until every replica has them all.
+    require_safe(&closed.check()?)?;
+    let held =
+        |(after, before): (HeapCounts, HeapCounts)| after.live_bytes.saturating_sub(before.live_bytes) as f64;
+    Ok(HeapCounts::now().zip(before).map(held))
 }
 
 /// Does something while a thread beside it spends what this many iterations a second of an empty loop take.

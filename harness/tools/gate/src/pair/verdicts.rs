@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use consensus_bench_stats as stats;
 
 use super::arms::Round;
+use super::block::Block;
 use super::judge::{Judged, Rules, Stage, judge, shift_of};
 use crate::report::Shift;
 
@@ -27,7 +28,11 @@ pub fn pairs_of(rounds: &[Round], metric: &str, base: &str, arm: &str) -> Vec<(f
 
 /// Whether threads had their cores: they waited for less than this share of the median block.
 pub fn is_quiet<'a>(rounds: impl IntoIterator<Item = &'a Round>, run_delay: f64) -> bool {
-    let blocks = rounds.into_iter().flat_map(BTreeMap::values);
+    have_their_cores(rounds.into_iter().flat_map(BTreeMap::values), run_delay)
+}
+
+/// As [`is_quiet`], of blocks.
+pub(super) fn have_their_cores<'a>(blocks: impl Iterator<Item = &'a Block>, run_delay: f64) -> bool {
     let mut delays: Vec<f64> = blocks.filter_map(|block| block.run_delay).collect();
     stats::median(&mut delays).is_some_and(|delay| delay < run_delay)
 }

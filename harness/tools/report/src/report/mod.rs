@@ -10,6 +10,7 @@ mod sheets;
 pub mod story;
 
 mod advice;
+mod answer;
 pub mod brief;
 mod compared;
 pub mod data;

@@ -1,6 +1,7 @@
 //! The page: one file with its styles, its script and its pictures, which asks the network for nothing.
 
 use consensus_bench_compare::Comparison;
+use consensus_bench_compare::answer::Answer;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts;
@@ -10,7 +11,7 @@ use super::identity::{Looks, definitions};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 use super::story::Story;
-use super::{advice, figures, hosts, imports, overview, profiles, sheets};
+use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets};
 
 const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
@@ -78,6 +79,19 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
         let title = format!("consensus-bench: {} against {}", comparison.a, comparison.b);
         document(&title, compared::heading(a, b), &sections, &looks)
     })
+}
+
+/// The page of a comparison whose verdicts come from running both programs.
+pub fn answer_page(found: &Answer) -> String {
+    let looks = Looks::of(found.cells.iter().map(|cell| cell.line.as_str()));
+    let cards = Vec::from_iter(charts::both::card(&found.curves));
+    let sections = [
+        section("differences", "What changed", answer::verdicts(found)),
+        section("functions", "Functions whose CPU time grew", answer::grown(found)),
+        section("charts", "Both curves", figures::all(&cards, &looks, DETAILS[0])),
+    ];
+    let Comparison { a, b, .. } = &found.judged.comparison;
+    document(&format!("consensus-bench: {a} against {b}"), answer::heading(found), &sections, &looks)
 }
 
 /// Draws with less and less on the page until it is small enough.

@@ -55,6 +55,13 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
     causes.iter().take(MOST_CAUSES).map(Cause::line).chain(more).collect()
 }
 
+/// The line for the counts of one protocol that have changed; none if none has.
+pub(crate) fn cause_of_counts(protocol: &str, findings: &[Finding]) -> Option<String> {
+    let mut findings = Vec::from_iter(findings);
+    findings.sort_by_key(|finding| order(finding));
+    (!findings.is_empty()).then(|| Cause { tier: Tier::Exact, protocol, findings }.line())
+}
+
 /// The finding that explains the others comes first.
 fn order(finding: &Finding) -> impl Ord + use<> {
     let is_small =

@@ -9,7 +9,7 @@ use consensus_bench_stats as stats;
 use super::{BASE, COPY, Contest, HEAD, Outcome, row};
 use crate::pair::{
     Blocks, Evidence, Judged, Noise, PAIRED_METRICS, Rules, Stage, is_quiet, judge, judge_all, pairs_of,
-    shift_of, suspicious,
+    pairs_to_show, shift_of, suspicious,
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Tier};
@@ -79,11 +79,7 @@ pub(super) fn pairs_to_confirm(
         tolerance => tolerance,
     };
     // Whatever the head does to the median, the spread of both arms is that of the machine.
-    let needed = [HEAD, COPY].iter().filter_map(|arm| {
-        let shift = shift(arm)?;
-        let times = shift.detectable / to_show;
-        Some(shift.pairs as f64 * times.powi(2))
-    });
+    let needed = [HEAD, COPY].iter().filter_map(|arm| Some(pairs_to_show(&shift(arm)?, to_show)));
     let needed: Vec<f64> = needed.collect();
     let mean = needed.iter().sum::<f64>() / needed.len().max(1) as f64;
     (mean.ceil() as usize).clamp(usual, usual * MOST_TIMES_AS_MANY)

@@ -1,6 +1,7 @@
 //! The charts of a report, and their data: the one place from which pictures and exports are made.
 
 pub mod axes;
+pub(super) mod both;
 pub mod chart;
 mod cost;
 mod faults;

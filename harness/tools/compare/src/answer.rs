@@ -1,0 +1,297 @@
+//! The answer to "is B worse than A?" on one screen: a grid of verdicts, then what changed and why.
+
+use std::fmt::Write;
+
+use consensus_bench_data::output::printable;
+use consensus_bench_table::Table;
+use consensus_bench_table::quantity::{self, NOTHING};
+
+use super::{Change, JudgedComparison, Verdict};
+
+/// Lines on changes, and on what was left out, at most.
+const MOST_LINES: usize = 16;
+
+/// A comparison with all that explains it.
+#[derive(Clone, Debug)]
+pub struct Answer {
+    /// The stored numbers and the verdicts.
+    pub judged: JudgedComparison,
+    /// The grid, line by line.
+    pub cells: Vec<Cell>,
+    /// Response times of both sides against the offered rate.
+    pub curves: Vec<Curve>,
+    /// What else a reader has to know, a line each.
+    pub notes: Vec<String>,
+}
+
+/// One quantity of one protocol or row.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Cell {
+    /// The protocol, or the row.
+    pub line: String,
+    /// The quantity, as its column is headed.
+    pub column: String,
+    /// What to make of it.
+    pub verdict: Verdict,
+    /// What the verdict rests on.
+    pub basis: Basis,
+    /// The functions whose CPU time grew, with the nanoseconds per commit that each has gained.
+    pub grown: Vec<(String, f64)>,
+}
+
+/// What a verdict rests on.
+#[derive(Clone, Debug, PartialEq)]
+#[allow(missing_docs)]
+pub enum Basis {
+    /// Both programs ran in turn. `change` and `tolerance` are relative.
+    Blocks { unit: &'static str, before: f64, change: f64, interval: Change, tolerance: f64 },
+    /// A time in nanoseconds, from virtual time.
+    Simulated { before: f64, after: f64 },
+    /// All counts; if any has changed, with the line that names the most basic one.
+    Counts { cause: Option<String> },
+    /// Both sides are one program with the same settings.
+    SameProgram,
+    /// Nothing, because the machine was busy.
+    Busy,
+    /// Nothing, for a reason that the comparison names.
+    LeftOut,
+}
+
+/// What both sides of a protocol did at some offered rates.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Curve {
+    /// The protocol.
+    pub protocol: String,
+    /// By ascending rate.
+    pub points: Vec<CurvePoint>,
+}
+
+/// The medians of the blocks at one rate. Each pair has A first.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[allow(missing_docs)]
+pub struct CurvePoint {
+    pub rate_per_s: f64,
+    pub p50_ns: Option<(f64, f64)>,
+    pub p99_ns: Option<(f64, f64)>,
+    pub cpu_ns: Option<(f64, f64)>,
+}
+
+impl Cell {
+    /// A cell without causes.
+    pub fn new(line: &str, column: &str, verdict: Verdict, basis: Basis) -> Cell {
+        Cell { line: line.into(), column: column.into(), verdict, basis, grown: Vec::new() }
+    }
+
+    fn has_changed(&self) -> bool {
+        !matches!(self.verdict, Verdict::Same | Verdict::Unknown)
+    }
+
+    fn word(&self) -> &'static str {
+        match self.verdict {
+            Verdict::Worse => "worse",
+            Verdict::Better => "better",
+            Verdict::Differs => "differs",
+            Verdict::Same => "ok",
+            Verdict::Unknown => "?",
+        }
+    }
+
+    fn text(&self) -> String {
+        match (&self.basis, self.verdict) {
+            (Basis::Busy | Basis::LeftOut, _) => NOTHING.into(),
+            (Basis::Blocks { .. }, Verdict::Same) => self.word().into(),
+            (_, Verdict::Same) => "equal".into(),
+            (Basis::Blocks { change, .. }, _) => format!("{} {}", quantity::change(*change), self.word()),
+            (Basis::Simulated { before, after }, _) if *before > 0.0 => {
+                format!("{} {}", quantity::change(after / before - 1.0), self.word())
+            }
+            _ => self.word().into(),
+        }
+    }
+
+    /// From which value to which.
+    fn change(&self) -> String {
+        let values = |before, after, unit| {
+            let [before, after] = [before, after].map(|value| quantity::in_unit(value, unit));
+            format!("{}: {} {} {before} → {after}", self.word(), self.line, self.column)
+        };
+        match &self.basis {
+            Basis::Blocks { unit, before, change, interval, .. } => {
+                let [by, lower, upper] = [*change, interval.lower, interval.upper].map(quantity::change);
+                format!("{}, {by} [{lower}, {upper}]", values(*before, before * (1.0 + change), *unit))
+            }
+            Basis::Simulated { before, after } => values(*before, *after, "ns") + ", in virtual time",
+            Basis::Counts { cause, .. } => format!("counts: {}", cause.as_deref().unwrap_or(&self.line)),
+            Basis::SameProgram | Basis::Busy | Basis::LeftOut => String::new(),
+        }
+    }
+}
+
+impl Answer {
+    /// The screen. With `all`, every stored number follows it.
+    pub fn shown(&self, all: bool) -> String {
+        let comparison = &self.judged.comparison;
+        let mut text = format!("A = {}, B = {}; changes are from A to B", comparison.a, comparison.b);
+        let grid = self.grid();
+        if !grid.is_empty() {
+            write!(text, "\n{}", grid.compact().terminal()).ok();
+        }
+        let lines = [self.legend(), vec![String::new()], self.changes(true), self.left_out()].concat();
+        lines.iter().try_for_each(|line| write!(text, "\n{}", printable(line))).ok();
+        if all {
+            write!(text, "\n\n{}", self.judged.shown(true)).ok();
+        }
+        text
+    }
+
+    /// A line for each protocol or row, and a column for each quantity.
+    pub fn grid(&self) -> Table {
+        let lines = distinct(self.cells.iter().map(|cell| cell.line.as_str()));
+        let columns = distinct(self.cells.iter().map(|cell| cell.column.as_str()));
+        let text = |line: &str, column: &str| {
+            let cell = self.cells.iter().find(|cell| cell.line == line && cell.column == column);
+            cell.map_or(String::new(), Cell::text)
+        };
+        let row = |line: &&str| {
+            Vec::from_iter(
+                [line.to_string()].into_iter().chain(columns.iter().map(|column| text(line, column))),
+            )
+        };
+        let table = Table::new(&[&[""], &columns[..]].concat()).with_rows(lines.iter().map(row));
+        table.right_aligned(&Vec::from_iter(1..=columns.len()))
+    }
+
+    /// What the words of the grid mean.
+    pub fn legend(&self) -> Vec<String> {
+        let mut tolerances: Vec<(String, Vec<&str>)> = Vec::new();
+        for cell in &self.cells {
+            let Basis::Blocks { tolerance, .. } = cell.basis else { continue };
+            let share = format!("{} %", (tolerance * 1e4).round() / 1e2);
+            match tolerances.iter_mut().find(|(known, _)| *known == share) {
+                Some((_, columns)) => columns.push(&cell.column),
+                None => tolerances.push((share, vec![&cell.column])),
+            }
+        }
+        tolerances.sort_by_key(|(_, columns)| std::cmp::Reverse(columns.len()));
+        let mut lines = Vec::new();
+        if let [(usual, _), others @ ..] = &tolerances[..] {
+            let other = |(share, columns): &(String, Vec<&str>)| {
+                format!(", {share} in {}", distinct(columns.iter().copied()).join(" and "))
+            };
+            lines.push(format!(
+                "ok: not worse by more than {usual}{}",
+                String::from_iter(others.iter().map(other))
+            ));
+        }
+        if self
+            .cells
+            .iter()
+            .any(|cell| cell.verdict == Verdict::Unknown && matches!(cell.basis, Basis::Blocks { .. }))
+        {
+            lines.push("?: the blocks varied too much to confirm or to exclude such a change".into());
+        }
+        if self.cells.iter().any(|cell| cell.basis == Basis::SameProgram) {
+            lines.push("Where both sides are the same program, nothing was timed.".into());
+        }
+        lines
+    }
+
+    /// What changed, the worse first, each with the functions behind it if those are asked for.
+    pub fn changes(&self, with_functions: bool) -> Vec<String> {
+        let mut changed = Vec::from_iter(self.cells.iter().filter(|cell| cell.has_changed()));
+        changed.sort_by_key(|cell| cell.verdict != Verdict::Worse);
+        let lines = changed.iter().flat_map(|cell| {
+            let grown = |(function, ns): &(String, f64)| {
+                format!("  +{} per commit in {function}", quantity::in_unit(*ns, "ns"))
+            };
+            [cell.change()].into_iter().chain(cell.grown.iter().filter(move |_| with_functions).map(grown))
+        });
+        match (changed.is_empty(), self.cells.iter().any(|cell| cell.verdict == Verdict::Same)) {
+            (false, _) => shortened(lines.collect()),
+            (true, true) => vec!["No change was found.".into()],
+            (true, false) => vec!["No verdict: nothing could be judged.".into()],
+        }
+    }
+
+    /// What has no verdict, and why: each reason once.
+    pub fn left_out(&self) -> Vec<String> {
+        let comparison = &self.judged.comparison;
+        let busy = distinct(
+            self.cells.iter().filter(|cell| cell.basis == Basis::Busy).map(|cell| cell.column.as_str()),
+        );
+        let busy = (!busy.is_empty())
+            .then(|| format!("Left out, because other work took the cores: {}.", busy.join(", ")));
+        let not_run =
+            self.judged.side_by_side.iter().filter_map(|row| Some((&row.name, row.why_not.as_deref()?)));
+        let refused = comparison.refused.iter().map(|row| (&row.name, row.reason.as_str()));
+        let new = comparison.only_in_b.iter().map(|name| (name, "only B has it"));
+        let reasons = Vec::from_iter(not_run.chain(refused).chain(new));
+        let line = |reason: &str| {
+            let mut rows = reasons.iter().filter(|(_, why)| *why == reason).map(|(name, _)| name.as_str());
+            let (first, more) = (rows.next().unwrap_or_default(), rows.count());
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            format!("not judged: {first}{more}: {reason}")
+        };
+        let lines = distinct(reasons.iter().map(|(_, why)| *why)).into_iter().map(line);
+        [Vec::from_iter(busy), shortened(lines.collect()), self.notes.clone()].concat()
+    }
+}
+
+/// Each name once, in the order in which they first come.
+fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = std::collections::BTreeSet::new();
+    names.filter(|name| seen.insert(*name)).collect()
+}
+
+fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MOST_LINES {
+        let more = lines.split_off(MOST_LINES).len();
+        lines.push(format!("and {more} more lines"));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Comparison, RanRow};
+
+    #[test]
+    fn one_screen_has_the_grid_the_changes_with_their_causes_and_what_was_left_out() {
+        let blocks = |change: f64, tolerance| {
+            let interval = Change { lower: change - 0.02, upper: change + 0.02 };
+            Basis::Blocks { unit: "ns", before: 1e3, change, interval, tolerance }
+        };
+        let counts = |cause: Option<&str>| Basis::Counts { cause: cause.map(String::from) };
+        let slower = Cell::new("raft", "CPU/commit", Verdict::Worse, blocks(0.08, 0.03));
+        let cells = vec![
+            Cell::new("raft", "p50", Verdict::Better, blocks(-0.2, 0.05)),
+            Cell { grown: vec![("raft::step".into(), 75.0)], ..slower },
+            Cell::new("raft", "outage", Verdict::Worse, Basis::Simulated { before: 3e8, after: 4.5e8 }),
+            Cell::new("raft", "counts", Verdict::Worse, counts(Some("raft regressed: messages: 8 → 9"))),
+            Cell::new("bft", "p50", Verdict::Same, blocks(0.01, 0.05)),
+            Cell::new("bft", "CPU/commit", Verdict::Unknown, blocks(0.02, 0.03)),
+            Cell::new("bft", "p99", Verdict::Unknown, Basis::Busy),
+            Cell::new("bft", "counts", Verdict::Same, counts(None)),
+            Cell::new("gossip", "p50", Verdict::Unknown, Basis::LeftOut),
+        ];
+        let gone = |name: &str| RanRow {
+            name: name.into(),
+            metrics: Vec::new(),
+            why_not: Some("A: its program was removed".into()),
+            lost_program: true,
+        };
+        let (a, b) = ("before".into(), "this run".into());
+        let comparison = Comparison {
+            a,
+            b,
+            rows: Vec::new(),
+            refused: Vec::new(),
+            only_in_a: Vec::new(),
+            only_in_b: Vec::new(),
+        };
+        let judged =
+            JudgedComparison { comparison, side_by_side: vec![gone("load gossip"), gone("rate gossip")] };
+        insta::assert_snapshot!(Answer { judged, cells, curves: Vec::new(), notes: Vec::new() }.shown(false));
+    }
+}

@@ -1,0 +1,57 @@
+//! The cells of the grid that virtual time fills: all counts, and the outage.
+
+use consensus_bench_compare::answer::{Basis, Cell};
+use consensus_bench_compare::{ComparedMetric, ComparedRow, Verdict};
+use consensus_bench_data::metric::Key;
+use consensus_bench_data::results::Class;
+use consensus_bench_data::row::Row;
+
+use super::questions::OUTAGE_COLUMN;
+use crate::gate::output::cause_of_counts;
+use crate::report::{Effect, Finding, FindingVerdict};
+
+/// The rows in virtual time that belong to one line of the grid.
+pub(super) type Counted<'a> = [(&'a Row, &'a ComparedRow)];
+
+/// Whether any count has changed, and the most basic one that has; none without counts.
+pub(super) fn counts(line: &str, rows: &Counted) -> Option<Cell> {
+    let all =
+        Vec::from_iter(rows.iter().flat_map(|&(row, compared)| exact(compared).map(move |one| (row, one))));
+    let verdicts = [Verdict::Worse, Verdict::Better, Verdict::Differs, Verdict::Same];
+    let verdict =
+        verdicts.into_iter().find(|&verdict| all.iter().any(|(_, metric)| metric.verdict == verdict))?;
+    let findings = Vec::from_iter(all.iter().filter_map(|(row, metric)| finding(row, metric)));
+    let cause = cause_of_counts(&rows[0].0.protocol, &findings);
+    Some(Cell::new(line, "counts", verdict, Basis::Counts { cause }))
+}
+
+/// The time from the leader's crash to the next commit, in the first cluster that has one.
+pub(super) fn outage(line: &str, rows: &Counted) -> Option<Cell> {
+    let mut metrics = rows.iter().flat_map(|(_, compared)| exact(compared));
+    let metric = metrics.find(|metric| Key::of(&metric.name).is("recovery_ns"))?;
+    let basis = Basis::Simulated { before: metric.a.value, after: metric.b.value };
+    Some(Cell::new(line, OUTAGE_COLUMN, metric.verdict, basis))
+}
+
+fn exact(row: &ComparedRow) -> impl Iterator<Item = &ComparedMetric> {
+    row.metrics.iter().filter(|metric| metric.class == Class::Exact)
+}
+
+/// A count that has changed, as the gate would report it.
+fn finding(row: &Row, metric: &ComparedMetric) -> Option<Finding> {
+    let verdict = match metric.verdict {
+        Verdict::Worse => FindingVerdict::Regressed,
+        Verdict::Better => FindingVerdict::Improved,
+        Verdict::Differs => FindingVerdict::Changed,
+        Verdict::Same | Verdict::Unknown => return None,
+    };
+    Some(Finding {
+        metric: metric.name.clone(),
+        unit: metric.unit.clone(),
+        better: metric.better,
+        verdict,
+        base: Some(metric.a.value),
+        head: Some(metric.b.value),
+        ..Finding::about(&format!("{}/{}", row.scenario.name, row.protocol), Effect::Block)
+    })
+}

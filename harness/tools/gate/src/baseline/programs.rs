@@ -1,0 +1,74 @@
+//! The programs of both sides, ready to run: copies without debug sections, in one folder, under names that are
+//! equally long, because even the length of a path can move code.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use consensus_bench_data::store::{ProgramError, Store, write_stripped};
+use tempfile::TempDir;
+
+use crate::gate::are_stripped_alike;
+
+/// The folder is removed with the value.
+pub(super) struct Programs<'a> {
+    store: &'a Store,
+    folder: Option<TempDir>,
+    ready: BTreeMap<PathBuf, PathBuf>,
+    copies: BTreeMap<PathBuf, PathBuf>,
+    same: BTreeMap<[PathBuf; 2], bool>,
+}
+
+impl<'a> Programs<'a> {
+    /// In the store's home, where copies can share their blocks with what they are of.
+    pub(super) fn new(store: &'a Store) -> Self {
+        Programs {
+            store,
+            folder: None,
+            ready: BTreeMap::new(),
+            copies: BTreeMap::new(),
+            same: BTreeMap::new(),
+        }
+    }
+
+    /// A program, ready to run.
+    pub(super) fn prepare(&mut self, program: &Path) -> Result<PathBuf, ProgramError> {
+        if let Some(ready) = self.ready.get(program) {
+            return Ok(ready.clone());
+        }
+        let path = self.next_path()?;
+        write_stripped(program, &path)?;
+        self.ready.insert(program.into(), path.clone());
+        Ok(path)
+    }
+
+    /// Whether two prepared programs differ in nothing that runs.
+    pub(super) fn are_the_same(&mut self, one: &Path, other: &Path) -> bool {
+        *self.same.entry([one.into(), other.into()]).or_insert_with(|| are_stripped_alike(one, other))
+    }
+
+    /// A byte copy of a prepared program, by which noise is known.
+    pub(super) fn copy_of(&mut self, program: &Path) -> Result<PathBuf, ProgramError> {
+        if let Some(copy) = self.copies.get(program) {
+            return Ok(copy.clone());
+        }
+        let path = self.next_path()?;
+        std::fs::copy(program, &path).map_err(|source| ProgramError::Io { path: path.clone(), source })?;
+        self.copies.insert(program.into(), path.clone());
+        Ok(path)
+    }
+
+    fn next_path(&mut self) -> Result<PathBuf, ProgramError> {
+        let home = &self.store.home;
+        let make = || {
+            std::fs::create_dir_all(home)?;
+            tempfile::Builder::new().prefix(".side-by-side-").tempdir_in(home)
+        };
+        let folder = self.folder.take().map_or_else(make, Ok);
+        let folder = self.folder.insert(
+            folder
+                .map_err(|error| ProgramError::NoStage { reason: format!("{}: {error}", home.display()) })?,
+        );
+        let name = format!("{:03}", self.ready.len() + self.copies.len());
+        Ok(folder.path().join(name).with_extension(std::env::consts::EXE_EXTENSION))
+    }
+}

@@ -1,0 +1,251 @@
+//! Which blocks answer for a row: short ones of the same cluster, with the quietest measure of what the row is about.
+
+use consensus_bench_data::metric::Part;
+use consensus_bench_data::plan::{EventKind, Work};
+use consensus_bench_data::results::THROUGH_PIPE;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario};
+use consensus_bench_data::summary::{HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU};
+use consensus_bench_load::load_kind::LoadKind;
+use protocol_core::Order;
+
+use crate::pair::{MatchLoad, Quantity};
+use crate::part::BlockLoad;
+
+/// Rates at which old and new keep up whatever the protocol, and a short block has enough commits.
+const RATES_PER_S: (f64, f64) = (1_000.0, 10_000.0);
+/// At a lower rate a block with enough requests takes seconds.
+const LOWEST_OWN_PER_S: f64 = 10.0;
+/// A row in which this share of the requests succeeded kept up with its rate.
+const KEPT_UP: f64 = 0.99;
+/// Clients that keep a cluster as busy as its highest rate does.
+const SATURATING_CLIENTS: usize = 256;
+/// The fault of a block lasts this many times the stored outage, so that a longer one shows.
+const TIMES_THE_OUTAGE: f64 = 3.0;
+/// The load before and after that fault, in seconds.
+const AROUND_FAULT_S: (f64, f64) = (0.15, 0.05);
+/// About how long a block of the heap takes, in seconds.
+const HEAP_S: f64 = 0.05;
+const CLUSTER: &str = "side-by-side";
+
+/// The heads of the grid's columns for the heap, and for the time without commits.
+pub(super) const MEMORY_COLUMN: &str = "memory";
+pub(super) const OUTAGE_COLUMN: &str = "outage";
+
+/// A cluster under a load, and what its blocks are judged in.
+pub(super) struct Question {
+    pub(super) cluster: Scenario,
+    pub(super) load: MatchLoad,
+    pub(super) asked: Vec<Asked>,
+}
+
+/// A quantity of blocks, as the number of a row that it stands for.
+pub(super) struct Asked {
+    pub(super) quantity: Quantity,
+    /// The head of its column in the grid.
+    pub(super) column: String,
+    /// The row's metric.
+    pub(super) metric: String,
+}
+
+/// Why a comparison can give no verdict on a scenario's own numbers, with the remedy; none if it can. Virtual time is compared
+/// exactly. In real time both programs run again, in short blocks of a load on one cluster, and those show nothing else.
+pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
+    why_work_is_not_judged(scenario, &scenario.into())
+}
+
+/// As [`why_not_judged`], with the scenario's work.
+pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
+    Some(match work {
+        Work::Load | Work::Latency | Work::Resources => {
+            constant_rate(scenario).filter(|&rate| rate < LOWEST_OWN_PER_S)?;
+            "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
+        }
+        Work::Exact(_) | Work::Throughput(_) | Work::Scalability(_) => return None,
+        Work::Events { .. } if work.is_virtual() => return None,
+        Work::Events { .. } => {
+            "faults and membership changes in real time are too long for short blocks; compare them in virtual time, \
+             as in `virtual_fault_tolerance`"
+        }
+        Work::Groups { .. } => {
+            "many groups are too slow to start for short blocks; compare `cost`, which counts the idle messages of one group"
+        }
+    })
+}
+
+/// All that can be asked of a row in real time, or why nothing can.
+pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &'static str> {
+    if row.metric(THROUGH_PIPE).is_some() {
+        // Both sides would run today's build of the program.
+        return Err(
+            "a replica program is not kept with its results; use `gate --base`, or compare two manifests",
+        );
+    }
+    why_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
+    Ok(match &row.work {
+        Work::Throughput(_) => vec![saturated(row)],
+        Work::Scalability(_) => sizes(row),
+        _ => {
+            let kept_up = row.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
+            let load = load_of(&row.scenario, order, kept_up);
+            let usual =
+                [(Quantity::CPU, "CPU/commit"), (Quantity::THROUGHPUT, "throughput"), (Quantity::P50, "p50")];
+            let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATES_PER_S.0);
+            let asked = usual.into_iter().chain(has_tail.then_some((Quantity::P99, "p99")));
+            [under(&row.scenario, load, asked)].into_iter().chain(memory(row)).collect()
+        }
+    })
+}
+
+/// What a row of the overview adds to the summary's columns. Virtual time answers for the outage where it can.
+pub(super) fn of_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
+    match (&row.work, constant_rate(&row.scenario)) {
+        (Work::Throughput(_), _) => vec![saturated(row)],
+        (Work::Load, Some(rate_per_s)) if row.scenario.phases.iter().all(|phase| phase.ramp.is_none()) => {
+            vec![under(
+                &row.scenario,
+                LoadKind::Open { rate_per_s },
+                [(Quantity::P50, "p50"), (Quantity::P99, "p99")],
+            )]
+        }
+        (Work::Resources, _) => vec![heap(&row.scenario)],
+        (Work::Events { .. }, _) if !has_simulated_outage => Vec::from_iter(outage(row)),
+        // The highest rate stands for the smallest size.
+        (Work::Scalability(_), _) => sizes(row).into_iter().skip(1).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Where the columns of a row's work come in the grid: as in the summary.
+pub(super) fn place_in_grid(work: &Work) -> usize {
+    match work {
+        Work::Throughput(_) => 0,
+        Work::Resources => 2,
+        Work::Events { .. } | Work::Exact(_) => 3,
+        Work::Scalability(_) => 4,
+        _ => 1,
+    }
+}
+
+fn under<'a>(
+    scenario: &Scenario,
+    load: LoadKind,
+    asked: impl IntoIterator<Item = (Quantity, &'a str)>,
+) -> Question {
+    let mut cluster = scenario.cluster(CLUSTER);
+    if matches!(load, LoadKind::Open { .. }) {
+        let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = scenario;
+        cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..cluster };
+    }
+    let asked = asked.into_iter().map(|(quantity, column)| standing_for(quantity, column, quantity.metric));
+    Question { cluster, load: MatchLoad::Timed(load), asked: asked.collect() }
+}
+
+fn standing_for(quantity: Quantity, column: &str, metric: &str) -> Asked {
+    Asked { quantity, column: column.into(), metric: metric.into() }
+}
+
+/// A search takes half a minute. The capacity bounds its result, and a closed loop measures that at once.
+fn saturated(row: &Row) -> Question {
+    let asked = vec![
+        standing_for(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
+        standing_for(Quantity::CPU, "CPU/commit", SATURATED_CPU),
+    ];
+    Question { asked, ..under(&row.scenario, LoadKind::Closed { clients: SATURATING_CLIENTS }, []) }
+}
+
+fn sizes(row: &Row) -> Vec<Question> {
+    let Work::Scalability(sweep) = &row.work else { return Vec::new() };
+    let load = LoadKind::Closed { clients: sweep.clients.iter().copied().max().unwrap_or(1) };
+    let of_size = |&replicas: &usize| {
+        let metric = Part::Size(replicas).name_of("best_per_s");
+        let asked = vec![standing_for(Quantity::THROUGHPUT, &format!("{replicas} replicas"), &metric)];
+        Question { asked, ..under(&Scenario { replicas, ..row.scenario.clone() }, load, []) }
+    };
+    sweep.replicas.iter().map(of_size).collect()
+}
+
+fn memory(row: &Row) -> Option<Question> {
+    row.metric(OWN_MEMORY).map(|_| heap(&row.scenario))
+}
+
+fn heap(scenario: &Scenario) -> Question {
+    Question {
+        cluster: scenario.cluster(CLUSTER),
+        load: MatchLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_S),
+        asked: vec![standing_for(Quantity::MEMORY, MEMORY_COLUMN, OWN_MEMORY)],
+    }
+}
+
+/// One short cycle of the leader's crash.
+fn outage(row: &Row) -> Option<Question> {
+    let Work::Events { load, faults, .. } = &row.work else { return None };
+    let is_crash =
+        |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
+    let (mut load, mut crash) = (load.clone(), *faults.iter().find(|one| is_crash(one.kind, one.target))?);
+    let for_s = crash.for_s.unwrap_or(load.for_s).min(TIMES_THE_OUTAGE * row.metric(OUTAGE)?.value / 1e9);
+    (crash.for_s, crash.cycles) = (Some(for_s.max(AROUND_FAULT_S.0)), None);
+    ((load.before_s, load.after_s), load.repeats) = (AROUND_FAULT_S, 1);
+    let &Scenario { arrivals, timeout_ms, .. } = &row.scenario;
+    let mut cluster = Scenario { arrivals, timeout_ms, ..row.scenario.cluster(CLUSTER) };
+    Work::apart(load, [crash]).write_into(&mut cluster);
+    Some(Question {
+        cluster,
+        load: MatchLoad::Fixed(BlockLoad::Fault, for_s + AROUND_FAULT_S.0 + AROUND_FAULT_S.1),
+        asked: vec![standing_for(Quantity::OUTAGE, OUTAGE_COLUMN, OUTAGE)],
+    })
+}
+
+/// The rate of the phase that a row's numbers are of, unless it rises.
+fn constant_rate(scenario: &Scenario) -> Option<f64> {
+    let phase = &scenario.phases[scenario.measured_phase()?];
+    phase.ramp.is_none().then_some(phase.rate_per_s)
+}
+
+/// The row's own rate. Where that rises until something breaks, or was more than the cluster could take, the row is about a
+/// saturated cluster, and a closed loop of its clients does the same work. Earlier programs have no closed loop for gossip.
+fn load_of(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind {
+    let (lowest, highest) = RATES_PER_S;
+    match constant_rate(scenario).filter(|&rate| kept_up || rate <= highest) {
+        Some(rate_per_s) => LoadKind::Open { rate_per_s },
+        None if order == Some(Order::Set) => {
+            let first = scenario.measured_phase().map_or(lowest, |index| scenario.phases[index].rate_per_s);
+            LoadKind::Open { rate_per_s: first.clamp(lowest, highest) }
+        }
+        None => LoadKind::Closed { clients: scenario.clients.max(1) },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::scenario::{find, profile};
+
+    use super::*;
+
+    #[test]
+    fn a_row_at_one_rate_is_judged_at_that_rate_and_others_by_a_closed_loop() {
+        let scenarios = profile("quick").unwrap();
+        let load = |name: &str, order| load_of(find(&scenarios, name).unwrap(), Some(order), true);
+        assert_eq!(load("low_load", Order::Total), LoadKind::Open { rate_per_s: 1_000.0 });
+        // It rises until requests fail.
+        assert_eq!(load("high_load", Order::Total), LoadKind::Closed { clients: 64 });
+        assert_eq!(load("high_load", Order::Set), LoadKind::Open { rate_per_s: 10_000.0 });
+        assert_eq!(load("latency", Order::Total), LoadKind::Open { rate_per_s: 5_000.0 });
+        assert_eq!(load("resources", Order::Total), LoadKind::Open { rate_per_s: 20_000.0 });
+        let overloaded = load_of(find(&scenarios, "stress").unwrap(), None, false);
+        assert_eq!(overloaded, LoadKind::Closed { clients: 256 });
+    }
+
+    #[test]
+    fn only_events_in_real_time_groups_and_sparse_loads_are_not_judged() {
+        let scenarios = profile("quick").unwrap();
+        let refused = scenarios.iter().filter(|scenario| why_not_judged(scenario).is_some());
+        assert_eq!(
+            refused.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>(),
+            ["fault_tolerance", "byzantine", "disks", "members", "joining", "groups"]
+        );
+        let mut sparse = find(&scenarios, "low_load").unwrap().clone();
+        sparse.phases.iter_mut().for_each(|phase| phase.rate_per_s = 2.0);
+        assert!(why_not_judged(&sparse).is_some());
+    }
+}

@@ -1,0 +1,193 @@
+//! Runs the questions of all rows side by side, and enters what they show into the answer.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use consensus_bench_compare::answer::{Answer, Basis};
+use consensus_bench_compare::{RanRow, Verdict};
+use consensus_bench_data::scenario::USUAL_SEED;
+use consensus_bench_data::store::ProgramError;
+use consensus_bench_data::summary::HIGHEST_RATE;
+use consensus_bench_load::load_kind::{self, LoadKind};
+use consensus_bench_run::place::are_servers;
+
+use super::programs::Programs;
+use super::questions::Question;
+use super::subjects::Subject;
+use super::{Rematch, curves, growth, verdicts};
+use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, play};
+use crate::policy::Policy;
+
+/// Protocols whose growth is profiled, at most.
+const MOST_PROFILED: usize = 4;
+const NOT_REPORTED: &str = "a program does not report all of its numbers; save the baseline again";
+
+/// All matches of a comparison.
+pub(super) struct Rerun<'a> {
+    how: &'a Rematch<'a>,
+    policy: &'a Policy,
+    programs: Programs<'a>,
+    matches: Vec<Match>,
+    /// Rows that differ only in what a block leaves out share one match.
+    known: BTreeMap<String, usize>,
+    has_servers: bool,
+    asked: Vec<(Subject<'a>, Vec<Matched>)>,
+}
+
+/// A question with the index of its match; none where both sides are one program.
+type Matched = (Question, Option<usize>);
+
+impl<'a> Rerun<'a> {
+    pub(super) fn new(how: &'a Rematch<'a>, policy: &'a Policy) -> Self {
+        let (programs, known) = (Programs::new(how.store), BTreeMap::new());
+        Rerun { how, policy, programs, matches: Vec::new(), known, has_servers: false, asked: Vec::new() }
+    }
+
+    /// Takes a row in, or says why it can't be run.
+    pub(super) fn add(&mut self, mut subject: Subject<'a>) -> Result<(), RanRow> {
+        let not_run = |why: String, lost_program| RanRow {
+            name: subject.name.clone(),
+            metrics: Vec::new(),
+            why_not: Some(why),
+            lost_program,
+        };
+        let lost = |side: &str, error: &ProgramError| {
+            not_run(format!("{side}: {error}"), error.is_of_a_kept_program())
+        };
+        let questions =
+            subject.questions.as_mut().map(std::mem::take).map_err(|why| not_run((*why).into(), false))?;
+        if questions.is_empty() {
+            return Ok(());
+        }
+        let players = subject.players.as_ref().map_err(|(side, error)| lost(side, error))?;
+        let mut asked = Vec::new();
+        for mut question in questions {
+            let index = self.match_of(&mut question, players).map_err(|error| lost("both", &error))?;
+            asked.push((question, index));
+        }
+        self.asked.push((subject, asked));
+        Ok(())
+    }
+
+    fn match_of(
+        &mut self,
+        question: &mut Question,
+        [old, new]: &[Player; 2],
+    ) -> Result<Option<usize>, ProgramError> {
+        let are_servers = (self.how.known)(&old.protocol).is_some_and(|known| are_servers(&known));
+        let mut ready = |one: &Player| {
+            Ok::<_, ProgramError>(Player { program: self.programs.prepare(&one.program)?, ..one.clone() })
+        };
+        let (old, new) = (ready(old)?, ready(new)?);
+        let is_same = old.settings == new.settings && self.programs.are_the_same(&old.program, &new.program);
+        // A server is not part of the program.
+        if is_same && !are_servers && self.how.planted.is_none() {
+            return Ok(None);
+        }
+        for asked in &mut question.asked {
+            let quantity = asked.quantity.under(self.policy, &old.protocol);
+            asked.quantity = if are_servers { quantity.of_servers() } else { quantity };
+        }
+        self.has_servers |= are_servers;
+        let found = Match {
+            name: old.protocol.clone(),
+            cluster: question.cluster.clone(),
+            load: question.load,
+            quantities: question.asked.iter().map(|asked| asked.quantity).collect(),
+            copy: self.programs.copy_of(&old.program)?,
+            old,
+            new,
+        };
+        Ok(Some(*self.known.entry(format!("{found:?}")).or_insert_with(|| {
+            self.matches.push(found);
+            self.matches.len() - 1
+        })))
+    }
+
+    /// Plays all matches, and explains what they found.
+    pub(super) fn play(
+        self,
+        answer: &mut Answer,
+        with_curves: bool,
+        say: impl Fn(&str),
+        progress: impl Fn(&str),
+    ) {
+        let mut plan =
+            MatchPlan::new(self.policy.paired.clone(), USUAL_SEED).within(self.how.budget, &self.matches);
+        plan.planted = self.how.planted.unwrap_or_default();
+        let plan = if self.has_servers { plan.of_servers() } else { plan };
+        if !self.matches.is_empty() {
+            let (count, time) = (self.matches.len(), about(plan.takes(&self.matches)));
+            say(&format!(
+                "running both programs in turn on {count} clusters: {time}, and longer if some look different"
+            ));
+        }
+        let played = play(&self.matches, &plan, &progress);
+        let mut profiled = Vec::new();
+        for (subject, questions) in &self.asked {
+            let mut ran = RanRow {
+                name: subject.name.clone(),
+                metrics: Vec::new(),
+                why_not: None,
+                lost_program: false,
+            };
+            for (question, index) in questions {
+                let first = answer.cells.len();
+                enter(answer, &mut ran, &subject.line, question, index.map(|index| &played[index]));
+                let Some(of) = index.map(|index| &self.matches[index]) else { continue };
+                for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
+                    let is_slower =
+                        cell.verdict == Verdict::Worse && asked.quantity.metric == Quantity::CPU.metric;
+                    let is_new = !profiled.contains(&&of.name) && profiled.len() < MOST_PROFILED;
+                    if let (Basis::Blocks { before, change, .. }, true) = (&cell.basis, is_slower && is_new) {
+                        progress(&format!("profiles of {}", of.name));
+                        cell.grown =
+                            growth::grown_in(of, [*before, before * (1.0 + change)]).unwrap_or_default();
+                        profiled.push(&of.name);
+                    }
+                }
+                if let Some(highest) =
+                    subject.row.metric(HIGHEST_RATE).filter(|_| with_curves && subject.has_curve())
+                {
+                    answer.curves.push(curves::curve(of, highest.value, &plan, &progress));
+                }
+            }
+            answer.judged.enter(ran);
+        }
+    }
+}
+
+/// Enters a cell for each quantity of a question, and its verdicts into the row.
+fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question, played: Option<&Played>) {
+    let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
+    if let (Some(row), MatchLoad::Timed(load)) = (row, question.load) {
+        row.notes.push(format!("judged: {}", in_words(load)));
+        row.notes.dedup();
+    }
+    for asked in &question.asked {
+        let (cell, metric) = verdicts::of(line, asked, played);
+        if metric.is_none() {
+            let why = played.and_then(|played| played.why_not.clone());
+            ran.why_not.get_or_insert(why.unwrap_or_else(|| NOT_REPORTED.into()));
+        }
+        answer.cells.push(cell);
+        ran.metrics.extend(metric);
+    }
+    ran.why_not = ran.why_not.take().or_else(|| played?.why_not.clone());
+}
+
+/// What a match judges, in words.
+fn in_words(load: LoadKind) -> String {
+    let words = load_kind::in_words(load);
+    match load {
+        LoadKind::Open { .. } => words,
+        LoadKind::Closed { .. } => format!("a closed loop of {words}, not the row's own load"),
+    }
+}
+
+fn about(time: Duration) -> String {
+    match time.as_secs_f64() {
+        seconds if seconds < 90.0 => format!("about {:.0} s", seconds.max(1.0)),
+        seconds => format!("about {:.0} min", seconds / 60.0),
+    }
+}

@@ -1,0 +1,47 @@
+//! What matches showed, as the cells of the grid and as the verdicts of a row.
+
+use consensus_bench_compare::answer::{Basis, Cell};
+use consensus_bench_compare::{Change, RanMetric, Verdict};
+
+use super::questions::Asked;
+use crate::pair::Played;
+use crate::report::FindingVerdict;
+
+/// The cell of a quantity, and its verdict for the row if it has one. Nothing was played where both sides are one program.
+pub(super) fn of(line: &str, asked: &Asked, played: Option<&Played>) -> (Cell, Option<RanMetric>) {
+    let (verdict, basis, pairs) = match played {
+        None => (Verdict::Same, Basis::SameProgram, 0),
+        Some(played) => found(asked, played),
+    };
+    let (change, interval) = match basis {
+        Basis::Blocks { change, interval, .. } => (change, interval),
+        _ => (0.0, Change { lower: 0.0, upper: 0.0 }),
+    };
+    // What a busy machine leaves out is no reason to fail: it was measured, and says nothing.
+    let metric = (basis != Basis::LeftOut).then(|| RanMetric {
+        name: asked.metric.clone(),
+        ratio: 1.0 + change,
+        change: interval,
+        pairs,
+        verdict,
+    });
+    (Cell::new(line, &asked.column, verdict, basis), metric)
+}
+
+fn found(Asked { quantity, .. }: &Asked, played: &Played) -> (Verdict, Basis, usize) {
+    let (Some(judged), Some(&(before, _))) =
+        (played.metrics.get(quantity.metric), played.medians.get(quantity.metric))
+    else {
+        let was_busy = played.was_busy && quantity.needs_quiet && played.why_not.is_none();
+        return (Verdict::Unknown, if was_busy { Basis::Busy } else { Basis::LeftOut }, 0);
+    };
+    let verdict = match judged.verdict {
+        FindingVerdict::Regressed => Verdict::Worse,
+        FindingVerdict::Improved => Verdict::Better,
+        FindingVerdict::Passed => Verdict::Same,
+        _ => Verdict::Unknown,
+    };
+    let (shift, unit, tolerance) = (judged.shift, quantity.unit, quantity.tolerance);
+    let interval = Change { lower: shift.lower, upper: shift.upper };
+    (verdict, Basis::Blocks { unit, before, change: shift.relative, interval, tolerance }, shift.pairs)
+}

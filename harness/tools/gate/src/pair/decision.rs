@@ -1,0 +1,242 @@
+//! From the rounds of matches to their verdicts: who is a suspect, how many fresh rounds it gets, and what those say. Pure
+//! functions over blocks.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_compare::interleave::Look;
+use consensus_bench_stats::median;
+
+use super::judge::{Judged, Rules, Stage, pairs_to_show, shift_of, shows, suspicious};
+use super::match_plan::{COPY, MatchPlan, NEW, OLD};
+use super::quantity::Quantity;
+use super::row_block::Readings;
+use super::verdicts::{Evidence, have_their_cores, judge_all};
+use crate::report::{FindingVerdict, Shift};
+
+pub(super) const INTERRUPTED: &str = "interrupted";
+/// With fewer pairs, even a change in every one of them is not significant after the correction.
+const FEWEST_TO_CONFIRM: usize = 14;
+/// CPU time gets up to this many times the usual pairs. Its blocks are short, and more of them make up for a busy machine.
+const MOST_TIMES_AS_MANY: usize = 5;
+/// Chance may have made a suspect's change look larger, so fresh rounds have to show this share of it.
+const TO_SHOW: f64 = 0.7;
+
+/// The blocks of one round, by side.
+pub(super) type Round = Vec<Readings>;
+
+/// What was measured of a match.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Rounds {
+    pub(super) quantities: Vec<Quantity>,
+    pub(super) screened: Vec<Round>,
+    /// None unless it is a suspect.
+    pub(super) confirmed: Option<Vec<Round>>,
+    pub(super) failed: Option<String>,
+}
+
+/// What became of a match.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Played {
+    /// The verdicts, by the metrics of their quantities.
+    pub(crate) metrics: BTreeMap<&'static str, Judged>,
+    /// The medians of both sides, of all that their blocks report.
+    pub(crate) medians: BTreeMap<&'static str, (f64, f64)>,
+    /// Whether the machine was too busy for some of its quantities.
+    pub(crate) was_busy: bool,
+    /// Why else there are no verdicts, or not all.
+    pub(crate) why_not: Option<String>,
+}
+
+impl Rounds {
+    /// What the screening rounds show. Without time, only CPU time is worth more of them.
+    pub(super) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
+        let mut look = Look::Clear;
+        for (quantity, shift) in self.screened_shifts(plan) {
+            let rules = rules(plan, quantity);
+            if shows(&shift, &rules) {
+                return Look::Suspect;
+            }
+            if suspicious(&shift, &rules) && (has_time || is_cpu(quantity)) {
+                look = Look::Open;
+            }
+        }
+        look
+    }
+
+    /// As many fresh rounds as the spread of the first ones asks for.
+    pub(super) fn to_confirm(&self, plan: &MatchPlan, usual: usize) -> usize {
+        let suspects = self.screened_shifts(plan).filter(|(one, shift)| shows(shift, &rules(plan, one)));
+        let needed = suspects.map(|(quantity, shift)| {
+            let most = if is_cpu(quantity) { MOST_TIMES_AS_MANY * usual } else { usual };
+            let to_show = (TO_SHOW * shift.relative.abs()).max(quantity.tolerance);
+            (pairs_to_show(&shift, to_show).ceil() as usize).clamp(FEWEST_TO_CONFIRM.min(usual), most)
+        });
+        needed.max().unwrap_or(usual)
+    }
+
+    fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
+        let shift = |one| Some((one, shift_of(&pairs(&self.screened, one, NEW), plan.seed)?));
+        self.holding(plan).filter_map(shift)
+    }
+
+    /// The quantities that can be judged. What decides has to be quiet, and so has what chose the suspects.
+    fn holding(&self, plan: &MatchPlan) -> impl Iterator<Item = &Quantity> {
+        let is_quiet = |rounds: &[Round]| {
+            let blocks = rounds.iter().flatten().map(|readings| &readings.block);
+            rounds.is_empty() || have_their_cores(blocks, plan.policy.run_delay)
+        };
+        let quiet = is_quiet(&self.screened) && is_quiet(self.deciding().0);
+        self.quantities.iter().filter(move |quantity| quiet || !quantity.needs_quiet)
+    }
+
+    fn deciding(&self) -> (&[Round], Stage) {
+        match &self.confirmed {
+            Some(confirmed) => (confirmed, Stage::Confirmed),
+            None => (&self.screened, Stage::Screened),
+        }
+    }
+
+    fn without_verdicts(&self, plan: &MatchPlan) -> Played {
+        let medians = |quantity: Quantity| {
+            let (mut old, mut new): (Vec<f64>, Vec<f64>) =
+                pairs(self.deciding().0, &quantity, NEW).into_iter().unzip();
+            Some((quantity.metric, median(&mut old).zip(median(&mut new))?))
+        };
+        Played {
+            metrics: BTreeMap::new(),
+            medians: Quantity::ALL.into_iter().filter_map(medians).collect(),
+            was_busy: self.holding(plan).count() < self.quantities.len(),
+            why_not: self.failed.clone(),
+        }
+    }
+}
+
+/// The verdicts of all matches. Their suspects share one chance of a false alarm.
+pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
+    let mut played = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
+    let of_match = all.iter().enumerate();
+    let asked =
+        Vec::from_iter(of_match.flat_map(|(index, one)| one.holding(plan).map(move |of| (index, of))));
+    let judged = |side: usize| {
+        let evidence = |&(index, quantity): &(usize, &Quantity)| {
+            let (rounds, stage) = all[index].deciding();
+            Evidence { pairs: pairs(rounds, quantity, side), rules: rules(plan, quantity), stage }
+        };
+        judge_all(&Vec::from_iter(asked.iter().map(evidence)), plan.seed)
+    };
+    for ((&(index, quantity), judged), control) in asked.iter().zip(judged(NEW)).zip(judged(COPY)) {
+        let broke_off = all[index].failed.as_ref().is_some_and(|why| why != INTERRUPTED);
+        match judged {
+            // The rounds before a side failed, or violated safety, do not make it pass.
+            Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
+            Some(_) if control.as_ref().is_some_and(says_changed) => {
+                let metric = quantity.metric;
+                played[index].why_not =
+                    Some(format!("{metric}: A differs from an identical copy of itself, by chance or noise"));
+            }
+            judged => played[index].metrics.extend(judged.map(|judged| (quantity.metric, judged))),
+        }
+    }
+    played
+}
+
+pub(super) fn says_changed(judged: &Judged) -> bool {
+    matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
+}
+
+/// A quantity of the old side and of another, in the rounds in which both have it.
+fn pairs(rounds: &[Round], quantity: &Quantity, side: usize) -> Vec<(f64, f64)> {
+    let value = |round: &Round, side: usize| round.get(side)?.metric(quantity.metric);
+    rounds.iter().filter_map(|round| value(round, OLD).zip(value(round, side))).collect()
+}
+
+fn rules(plan: &MatchPlan, quantity: &Quantity) -> Rules {
+    Rules { tolerance: quantity.tolerance, significance: plan.policy.significance, better: quantity.better }
+}
+
+fn is_cpu(quantity: &Quantity) -> bool {
+    quantity.metric == Quantity::CPU.metric
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{BLOCK_VERSION, Block};
+    use super::*;
+    use crate::policy::Policy;
+
+    fn plan() -> MatchPlan {
+        MatchPlan::new(Policy::shipped().unwrap().paired, 1)
+    }
+
+    /// Rounds in which the new side takes this many times as long, give or take half a per cent.
+    fn rounds(count: u32, times: f64, run_delay: f64) -> Vec<Round> {
+        let block = |ns: f64| Block {
+            version: BLOCK_VERSION,
+            cpu_ns_per_commit: Some(ns),
+            throughput_per_s: 1e9 / ns,
+            response_ns_p50: ns,
+            run_delay: Some(run_delay),
+        };
+        let round = |number: u32| {
+            let noise = f64::from(number * 7 % 11) - 5.0;
+            [1e3, 1e3 * times + noise, 1e3 - noise].map(|ns| block(ns).into()).into()
+        };
+        (0..count).map(round).collect()
+    }
+
+    fn screened(times: f64, run_delay: f64) -> Rounds {
+        let policy = Policy::shipped().unwrap();
+        let quantities = Quantity::OF_LOADS.map(|one| one.under(&policy, "p")).into();
+        Rounds { quantities, screened: rounds(10, times, run_delay), ..Rounds::default() }
+    }
+
+    fn confirmed(count: u32, times: f64, run_delay: f64) -> Rounds {
+        Rounds { confirmed: Some(rounds(count, times, run_delay)), ..screened(times, run_delay) }
+    }
+
+    fn verdicts(all: &[Rounds]) -> [Option<FindingVerdict>; 3] {
+        let played = judge_matches(all, &plan());
+        Quantity::OF_LOADS.map(|one| played[0].metrics.get(one.metric).map(|judged| judged.verdict))
+    }
+
+    #[test]
+    fn a_change_is_confirmed_by_fresh_rounds_and_noise_passes() {
+        use FindingVerdict::{Inconclusive, Passed, Regressed};
+        assert_eq!(
+            [1.2, 1.0].map(|times| screened(times, 0.0).look(&plan(), true)),
+            [Look::Suspect, Look::Clear]
+        );
+        assert_eq!(screened(1.2, 0.0).to_confirm(&plan(), 24), FEWEST_TO_CONFIRM);
+        assert_eq!(verdicts(&[screened(1.2, 0.0)]), [Some(Inconclusive); 3]);
+        assert_eq!(verdicts(&[confirmed(14, 1.2, 0.0)]), [Some(Regressed); 3]);
+        assert_eq!(verdicts(&[screened(1.0, 0.0)]), [Some(Passed); 3]);
+    }
+
+    #[test]
+    fn cpu_time_has_the_tolerance_of_the_gate() {
+        let [cpu, _, p50] = verdicts(&[confirmed(24, 1.04, 0.0)]);
+        assert_eq!((cpu, p50), (Some(FindingVerdict::Regressed), Some(FindingVerdict::Passed)));
+    }
+
+    #[test]
+    fn all_suspects_share_one_chance_of_a_false_alarm() {
+        let mut all = vec![confirmed(10, 1.2, 0.0)];
+        assert_eq!(verdicts(&all)[0], Some(FindingVerdict::Regressed));
+        all.extend(vec![confirmed(10, 1.0, 0.0); 3]);
+        assert_eq!(verdicts(&all)[0], Some(FindingVerdict::Inconclusive));
+    }
+
+    #[test]
+    fn a_busy_machine_leaves_only_cpu_time() {
+        let busy = [confirmed(24, 1.2, 0.3)];
+        assert_eq!(verdicts(&busy), [Some(FindingVerdict::Regressed), None, None]);
+        assert!(judge_matches(&busy, &plan())[0].was_busy);
+    }
+
+    #[test]
+    fn a_side_that_fails_after_some_rounds_does_not_pass() {
+        let failed = |why: &str| verdicts(&[Rounds { failed: Some(why.into()), ..screened(1.0, 0.0) }])[0];
+        assert_eq!(failed("B can't be run: SAFETY VIOLATION"), None);
+        assert_eq!(failed(INTERRUPTED), Some(FindingVerdict::Passed));
+    }
+}

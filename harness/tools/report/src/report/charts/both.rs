@@ -1,0 +1,46 @@
+//! The curves of two programs in one picture.
+
+use consensus_bench_compare::answer::{Curve, CurvePoint};
+
+use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
+use super::{both_scales, ids};
+
+const ABOUT: &str = "Both programs ran in turn at shares of the baseline's highest rate. Each mark is the median of three short \
+                     blocks, so the curves illustrate the verdicts and decide nothing.";
+
+/// A value of both sides.
+type Value = fn(&CurvePoint) -> Option<(f64, f64)>;
+
+const VIEWS: [(&str, &str, Value); 3] = [
+    ("p50", "p50 of the response time", |point| point.p50_ns),
+    ("p99", "p99 of the response time", |point| point.p99_ns),
+    ("CPU time", "CPU time per commit", |point| point.cpu_ns),
+];
+
+/// None without curves.
+pub(in super::super) fn card(curves: &[Curve]) -> Option<Card> {
+    let views = VIEWS.into_iter().flat_map(|(metric, label, of)| {
+        let series = |curve: &Curve, side: &str, style, of_side: fn((f64, f64)) -> f64| Series {
+            name: format!("{}, {side}", curve.protocol),
+            protocol: Some(curve.protocol.clone()),
+            style,
+            points: curve
+                .points
+                .iter()
+                .filter_map(|at| Some(Point::at(at.rate_per_s, of_side(of(at)?))))
+                .collect(),
+        };
+        let both = |curve| {
+            [series(curve, "A", Style::Model, |(a, _)| a), series(curve, "B", Style::Line, |(_, b)| b)]
+        };
+        let mut chart = ChartData::lines(
+            format!("{label} against the offered rate"),
+            Axis::of("requests offered per second", "1/s", Scale::Log),
+            Axis::of(label, "ns", Scale::Log),
+            curves.iter().flat_map(both).filter(|series| !series.points.is_empty()).collect(),
+        );
+        chart.notes.push("The lines with marks are B, and those without are A.".into());
+        both_scales("A and B", metric, chart)
+    });
+    super::card(ids::LOAD, "How did the curves change?", ABOUT, views.collect())
+}
