@@ -239,7 +239,10 @@ fn a_run_is_saved_compared_and_listed() {
     assert_eq!(second.status.code(), Some(0), "{}", text(&second.stderr));
     assert!(!text(&second.stdout).contains("Failure detection"), "that is for those who ask for every table");
     let said = text(&second.stdout);
-    assert!(said.contains("the same program, nothing was timed") && !said.contains("throughput_per_s"), "{said}");
+    assert!(
+        said.contains("the same program, nothing was timed") && !said.contains("throughput_per_s"),
+        "{said}"
+    );
     assert!(place.says("compare before latest --all").contains("throughput_per_s"));
     let comparison = place.json("compare before latest --format json --budget 0s");
     assert_eq!(comparison["rows"].as_array().unwrap().len(), 1);

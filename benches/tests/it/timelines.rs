@@ -136,6 +136,60 @@ fn a_disk_that_flushes_nothing_takes_no_numbers_from_the_other_events() {
 }
 
 #[test]
+fn a_replica_that_notices_a_failed_flush_late_is_restarted_before_the_next_event() {
+    let events = [
+        fault("pause", "leader", 0.1, 0.5),
+        fault("disk_full", "minority", 0.5, 0.1),
+        "kind = 'remove_leader', at_s = 1".into(),
+    ];
+    for seed in 1..=6 {
+        let text = file(VIRTUAL, &format!("seed = {seed}"), &events).replace("200, before_s = 0.3", "100");
+        assert_eq!(try_run("openraft", &text).unwrap().outcome, Outcome::Completed, "{text}");
+    }
+}
+
+#[test]
+fn each_of_two_equal_events_that_waited_is_named() {
+    let events = [0.0, 0.05, 0.05].map(|at_s| fault("crash", "leader", at_s, 0.5));
+    let said = Place::with("s.toml", file(VIRTUAL, "", &events)).says("run --file s.toml --protocol raft-rs");
+    assert_eq!(said.matches("(due at 0.05 s)").count(), 2, "{said}");
+}
+
+#[test]
+fn a_timeline_without_a_record_and_another_workload_are_other_work() {
+    let row = run("raft-rs", VIRTUAL, &[fault("cut", "leader", 0.0, 0.5)]);
+    let differs =
+        |other: &Row| row.task().difference(&other.task()).map(|why| why.to_string()).unwrap_or_default();
+    assert!(differs(&Row { record: Default::default(), ..row.clone() }).contains("an earlier version"));
+    for (setting, value, expected) in [
+        ("keys_skew", 0.0, ""),
+        ("payload_sizes_flag", 1.0, "its workload differs: payload_sizes_flag none ≠ 1.0"),
+    ] {
+        let mut other = row.clone();
+        other.settings.insert(setting.into(), value);
+        assert_eq!(differs(&other), expected);
+    }
+}
+
+#[test]
+fn a_misplaced_event_gets_the_remedy_for_its_own_scenario() {
+    let event = "[[scenario.measure.event]]\nkind = 'cut'\ntarget = 'leader'\n";
+    let of_kind = |name: &str, kind: &str| {
+        format!("[[scenario]]\nname = '{name}'\n[scenario.measure]\nkind = '{kind}'\n{event}")
+    };
+    for (text, remedy) in [
+        (of_kind("a", "fault_tolerance") + &of_kind("b", "exact"), "with one of the kinds"),
+        (
+            format!("[[scenario]]\nname = 'a'\n{event}"),
+            "write `[scenario.measure]` with its `kind` above this line",
+        ),
+    ] {
+        let error = Plans::parse("s.toml", &text).err().unwrap().to_string();
+        assert!(error.contains(remedy), "{error}");
+    }
+}
+
+#[test]
 fn what_cannot_run_as_written_is_refused_with_its_line() {
     let removal = || "kind = 'remove_follower'".to_string();
     for (protocol, events, why) in [
@@ -143,6 +197,11 @@ fn what_cannot_run_as_written_is_refused_with_its_line() {
             "pbft",
             vec![fault("silent", "leader", 0.0, 1.0), fault("replay", "follower", 0.9, 1.0)],
             "2 of 4 replicas would be Byzantine",
+        ),
+        (
+            "pbft",
+            vec![fault("cut", "leader", 0.0, 1.0), removal()],
+            "remove_follower at 0 s: unsupported by its adapter",
         ),
         ("raft-rs", vec![removal(), fault("cut", "minority", 1.0, 1.0)], "their minority has no replica"),
         (

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol_core::{Family, Operation};
+use protocol_core::{Family, Operation, Tunable};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use thiserror::Error;
@@ -26,6 +26,11 @@ pub struct Task {
     /// The faults, the timeline and the numbers of groups.
     events: Value,
     read_percent: f64,
+    /// The other settings of the workload, where they are not the defaults.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    workload: BTreeMap<&'static str, f64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_unrecorded_timeline: bool,
 }
 
 /// The first thing in which two tasks differ.
@@ -40,6 +45,14 @@ pub enum Difference {
     /// The percentages of reads.
     #[error("its share of reads differs: read_percent {0} ≠ {1}")]
     Reads(f64, f64),
+    /// A setting of the keys or the sizes of commands, with both values.
+    #[error("its workload differs: {0}")]
+    Workload(String),
+    /// One is from before timelines ran as they are written.
+    #[error(
+        "one of the timelines ran under an earlier version, whose events could wait or replace each other"
+    )]
+    Rules,
 }
 
 impl Row {
@@ -48,7 +61,28 @@ impl Row {
         let has_registers = self.family == Family::Quorum.name();
         let reads = if has_registers { Operation::READ_PERCENT } else { Operation::READ_PERCENT_OF_LOG };
         let read_percent = self.settings.get(reads.name).copied().unwrap_or(reads.default);
-        Task { scenario: load_of(&self.scenario, &self.work), events: events_of(&self.work), read_percent }
+        let set = |tunable: Tunable| {
+            self.settings
+                .get(tunable.name)
+                .filter(|&&value| value != tunable.default)
+                .map(|&value| (tunable.name, value))
+        };
+        Task {
+            scenario: load_of(&self.scenario, &self.work),
+            events: events_of(&self.work),
+            read_percent,
+            workload: [Operation::KEYS, Operation::SKEW, Operation::SIZES]
+                .into_iter()
+                .filter_map(set)
+                .collect(),
+            has_unrecorded_timeline: self.has_unrecorded_timeline(),
+        }
+    }
+
+    /// Whether a timeline ran without leaving a record, as in versions that ran timelines by other rules.
+    pub fn has_unrecorded_timeline(&self) -> bool {
+        self.faults.iter().any(|fault| fault.fault == TIMELINE && !fault.cycles.is_empty())
+            && self.record.cycles_of(TIMELINE).is_empty()
     }
 
     /// Whether a timeline ran that the row's work lacks, because the result was stored without its plan. Such a row is
@@ -99,6 +133,10 @@ impl Task {
             .map(Difference::Scenario)
             .or_else(|| difference(&self.events, &other.events).map(Difference::Events))
             .or_else(|| (ours != theirs).then_some(Difference::Reads(ours, theirs)))
+            .or_else(|| difference(&self.workload, &other.workload).map(Difference::Workload))
+            .or_else(|| {
+                (self.has_unrecorded_timeline != other.has_unrecorded_timeline).then_some(Difference::Rules)
+            })
     }
 }
 

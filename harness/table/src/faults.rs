@@ -123,12 +123,19 @@ pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
         return None;
     }
     let acknowledged: u64 = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).sum();
+    let has_reads_apart = fault.metrics.iter().any(|metric| metric.name == "reads_unavailability_ns");
     let became = match acknowledged {
-        0 => "it stopped, and acknowledged nothing until the fault ended",
-        _ if result.safety.violations.is_empty() => {
-            "it kept committing, because its quorum could still take part"
+        0 if has_reads_apart => "it stopped, and acknowledged no write until the fault ended".into(),
+        0 => "it stopped, and acknowledged nothing until the fault ended".into(),
+        _ if !result.safety.violations.is_empty() => {
+            "SAFETY: acknowledged commands with too many replicas faulty".into()
         }
-        _ => "SAFETY: acknowledged commands with too many replicas faulty",
+        // Its count covers the whole timeline.
+        _ if result.has_unrecorded_timeline() => "the results do not say when".into(),
+        _ => format!(
+            "it acknowledged {} in that time, but none without a quorum",
+            quantity::counted(acknowledged as usize, "request")
+        ),
     };
     Some(format!("! {about}: more than is tolerated: {became}"))
 }

@@ -123,9 +123,15 @@ pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
 
 /// Which rows count reads as commits: a line for each share of reads. A read costs less than a write.
 pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
-    let percent = |result: &ScenarioResult| Some(result.read_percent()?.to_string());
-    let line =
-        |(percent, names)| format!("{names}: {percent} % of the requests are reads, which count as commits");
+    let percent = |result: &ScenarioResult| {
+        let mut of_faults = result.faults.iter().flat_map(|fault| &fault.metrics);
+        let counted = match of_faults.any(|metric| metric.name == "reads_unavailability_ns") {
+            true => "; outages are those of writes",
+            false => ", which count as commits",
+        };
+        Some(format!("{} % of the requests are reads{counted}", result.read_percent()?))
+    };
+    let line = |(said, names)| format!("{names}: {said}");
     said_of_each(rows, percent).into_iter().map(line).collect()
 }
 

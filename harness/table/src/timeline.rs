@@ -28,13 +28,23 @@ pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
     let mut strikes =
-        Vec::from_iter(cycles.iter().flat_map(|cycle| &cycle.strikes).filter(|one| remark(one).is_some()));
-    strikes.sort_by(|one, other| one.event.order(&other.event).then(other.began_ns.cmp(&one.began_ns)));
-    strikes.dedup_by_key(|strike| strike.event);
-    let mut lines = Vec::from_iter(strikes.into_iter().map(ran));
+        Vec::from_iter(cycles.iter().flat_map(numbered).filter(|(_, one)| remark(one).is_some()));
+    strikes.sort_by(|(a, one), (b, other)| {
+        one.event.order(&other.event).then(a.cmp(b)).then(other.began_ns.cmp(&one.began_ns))
+    });
+    strikes.dedup_by_key(|(number, strike)| (*number, strike.event));
+    let mut lines = Vec::from_iter(strikes.into_iter().map(|(_, strike)| ran(strike)));
     let worst = cycles.iter().max_by_key(|cycle| cycle.missed.len());
     lines.extend(worst.into_iter().flat_map(missed));
     listed(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
+}
+
+/// The strikes of a cycle, each with the number of equal events before it.
+fn numbered(record: &CycleRecord) -> impl Iterator<Item = (usize, &Strike)> {
+    let before = |index: usize, one: &Strike| {
+        record.strikes[..index].iter().filter(|other| other.event == one.event).count()
+    };
+    record.strikes.iter().enumerate().map(move |(index, one)| (before(index, one), one))
 }
 
 fn events(record: &CycleRecord) -> impl Iterator<Item = String> {

@@ -56,12 +56,22 @@ pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let file = Written::all(text);
     let written = Written::unknown(error, &file);
     let remedy = tables.right_brackets(text).or_else(|| tables.place_of(unknown_key(error)?, written, &file));
+    let remedy = remedy.or_else(|| unwritten_table(error, text));
     let remedy = remedy.or_else(|| tables.similar_to(written?, error));
     let remedy = remedy.or_else(|| {
         is_about_a_number(error, text)
             .then(|| "write a number as in 3000 or 0.5, and a count without a decimal point".into())
     });
     remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default()
+}
+
+/// A table that exists only in the head of one below it, and so lacks its own keys.
+fn unwritten_table(error: &Error, text: &str) -> Option<String> {
+    let (key, span) = (error.message().strip_prefix("missing field ")?.trim(), error.span()?);
+    let start = text.get(..span.start)?.rfind('\n').map_or(0, |index| index + 1);
+    let path = text.get(start..span.end)?.trim_start().strip_prefix('[')?.trim_start_matches('[');
+    let is_above = text.get(span.end..)?.starts_with('.');
+    is_above.then(|| format!("write `[{path}]` with its {key} above this line"))
 }
 
 fn unknown_key(error: &Error) -> Option<&str> {
@@ -187,6 +197,10 @@ impl<'a> Tables<'a> {
         let has_kind = file
             .iter()
             .filter(|key| key.name == "kind" && key.path == place.path)
+            // Of several such tables, the one that the key stands in counts.
+            .filter(|key| {
+                written.is_none_or(|one| one.path != key.path || one.table_offset == key.table_offset)
+            })
             .any(|key| key.text.as_deref().is_some_and(|kind| kinds.contains(&kind)));
         let kind = match &kinds[..] {
             [kind] if !has_kind => format!(" with `kind = \"{kind}\"`"),

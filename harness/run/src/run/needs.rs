@@ -20,6 +20,9 @@ const BYTES_PER_REQUEST: f64 = 200.0;
 const BYTES_PER_TRACED: f64 = 24.0;
 /// The fastest library takes this long to simulate one commit on one replica.
 const SIMULATED_S: f64 = 1e-7;
+/// Around events, the simulation takes this long for a request on one replica, and keeps so many bytes of each request.
+const SIMULATED_AROUND_EVENTS_S: f64 = 1.5e-6;
+const BYTES_PER_SIMULATED: f64 = 400.0;
 /// Copies of a state in memory beside one for each replica: in messages, and on the way to logs.
 const COPIES_UNDER_WAY: f64 = 6.0;
 /// Copies on the disk of each replica, while its log is rewritten.
@@ -122,8 +125,8 @@ fn of_episode(scenario: &Scenario, episode: &Episode) -> Needs {
         },
         Clock::Virtual { .. } => {
             let requests = under_way(scenario, (1.0, rate_per_s * episode.load.before_s));
-            let traced = rate_per_s * episode.cycle_s() * BYTES_PER_TRACED;
-            Needs::of(rate_per_s * seconds * replicas * SIMULATED_S, copies + requests + traced)
+            let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED;
+            Needs::of(rate_per_s * seconds * replicas * SIMULATED_AROUND_EVENTS_S, copies + requests + traced)
         }
     }
 }

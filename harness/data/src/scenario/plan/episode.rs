@@ -55,6 +55,16 @@ pub enum Clock {
 }
 
 impl Episode {
+    /// A sentence on one of its events. On a timeline it begins with the event's line, name and time.
+    pub fn about(&self, event: &Event, sentence: &str) -> String {
+        match self.is_timeline() {
+            true => {
+                event.line.before(format!("{} at {} s: {sentence}", event.name(), event.at_s.unwrap_or(0.0)))
+            }
+            false => sentence.into(),
+        }
+    }
+
     /// Its faults: the events that no operator carries out.
     pub fn faults(&self) -> impl Iterator<Item = &Event> {
         self.events.iter().filter(|event| event.procedure().is_none())

@@ -11,13 +11,9 @@ pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
     let faults = Vec::from_iter(episode.faults());
     faults.iter().enumerate().find_map(|(index, event)| {
         let why = why_not(tolerance, event, &faults[..=index])?;
-        if !episode.is_timeline() {
-            return Some(why);
-        }
-        let (name, target) = (event.name(), event.target.map_or("none", FaultTarget::name));
-        Some(
-            event.line.before(format!("{name} at {} s: target = {target}: {why}", event.at_s.unwrap_or(0.0))),
-        )
+        let target =
+            event.target.filter(|_| episode.is_timeline()).map(|one| format!("target = {}: ", one.name()));
+        Some(episode.about(event, &(target.unwrap_or_default() + &why)))
     })
 }
 

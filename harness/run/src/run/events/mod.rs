@@ -49,8 +49,9 @@ pub(super) fn refusal(
     place: Option<Place>,
     episode: &Episode,
 ) -> Result<Option<String>, RunError> {
-    if !episode.procedures().all(|procedure| operator::is_supported(procedure, &*pair.protocol)) {
-        return Ok(Some("unsupported by its adapter".into()));
+    let is_unsupported = |procedure| !operator::is_supported(procedure, &*pair.protocol);
+    if let Some(event) = episode.events.iter().find(|event| event.procedure().is_some_and(is_unsupported)) {
+        return Ok(Some(episode.about(event, "unsupported by its adapter")));
     }
     let tolerance = tolerance(pair, episode)?;
     let out_of_reach =

@@ -1,5 +1,6 @@
 //! The faults in force on a cluster: how each begins and ends beside the others, and what is seen of it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus_bench_data::plan::{Event, EventKind, Seizure};
@@ -236,16 +237,47 @@ impl Strikes {
         let replaced = given.succession.map(is_replaced);
         for (id, disk) in &mut given.disks {
             disk.replaced = replaced.filter(|_| given.leader == Some(*id));
-            let has_other_cause =
-                self.at(*id).any(|other| matches!(other.seizes(), Some(Seizure::Down | Seizure::Disk)));
-            let stopped = !has_other_cause && !scene.observe()?.replicas[id.index()].live;
+            let stopped = !self.keeps_down(*id) && !scene.observe()?.replicas[id.index()].live;
             disk.stopped = stopped || given.event.seizes() == Some(Seizure::Down);
             if stopped {
-                self.update(scene, *id, false)?;
-                scene.act(Action::Fault(Fault::Restart(*id)))?;
-                self.update(scene, *id, true)?;
+                self.restart(scene, *id)?;
             }
         }
         Ok(())
+    }
+
+    /// The replicas that have survived a failed flush so far. A library may notice the error only later.
+    pub(super) fn shaken(&self) -> impl Iterator<Item = ReplicaId> {
+        let disks = self.over.iter().flat_map(|given| &given.disks);
+        disks.filter(|(_, disk)| disk.seen.failed > 0 && !disk.stopped).map(|(id, _)| *id)
+    }
+
+    /// Restarts those of them that have stopped since, and should run.
+    pub(super) fn restart_late(
+        &mut self,
+        scene: &mut dyn Scene,
+        should_run: impl Fn(ReplicaId) -> bool,
+    ) -> Result<(), EventError> {
+        for id in BTreeSet::from_iter(self.shaken().filter(|&id| should_run(id) && !self.keeps_down(id))) {
+            if !scene.observe()?.replicas[id.index()].live {
+                let disks = self.over.iter_mut().flat_map(|given| &mut given.disks);
+                disks
+                    .filter(|(own, disk)| *own == id && disk.seen.failed > 0)
+                    .for_each(|(_, disk)| disk.stopped = true);
+                self.restart(scene, id)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a fault in force explains that a replica is down.
+    fn keeps_down(&self, id: ReplicaId) -> bool {
+        self.at(id).any(|other| matches!(other.seizes(), Some(Seizure::Down | Seizure::Disk)))
+    }
+
+    fn restart(&mut self, scene: &mut dyn Scene, id: ReplicaId) -> Result<(), EventError> {
+        self.update(scene, id, false)?;
+        scene.act(Action::Fault(Fault::Restart(id)))?;
+        self.update(scene, id, true)
     }
 }

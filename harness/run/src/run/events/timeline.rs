@@ -17,6 +17,9 @@ use super::strikes::{Given, Strikes};
 use super::tolerance::Tolerance;
 use crate::measure::Succession;
 
+/// How often replicas are looked at that may yet stop because of a failed flush.
+const WATCH_EVERY_NS: u64 = 20_000_000;
+
 /// A scene with the faults that are still to come, those in force, and those that are over.
 pub(super) struct Timeline<'a> {
     pub(super) scene: &'a mut dyn Scene,
@@ -89,6 +92,7 @@ impl<'a> Timeline<'a> {
                 return Ok(());
             }
             let next_ns = self.next_ns().map_or(until_ns, |next_ns| next_ns.min(until_ns));
+            let next_ns = if self.watches_disks() { next_ns.min(now_ns + WATCH_EVERY_NS) } else { next_ns };
             self.scene.pass(Duration::from_nanos(next_ns.saturating_sub(now_ns)))?;
         }
     }
@@ -168,6 +172,11 @@ impl<'a> Timeline<'a> {
             .min()
     }
 
+    /// Later events must not meet a replica that an earlier one has stopped unnoticed.
+    fn watches_disks(&self) -> bool {
+        self.tolerance.episode.is_timeline() && self.strikes.shaken().next().is_some()
+    }
+
     fn next_look_ns(&self, since_ns: u64) -> u64 {
         let now_ns = self.scene.now_ns();
         now_ns + self.scene.pace().next_look(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
@@ -189,6 +198,10 @@ impl<'a> Timeline<'a> {
         while let Some(index) = self.strikes.in_force.iter().position(is_over) {
             self.strikes.end(self.scene, index)?;
             self.calm_ns = now_ns;
+        }
+        if self.watches_disks() {
+            let (members, down) = (&self.members, &self.roster.down);
+            self.strikes.restart_late(self.scene, |id| members.contains(&id) && !down.contains(&id))?;
         }
         // Simultaneous faults mean the same leader.
         let Some(mut index) = self.pending.iter().position(is_due) else { return Ok(()) };

@@ -1,7 +1,10 @@
 //! Whether a new run bears a receipt out. The new run decides what is compared, so a receipt gains nothing by leaving a
-//! number out or by calling it its machine's own.
+//! number out or by calling it its machine's own. Only numbers that released versions did not have may be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use consensus_bench_data::results::ELECTION_WINDOW;
+use consensus_bench_data::summary::{OWN_MEMORY, SATURATED_CPU};
 
 use super::{BETWEEN_RUNS, Bounded, Receipt, ReceiptRow, Tally};
 use consensus_bench_data::metric;
@@ -189,6 +192,14 @@ fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&
     Some(Compared { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
 }
 
+/// Whether released versions wrote their receipts without this metric.
+fn is_newer_than_receipts(name: &str) -> bool {
+    let quantity = metric::Key::of(name).quantity.name;
+    let mut newer =
+        ["availability_ratio", "best_per_s", "cpu_cluster_share", OWN_MEMORY, SATURATED_CPU].into_iter();
+    newer.any(|known| known == quantity) || ELECTION_WINDOW.contains(&quantity)
+}
+
 /// The two values if they may be compared, and else what follows from that. No other place decides this.
 fn comparable(
     kind: Kind,
@@ -205,6 +216,7 @@ fn comparable(
         (Kind::Time, ..) => Err(Finding::NotChecked),
         (Kind::Safety | Kind::Count, _, None) => Err(Finding::Differs),
         (_, _, None) => Err(Finding::Undecided("not in this run")),
+        (_, None, _) if is_newer_than_receipts(name) => Err(Finding::NotChecked),
         (_, None, _) => Err(Finding::Undecided("not in the receipt")),
         (_, Some(claimed), Some(found)) if claimed.kind != found.kind => {
             let is_false_count = found.kind == Kind::Count && claimed.value != found.value;

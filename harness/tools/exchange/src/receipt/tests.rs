@@ -95,6 +95,9 @@ fn the_new_run_decides_what_is_compared() {
     let without_counts = altered(&|row| row.equal.clear());
     assert_eq!(of_count(&without_counts), Finding::Undecided("not in the receipt"));
     assert_eq!(new.compare(&without_counts).finding(), Finding::Differs);
+    let with_newer_count =
+        altered(&|row| row.equal.extend([("crash_leader_availability_ratio".into(), 0.5)]));
+    assert_eq!(new.compare(&with_newer_count).finding(), Finding::Agrees);
     let without_ratios = altered(&|row| row.ratios.clear());
     assert_eq!(
         finding(&without_ratios, &new, "response_ns_p50", true),
