@@ -5,7 +5,7 @@ use consensus_bench_load::load_kind::LoadKind;
 
 use crate::pair::{Match, MatchLoad, MatchPlan, Quantity, play};
 
-const SHARES: [f64; 4] = [0.05, 0.25, 0.5, 0.75];
+const SHARES: [f64; 3] = [0.1, 0.4, 0.7];
 const ROUNDS: usize = 3;
 const BLOCK_MS: f64 = 80.0;
 

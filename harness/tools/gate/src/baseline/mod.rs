@@ -30,7 +30,7 @@ use crate::policy::{PolicyError, workspace_policy};
 /// How long the first look at everything may take, by default.
 pub const USUAL_BUDGET: Duration = Duration::from_secs(120);
 /// The same in the overview, which also has counts and curves to measure.
-pub const OVERVIEW_BUDGET: Duration = Duration::from_secs(60);
+pub const OVERVIEW_BUDGET: Duration = Duration::from_secs(45);
 
 /// One side: results, and where the programs that made them are.
 #[derive(Clone, Copy)]

@@ -4,10 +4,10 @@ use consensus_bench_data::metric::Part;
 use consensus_bench_data::plan::{EventKind, Work};
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario};
+use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario, TimingConfig};
 use consensus_bench_data::summary::{HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU};
 use consensus_bench_load::load_kind::LoadKind;
-use protocol_core::Order;
+use protocol_core::{Family, Order};
 
 use crate::pair::{MatchLoad, Quantity};
 use crate::part::BlockLoad;
@@ -26,6 +26,9 @@ const TIMES_THE_OUTAGE: f64 = 3.0;
 const AROUND_FAULT_S: (f64, f64) = (0.15, 0.05);
 /// About how long a block of the heap takes, in seconds.
 const HEAP_S: f64 = 0.05;
+/// An overlay forms in ten heartbeats, which would be most of a block's time. Without a fault, its timers hardly matter.
+const GOSSIP_TIMING: TimingConfig =
+    TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 const CLUSTER: &str = "side-by-side";
 
 /// The heads of the grid's columns for the heap, and for the time without commits.
@@ -99,6 +102,14 @@ pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &
 
 /// What a row of the overview adds to the summary's columns. Virtual time answers for the outage where it can.
 pub(super) fn of_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
+    let mut questions = of_columns(row, has_simulated_outage);
+    if row.family == Family::Gossip.name() && row.work.event_load().is_none() {
+        questions.iter_mut().for_each(|one| one.cluster.timing = Some(GOSSIP_TIMING));
+    }
+    questions
+}
+
+fn of_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     match (&row.work, constant_rate(&row.scenario)) {
         (Work::Throughput(_), _) => vec![saturated(row)],
         (Work::Load, Some(rate_per_s)) if row.scenario.phases.iter().all(|phase| phase.ramp.is_none()) => {

@@ -52,11 +52,10 @@ impl Rounds {
     pub(super) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
         let mut look = Look::Clear;
         for (quantity, shift) in self.screened_shifts(plan) {
-            let rules = rules(plan, quantity);
-            if shows(&shift, &rules) {
+            if self.is_suspect(plan, quantity, &shift) {
                 return Look::Suspect;
             }
-            if suspicious(&shift, &rules) && (has_time || is_cpu(quantity)) {
+            if suspicious(&shift, &rules(plan, quantity)) && (has_time || is_cpu(quantity)) {
                 look = Look::Open;
             }
         }
@@ -65,13 +64,20 @@ impl Rounds {
 
     /// As many fresh rounds as the spread of the first ones asks for.
     pub(super) fn to_confirm(&self, plan: &MatchPlan, usual: usize) -> usize {
-        let suspects = self.screened_shifts(plan).filter(|(one, shift)| shows(shift, &rules(plan, one)));
+        let suspects = self.screened_shifts(plan).filter(|(one, shift)| self.is_suspect(plan, one, shift));
         let needed = suspects.map(|(quantity, shift)| {
             let most = if is_cpu(quantity) { MOST_TIMES_AS_MANY * usual } else { usual };
             let to_show = (TO_SHOW * shift.relative.abs()).max(quantity.tolerance);
             (pairs_to_show(&shift, to_show).ceil() as usize).clamp(FEWEST_TO_CONFIRM.min(usual), most)
         });
         needed.max().unwrap_or(usual)
+    }
+
+    /// CPU time that stays beyond its tolerance after a second screening is worth fresh rounds, however much it varies.
+    fn is_suspect(&self, plan: &MatchPlan, quantity: &Quantity, shift: &Shift) -> bool {
+        let stays_beyond =
+            self.screened.len() > plan.policy.screen_pairs && shift.relative > quantity.tolerance;
+        shows(shift, &rules(plan, quantity)) || is_cpu(quantity) && stays_beyond
     }
 
     fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
