@@ -128,7 +128,7 @@ impl Session {
         let baseline = match baselines.compare.as_deref().map(|name| store.baseline_rows(name)) {
             None => None,
             Some(Ok(recorded)) => Some(recorded),
-            Some(Err(_)) if baselines.lenient => None,
+            Some(Err(StoreError::UnknownBaseline { .. })) if baselines.lenient => None,
             Some(Err(error)) => return Err(SessionError::Baseline(error)),
         };
         let results = RunResults {
@@ -330,8 +330,8 @@ impl Session {
             if !self.options.is_test {
                 reported = self.report(&folder);
             }
-        } else if self.only_compares {
-            self.use_baselines();
+        } else {
+            self.compare_other_targets();
         }
         if !self.only_compares {
             self.tell(reported);

@@ -24,7 +24,7 @@ use args::Manner;
 use aside::Aside;
 use closed::ClosedLoops;
 use consensus_bench_data::caller::folder_of_caller;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_USAGE, exit_code_of};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE, exit_code_of};
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_gate::answer::take_over;
@@ -263,7 +263,7 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
     if let Err(error) = interrupt::listen() {
         eprintln!("Ctrl-C will lose results: {error}");
     }
-    let suites = match plans
+    let mut suites = match plans
         .iter()
         .map(|plan| Ok((plan, suite_for(suite, plan)?)))
         .collect::<Result<Vec<_>, SuiteError>>()
@@ -271,10 +271,13 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
         Ok(suites) => suites,
         Err(error) => return usage(&error),
     };
-    if let Some(code) = matching::without_match(&args, suite, &suites, closed_loops) {
-        return ExitCode::from(code);
-    }
     let measures = !matches!(closed_loops, Closed::Only(_));
+    match matching::without_match(&args, suite, &suites, closed_loops) {
+        // The last target compares what the others have measured.
+        Some(EXIT_OK) if measures && args.baseline.is_some() => suites.clear(),
+        Some(code) => return ExitCode::from(code),
+        None => {}
+    }
     let options = match session_options(&args, &manner, measures) {
         Ok(options) => options,
         Err(error) => return usage(&error),

@@ -18,8 +18,9 @@ const RAMP_S: f64 = 0.5;
 
 /// Whether nobody has chosen targets, benchmarks, protocols or scenarios.
 pub(super) fn is_plain(args: &BenchArgs) -> bool {
-    let BenchArgs { filter, exact, test, list, profile, .. } = args;
-    let chooses = filter.is_some() || exact.is_some();
+    let BenchArgs { filter, exact, save_baseline, baseline, test, list, profile, .. } = args;
+    // A comparison of the overview measures too little to be saved.
+    let chooses = filter.is_some() || exact.is_some() || save_baseline.is_some() && baseline.is_some();
     let only_tries = *test || *list || *profile || Manner::from_env().has_format;
     let mut variables = [FILE_VARIABLE, PROTOCOLS_VARIABLE].into_iter();
     let is_set = chosen_preset().is_some() || variables.any(|variable| std::env::var_os(variable).is_some());

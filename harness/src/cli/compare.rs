@@ -197,7 +197,7 @@ impl Compare {
         if let Some(line) = judged.not_compared().filter(|_| self.fail_on_regression) {
             eprintln!("{line}");
         }
-        Ok(judged.exit_code(self.fail_on_regression))
+        Ok(answer.exit_code(self.fail_on_regression))
     }
 
     fn budget(&self) -> Result<Duration, Failure> {

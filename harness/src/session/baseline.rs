@@ -53,6 +53,18 @@ impl Session {
 
     /// Leaves a plan in real time to the comparison at the end of the last target.
     pub(crate) fn defer(&mut self, plan: &Plan, suite: &Suite) {
+        let lacks_it =
+            |baseline: &&RecordedRows| baseline.rows().all(|one| one.row.scenario.name != plan.scenario.name);
+        if let Some(baseline) =
+            self.baseline.as_ref().filter(lacks_it).filter(|_| !self.options.baselines.lenient)
+        {
+            let (name, scenario) = (&baseline.name, &plan.scenario.name);
+            eprintln!(
+                "error: baseline `{name}` lacks `{scenario}`: save the whole overview again, or name the targets that it has"
+            );
+            (self.baseline, self.worst) = (None, EXIT_BASELINE);
+            return;
+        }
         let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
         let protocols =
             jobs.filter(|job| job.refusal().is_none()).map(|job| (job.pair.name, job.pair.settings));
@@ -88,6 +100,14 @@ impl Session {
         true
     }
 
+    /// Where this target measured nothing, those before it may still wait for their comparison.
+    pub(super) fn compare_other_targets(&mut self) {
+        let has_runs = self.options.call.is_some_and(|call| !call.runs(&self.store).is_empty());
+        if let Some(baseline) = self.baseline.take().filter(|_| has_runs || self.only_compares) {
+            self.compare_with(&baseline);
+        }
+    }
+
     pub(super) fn use_baselines(&mut self) {
         if let Some(baseline) = self.baseline.take() {
             self.compare_with(&baseline);
@@ -103,7 +123,7 @@ impl Session {
             runs: vec![RunRows::new(self.results.clone(), &self.plans)],
         };
         // The overview goes on, and names at its end what the baseline lacks.
-        let needs_a_row = !(self.options.baselines.lenient || self.only_compares);
+        let needs_a_row = !(self.options.baselines.lenient || self.only_compares || self.folder.is_none());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
             // What failed says more: it may be why.
@@ -111,20 +131,29 @@ impl Session {
         }
         if let Some(call) = self.options.call {
             if call.ends_here(self.worst != EXIT_OK || self.is_over()) == Some(false) {
-                if !self.only_compares {
+                if !self.only_compares && self.folder.is_some() {
                     say!("baseline `{}`: compared at the end of the last target", baseline.name);
                 }
                 return;
             }
-            let results_of = |run: &String| self.store.home.join(run).join(RESULTS_FILE);
-            now.runs
-                .splice(0..0, call.runs(&self.store).iter().flat_map(|run| RunRows::read(&results_of(run))));
+            let read = |run: &String| RunRows::read(&self.store.home.join(run).join(RESULTS_FILE));
+            match call.runs(&self.store).iter().map(read).collect::<Result<Vec<_>, _>>() {
+                Ok(earlier) => drop(now.runs.splice(0..0, earlier)),
+                Err(error) => return self.failed("baseline", &error.to_string()),
+            }
         }
         if self.is_over() {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
         let deferred = self.options.call.map(|call| call.deferred(&self.store)).unwrap_or_default();
+        if self.only_compares && deferred.is_empty() && baseline.rows().any(|one| !one.row.work.is_virtual())
+        {
+            return self.failed(
+                "baseline",
+                "what the earlier targets left to compare is lost; run one `cargo bench` at a time",
+            );
+        }
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
         let how = Rematch { store: &self.store, known: &known, budget, planted: None };
         let sides = [
@@ -154,7 +183,7 @@ impl Session {
         if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
             eprintln!("{line}");
         }
-        let code = answer.judged.exit_code(self.fails_on_regression);
+        let code = answer.exit_code(self.fails_on_regression);
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.worst = if self.worst == EXIT_OK { code } else { self.worst };
         }

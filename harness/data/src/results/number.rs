@@ -24,7 +24,7 @@ pub const FEWEST_BEYOND: f64 = 15.0;
 /// An open loop with this success ratio committed all that it was offered.
 const ALL_OFFERED: f64 = 0.99;
 /// At this utilisation a single queue with random arrivals and equal work (M/D/1) holds a request twice as long as its work takes.
-const SATURATED: f64 = 0.8;
+const SATURATED: f64 = 0.7;
 /// What stands behind a number that changed when a setting of the benchmark was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 

@@ -11,6 +11,8 @@ use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 const KEPT_UP: f64 = 0.97;
 /// Recovered means within this factor of the steady 99th percentile …
 const RECOVERED_WITHIN: f64 = 1.1;
+/// The share of the steady intervals whose p99 counts as usual.
+const USUAL_INTERVALS: f64 = 0.9;
 /// … for this many intervals in a row, so that one lucky interval is not taken for recovery.
 const RECOVERED_FOR: usize = 3;
 
@@ -142,10 +144,14 @@ fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
     Some(Metric::measured("breaking_point_per_s", rate, Some((held, rate)), 1))
 }
 
-/// The 99th percentile to come back to: that of the latest steady phase.
+/// The 99th percentile to come back to: that of the latest steady phase, or what its own intervals reach. An interval has few
+/// requests, so its p99 varies widely without any overload.
 fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> {
     let steady = phases.filter(|phase| phase.phase == PhaseKind::Steady).last()?;
-    steady.metrics.iter().find(|metric| metric.name == "response_ns_p99").map(|metric| metric.value)
+    let whole = steady.metrics.iter().find(|metric| metric.name == "response_ns_p99")?.value;
+    let mut of_intervals = Vec::from_iter(steady.intervals.iter().map(|interval| interval.p99_ns));
+    of_intervals.sort_unstable();
+    Some(whole.max(consensus_bench_stats::nearest_rank(&of_intervals, USUAL_INTERVALS).unwrap_or(0) as f64))
 }
 
 /// From the start of the recovery phase to the first of several intervals whose 99th percentile is
@@ -212,6 +218,8 @@ mod tests {
         let recovering = phase(PhaseKind::Recovery, intervals.clone(), 0.0);
         let found = recovery(&recovering, steady_p99([&steady].into_iter())).unwrap();
         assert_eq!((found.value, found.upper), (1.5e9, Some(2e9)));
+        let uneven = phase(PhaseKind::Steady, intervals.clone(), 100.0);
+        assert_eq!(recovery(&recovering, steady_p99([&uneven].into_iter())).unwrap().value, 0.0);
         let never = phase(PhaseKind::Recovery, intervals[..5].to_vec(), 0.0);
         assert_eq!(recovery(&never, Some(100.0)), None);
         assert_eq!(recovery(&recovering, None), None, "without a steady phase there is nothing to reach");

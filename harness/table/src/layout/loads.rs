@@ -78,7 +78,7 @@ pub(super) fn throughput(first: &Row) -> Layout {
         short: vec![
             Column::metric(HIGHEST_RATE).headed("highest rate"),
             Column::metric(SATURATED_CPU),
-            near_half_load("near half of it", "throughput_per_s", |point| point.offered_per_s),
+            near_half_load("a medium rate", "throughput_per_s", |point| point.offered_per_s),
             near_half_load("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
             near_half_load("p99 there", P99, |point| point.p99_ns as f64),
         ],

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::output::printable;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -22,6 +23,8 @@ pub struct Answer {
     pub curves: Vec<Curve>,
     /// What else a reader has to know, a line each.
     pub notes: Vec<String>,
+    /// The exit code whatever the verdicts are: that of a failure or violation of B, or of an incomplete baseline.
+    pub least_exit_code: u8,
 }
 
 /// One quantity of one protocol or row.
@@ -128,6 +131,15 @@ impl Cell {
 }
 
 impl Answer {
+    /// As that of the verdicts, but a failure, a violation or a damaged baseline never passes.
+    pub fn exit_code(&self, fail_on_regression: bool) -> u8 {
+        let is_damaged = self.judged.side_by_side.iter().any(|row| row.lost_program);
+        match (self.least_exit_code, self.judged.exit_code(fail_on_regression)) {
+            (EXIT_OK, EXIT_OK) if is_damaged => EXIT_BASELINE,
+            (EXIT_OK, code) | (EXIT_BASELINE, code @ EXIT_REGRESSION) | (code, _) => code,
+        }
+    }
+
     /// The screen. With `all`, every stored number follows it.
     pub fn shown(&self, all: bool) -> String {
         let comparison = &self.judged.comparison;
@@ -208,7 +220,13 @@ impl Answer {
         });
         match (changed.is_empty(), self.cells.iter().any(|cell| cell.verdict == Verdict::Same)) {
             (false, _) => shortened(lines.collect()),
-            (true, true) => vec!["No change was found.".into()],
+            (true, true) => match self.cells.iter().filter(|cell| cell.verdict == Verdict::Unknown).count() {
+                0 => vec!["No change was found.".into()],
+                open => vec![format!(
+                    "No change was found, but {open} of {} cells have no verdict.",
+                    self.cells.len()
+                )],
+            },
             (true, false) => vec!["No verdict: nothing could be judged.".into()],
         }
     }
@@ -254,7 +272,7 @@ fn shortened(mut lines: Vec<String>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Comparison, RanRow};
+    use crate::{Comparison, RanMetric, RanRow};
 
     #[test]
     fn one_screen_has_the_grid_the_changes_with_their_causes_and_what_was_left_out() {
@@ -292,6 +310,22 @@ mod tests {
         };
         let judged =
             JudgedComparison { comparison, side_by_side: vec![gone("load gossip"), gone("rate gossip")] };
-        insta::assert_snapshot!(Answer { judged, cells, curves: Vec::new(), notes: Vec::new() }.shown(false));
+        let mut answer =
+            Answer { judged, cells, curves: Vec::new(), notes: Vec::new(), least_exit_code: EXIT_OK };
+        insta::assert_snapshot!(answer.shown(false));
+
+        let change = Change { lower: 0.0, upper: 0.0 };
+        let passed = RanMetric { name: "cpu".into(), ratio: 1.0, change, pairs: 10, verdict: Verdict::Same };
+        let mut codes = |why_not: Option<&str>, lost_program, least_exit_code| {
+            let why_not = why_not.map(String::from);
+            answer.judged.side_by_side =
+                vec![RanRow { metrics: vec![passed.clone()], why_not, lost_program, ..gone("row") }];
+            answer.least_exit_code = least_exit_code;
+            [false, true].map(|fails| answer.exit_code(fails))
+        };
+        assert_eq!(codes(None, false, 0), [0, 0]);
+        assert_eq!(codes(Some("A differs from its copy"), false, 0), [0, 5]);
+        assert_eq!(codes(Some("A: its program was removed"), true, 0), [5, 5]);
+        assert_eq!(codes(Some("B: SAFETY VIOLATION"), false, 6), [6, 6]);
     }
 }

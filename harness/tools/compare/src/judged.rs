@@ -48,6 +48,12 @@ pub struct RanMetric {
     pub verdict: Verdict,
 }
 
+impl RanRow {
+    fn is_whole(&self) -> bool {
+        !self.metrics.is_empty() && self.why_not.is_none()
+    }
+}
+
 impl JudgedComparison {
     /// Enters what running both sides of a row showed.
     pub fn enter(&mut self, ran: RanRow) {
@@ -77,7 +83,7 @@ impl JudgedComparison {
     /// Whether both sides of a row were run again, or all its numbers are counts that both have.
     fn is_compared(&self, row: &ComparedRow) -> bool {
         if let Some(ran) = self.side_by_side.iter().find(|ran| ran.name == row.name) {
-            return !ran.metrics.is_empty();
+            return ran.is_whole();
         }
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
         is_counted && !row.metrics.is_empty() && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_A))
@@ -90,7 +96,7 @@ impl JudgedComparison {
         let open = rows.iter().filter(|row| !self.is_compared(row)).map(|row| &row.name);
         // These rows were only run side by side.
         let is_deferred = |name: &String| rows.iter().all(|row| row.name != *name);
-        let not_run = self.side_by_side.iter().filter(|ran| ran.metrics.is_empty() && is_deferred(&ran.name));
+        let not_run = self.side_by_side.iter().filter(|ran| !ran.is_whole() && is_deferred(&ran.name));
         let names: Vec<&str> = open
             .chain(not_run.map(|ran| &ran.name))
             .chain(refused.iter().map(|row| &row.name))

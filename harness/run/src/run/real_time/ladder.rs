@@ -21,8 +21,11 @@ const SHARES: [f64; 6] = [0.05, 0.2, 0.4, 0.6, 0.8, OVERLOAD];
 const OVERLOAD: f64 = 1.15;
 /// The rung at the knee lies at most this far below the measured capacity.
 const BELOW_CAPACITY: f64 = 0.01;
-/// A saturated cluster that commits less than this share of a rate which held has collapsed, and shows no capacity.
-const COLLAPSED: f64 = 0.9;
+/// Two measurements of one capacity differ by this share.
+const CAPACITY_ERROR: f64 = 0.01;
+/// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
+const OTHER_SPEED: f64 = 1.15;
+const MOST_RETRIES: usize = 2;
 /// A probe of the estimate is too short to tell a slight overload from a stall. Committing less than this share is clear.
 const CLEARLY_SATURATED: f64 = 0.8;
 /// Rates go down by this factor while nothing holds.
@@ -69,13 +72,15 @@ pub(super) struct Ladder {
     /// Ascending; empty during the estimate.
     rungs: Vec<Rung>,
     added_rungs: usize,
+    /// Rungs that were dropped because the machine was slow for them.
+    retries: usize,
     steps: VecDeque<Step>,
 }
 
 impl Ladder {
     pub(super) fn new(limits: KneeSearch, target: Target, seed: u64) -> Ladder {
         let (scouts, rungs, steps) = Default::default();
-        let mut ladder = Ladder { limits, target, seed, scouts, rungs, added_rungs: 0, steps };
+        let mut ladder = Ladder { limits, target, seed, scouts, rungs, added_rungs: 0, retries: 0, steps };
         ladder.scout(limits.start_per_s);
         ladder
     }
@@ -100,6 +105,10 @@ impl Ladder {
             self.steps.clear();
         }
         if self.steps.is_empty() && self.added_rungs < MOST_ADDED_RUNGS {
+            if let Some((index, _)) = self.slowed().filter(|_| self.retries < MOST_RETRIES) {
+                self.rungs.remove(index);
+                self.retries += 1;
+            }
             self.rate_to_add().into_iter().for_each(|rate_per_s| self.add_rung(rate_per_s));
         }
     }
@@ -224,9 +233,22 @@ impl Ladder {
     /// at least as much.
     fn holds(&self, index: usize) -> bool {
         let (judge, rung) = (self.judge(), &self.rungs[index]);
-        let just_below = COLLAPSED * rung.rate_per_s..rung.rate_per_s;
+        // With an even lower capacity its probes would not have passed: that cluster had collapsed, or the machine was slow.
+        let lowest = judge.least_pace(self.limits.probe_s) * (1.0 - CAPACITY_ERROR) * rung.rate_per_s;
+        let just_below = lowest..rung.rate_per_s;
         rung.mostly(|probe| judge.passes(probe))
             && !self.capacities_above(index).any(|one| just_below.contains(&one))
+    }
+
+    /// The rung just above the knee if it was saturated only because the machine was slow, with both capacities.
+    fn slowed(&self) -> Option<(usize, [f64; 2])> {
+        let (judge, index) = (self.judge(), self.highest_held()? + 1);
+        let is_saturated =
+            |rung: &&Rung| rung.mostly(|one| judge.is_saturated(one) && !judge.blames_generator(one));
+        let slow = self.rungs.get(index).filter(is_saturated)?.median(|probe| judge.achieved_per_s(probe));
+        let fast = self.capacities_above(index).reduce(f64::max)?;
+        (fast > OTHER_SPEED * slow.max(self.rungs[index].rate_per_s / OTHER_SPEED))
+            .then_some((index, [slow, fast]))
     }
 
     fn highest_held(&self) -> Option<usize> {

@@ -45,6 +45,11 @@ impl Judge {
         probe.planned_s < KEEPS_PACE * (probe.planned_s + self.overtime_s(probe))
     }
 
+    /// The lowest capacity, as a share of the offered rate, with which a probe of this length is not called saturated.
+    pub(super) fn least_pace(&self, planned_s: f64) -> f64 {
+        1.0 / (1.0 / KEEPS_PACE + self.unloaded_s / planned_s)
+    }
+
     /// Commits per second. Those of a saturated probe count over the time until the last of them, so neither a backlog nor a
     /// large batch makes the rate exceed the capacity. The first commit falls into the unloaded response time.
     pub(super) fn achieved_per_s(&self, probe: &Probe) -> f64 {

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use consensus_bench_compare::answer::{Answer, Cell};
 use consensus_bench_compare::{ComparedRow, Comparison, JudgedComparison, compare_rows, name_of};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::plan::{RecordedRows, RowOfRun};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{Recorded, Store};
@@ -96,9 +97,11 @@ pub fn answer(
         subjects.extend(subjects::measured([a, b], &comparison, how));
     }
     comparison.only_in_a.retain(|name| subjects.iter().all(|subject| subject.name != *name));
+    let least_exit_code = if lacking.is_empty() { EXIT_OK } else { EXIT_BASELINE };
     comparison.only_in_b.extend(lacking);
     let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
-    let mut answer = Answer { judged, cells: Vec::new(), curves: Vec::new(), notes: Vec::new() };
+    let mut answer =
+        Answer { judged, cells: Vec::new(), curves: Vec::new(), notes: Vec::new(), least_exit_code };
     let (policy, _) = workspace_policy(how.store, None)?;
     let mut rerun = Rerun::new(how, &policy);
     for subject in subjects {

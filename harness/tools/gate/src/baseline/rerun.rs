@@ -20,7 +20,8 @@ use crate::policy::Policy;
 
 /// Protocols whose growth is profiled, at most.
 const MOST_PROFILED: usize = 4;
-const NOT_REPORTED: &str = "a program does not report all of its numbers; save the baseline again";
+const NOT_REPORTED: &str =
+    "A program does not report some quantities. If it is of an earlier version, save the baseline again.";
 
 /// All matches of a comparison.
 pub(super) struct Rerun<'a> {
@@ -166,13 +167,14 @@ fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question,
     }
     for asked in &question.asked {
         let (cell, metric) = verdicts::of(line, asked, played);
-        if metric.is_none() {
-            let why = played.and_then(|played| played.why_not.clone());
-            ran.why_not.get_or_insert(why.unwrap_or_else(|| NOT_REPORTED.into()));
+        let is_unreported = metric.is_none() && played.is_some_and(|played| played.why_not.is_none());
+        if is_unreported && !answer.notes.iter().any(|note| note == NOT_REPORTED) {
+            answer.notes.push(NOT_REPORTED.into());
         }
         answer.cells.push(cell);
         ran.metrics.extend(metric);
     }
+    answer.least_exit_code = answer.least_exit_code.max(played.map_or(0, |played| played.exit_code));
     ran.why_not = ran.why_not.take().or_else(|| played?.why_not.clone());
 }
 

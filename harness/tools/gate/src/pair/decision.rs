@@ -32,6 +32,8 @@ pub(super) struct Rounds {
     /// None unless it is a suspect.
     pub(super) confirmed: Option<Vec<Round>>,
     pub(super) failed: Option<String>,
+    /// The exit code of the new side's failure or violation; 0 without one.
+    pub(super) exit_code: u8,
 }
 
 /// What became of a match.
@@ -45,6 +47,8 @@ pub(crate) struct Played {
     pub(crate) was_busy: bool,
     /// Why else there are no verdicts, or not all.
     pub(crate) why_not: Option<String>,
+    /// The exit code of the new side's failure or violation; 0 without one.
+    pub(crate) exit_code: u8,
 }
 
 impl Rounds {
@@ -113,6 +117,7 @@ impl Rounds {
             medians: Quantity::ALL.into_iter().filter_map(medians).collect(),
             was_busy: self.holding(plan).count() < self.quantities.len(),
             why_not: self.failed.clone(),
+            exit_code: self.exit_code,
         }
     }
 }

@@ -9,6 +9,7 @@ use consensus_bench_compare::interleave::{
     self, Design, Look, Screening, Sides, Stage, interleave, screen_and_confirm,
 };
 use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_stats::median;
 use rand::SeedableRng;
@@ -242,6 +243,11 @@ impl<'a> Playing<'a> {
             error => format!("{} can't be run: {}", if side == NEW { "B" } else { "A" }, error.reason()),
         };
         let answer = ask(program, &Part::Block(Box::new(block)), LIMIT);
+        self.rounds.exit_code = match &answer {
+            Err(PartError::Unsafe { .. }) if side == NEW => EXIT_UNSAFE,
+            Err(PartError::Failed { .. } | PartError::NotStarted { .. }) if side == NEW => EXIT_TOOL,
+            _ => EXIT_OK,
+        };
         answer.map_err(|error| self.rounds.failed = Some(why(error))).ok()
     }
 }

@@ -110,11 +110,17 @@ impl Ladder {
     pub(super) fn disturbance(&self) -> Option<String> {
         let deciding = self.rungs[self.confirmed().unwrap_or(0)..].iter();
         let waited = deciding.map(|rung| rung.median(|probe: &Probe| probe.waited_share)).fold(0.0, f64::max);
-        (waited > RUN_DELAY_AT_MOST).then(|| {
+        let shared = (waited > RUN_DELAY_AT_MOST).then(|| {
             format!(
                 "near the highest rate, other programs had the cluster's core for {} of the time",
                 quantity::share(waited)
             )
+        });
+        shared.or_else(|| {
+            let [slow, fast] = self.slowed()?.1.map(|per_s| quantity::in_unit(per_s, "1/s"));
+            Some(format!(
+                "its capacity varied from {slow} to {fast}, as it does when the machine's speed changes"
+            ))
         })
     }
 }

@@ -126,6 +126,42 @@ fn single_stalls_change_nothing() {
 }
 
 #[test]
+fn only_a_capacity_that_probes_could_miss_overrules_a_rate_that_they_served() {
+    let rung = |rate_per_s, capacity| {
+        let probe =
+            Queue::of(capacity).probe(Step { rate_per_s, duration_s: QUICK.probe_s, begins_round: false }, 1);
+        Rung { rate_per_s, confirming: false, probes: vec![probe] }
+    };
+    for (overloaded, holds) in [(9_850.0, false), (9_200.0, true)] {
+        let rungs = vec![rung(500.0, 12_000.0), rung(10_000.0, 12_000.0), rung(11_500.0, overloaded)];
+        assert_eq!(
+            Ladder { rungs, ..Ladder::new(QUICK, Target::default(), 1) }.holds(1),
+            holds,
+            "{overloaded}"
+        );
+    }
+}
+
+#[test]
+fn a_rate_that_met_a_slow_machine_is_probed_again_or_the_result_is_marked() {
+    let slow_for = |rungs: usize| {
+        let mut confirming = 0;
+        climb(QUICK, Target::default(), 1, |step, seed| {
+            let confirms = step.duration_s == QUICK.confirm_s;
+            confirming += usize::from(confirms && step.begins_round);
+            Queue::of(if confirms && confirming <= rungs { 8_300.0 } else { 10_000.0 }).probe(step, seed)
+        })
+    };
+    let (passing, lasting) = (slow_for(1), slow_for(usize::MAX));
+    assert!(highest(&passing) >= 9_500.0 && passing.disturbance().is_none(), "{:?}", passing.curve());
+    assert!(
+        lasting.disturbance().is_some_and(|why| why.contains("capacity varied")),
+        "{:?}",
+        lasting.curve()
+    );
+}
+
+#[test]
 fn a_limit_that_is_not_the_cluster_is_named_and_gives_no_saturated_cpu_time() {
     let slow_generator = of_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::of(1e6) }, 1);
     assert_eq!((slow_generator.knee().limit, slow_generator.saturated_cpu()), (KneeLimit::Generator, None));

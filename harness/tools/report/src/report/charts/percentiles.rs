@@ -6,7 +6,7 @@ use crate::report::material::{MACHINE_ROW, Material, Percentiles, Rows, from};
 
 const ABOUT: &str = "Response time of the slowest share of requests, from the moment they were due. A curve that \
                      rises late means few slow requests. The machine's own curve shows the wake-up delay of idle \
-                     threads, which is a lower bound for every system. With several load generators, each has a thin \
+                     threads, which delays the requests of every system. With several load generators, each has a thin \
                      curve.";
 
 /// Places between two nines.

@@ -83,7 +83,10 @@ impl<'a> Boards<'a> {
     /// Costs by scenario. Not every protocol runs under every one, so further scenarios follow until all that was
     /// measured has its place.
     pub(super) fn costs(&self) -> Vec<Vec<Board>> {
-        self.until_all_are_shown(&COSTS_FROM, |rows| self.costs_under(rows))
+        // At a constant rate, much of the CPU time is that of wake-ups.
+        let saturated = self.material.results().any(|row| row.metric(SATURATED_CPU).is_some());
+        let kinds = Vec::from_iter(saturated.then_some(THROUGHPUT).into_iter().chain(COSTS_FROM));
+        self.until_all_are_shown(&kinds, |rows| self.costs_under(rows))
     }
 
     fn costs_under(&self, rows: &Rows) -> Vec<Board> {
@@ -226,9 +229,7 @@ fn losses(rows: &Rows) -> String {
     let mut said = Vec::new();
     match lost {
         0 if known.is_empty() => {}
-        0 => said.push(format!(
-            "No acknowledged command was lost or applied twice, in {cycles} faults of all kinds."
-        )),
+        0 => said.push(format!("No acknowledged command was lost or applied twice, in {cycles} faults.")),
         some if known.iter().all(|result| loses_only_as_documented(result)) => {
             said.push(format!("{some} acknowledged writes were lost, as documented, in {cycles} faults."));
         }

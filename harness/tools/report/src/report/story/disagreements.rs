@@ -33,7 +33,7 @@ const METHODS: [Method; 2] = [
     },
     Method {
         rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
-        higher: "a ramp passes the capacity before the queue has grown long enough to miss the target",
+        higher: "a ramp goes on until it misses the target, even while its queue grows",
         lower: "a ramp ends at the first interval that misses the target, on a cluster that has served all earlier phases",
     },
 ];

@@ -133,7 +133,7 @@ fn sources(families: &[Family]) -> String {
     };
     let parts = [
         each(0, "highest rate with p99 ≤", |result| {
-            Some(format!("{} ms", result.scenario.target.response_p99_ms))
+            Some(format!("{} ms and no growing queue", result.scenario.target.response_p99_ms))
         }),
         each(1, "CPU time of all replicas", |_| Some("at saturation".into())),
         each(2, "response times at", rate),
