@@ -25,6 +25,7 @@ const BELOW_CAPACITY: f64 = 0.01;
 const CAPACITY_ERROR: f64 = 0.01;
 /// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
 const OTHER_SPEED: f64 = 1.15;
+const ALL_SERVED: f64 = 0.99;
 const MOST_RETRIES: usize = 2;
 /// A probe of the estimate is too short to tell a slight overload from a stall. Committing less than this share is clear.
 const CLEARLY_SATURATED: f64 = 0.8;
@@ -221,11 +222,11 @@ impl Ladder {
         narrowing.filter(|&rate| rate > held.rate_per_s).or((!held.confirming).then_some(held.rate_per_s))
     }
 
-    /// The commits per second of the saturated rungs above one.
+    /// The commits per second of the saturated rungs above one. Where requests failed, commits went uncounted.
     fn capacities_above(&self, index: usize) -> impl Iterator<Item = f64> {
         let judge = self.judge();
-        let saturated =
-            self.rungs[index + 1..].iter().filter(move |rung| rung.mostly(|one| judge.is_saturated(one)));
+        let shows_capacity = move |probe: &Probe| judge.is_saturated(probe) && probe.success >= ALL_SERVED;
+        let saturated = self.rungs[index + 1..].iter().filter(move |rung| rung.mostly(shows_capacity));
         saturated.map(move |rung| rung.median(|probe| judge.achieved_per_s(probe)))
     }
 
