@@ -21,7 +21,7 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
     let [program] = &programs(&place)[..] else { panic!("one build is kept once") };
     let whole = std::fs::read(program).unwrap();
     let built = std::fs::metadata(env!("CARGO_BIN_EXE_consensus-bench")).unwrap().len();
-    assert!((whole.len() as u64) < built, "it is kept without its symbols");
+    assert!((whole.len() as u64) < built, "it is kept without its debug sections");
 
     let compared = |code: i32, reason: &str| {
         let compared = place.run("compare before latest");

@@ -23,7 +23,7 @@ pub use baselines::reason_not_to_compare;
 pub use baselines::{BaselineEntry, NotSaved, Place, SaveReport, check_name};
 pub use exact_values::{ExactValues, row_of};
 pub use made_by::{git_commit, lock_file_of, note_program};
-pub use programs::{ProgramError, write_stripped};
+pub use programs::{ProgramError, write_stripped, write_with_symbols};
 pub use run_folder::RunFolder;
 
 /// The results of a run, within its folder.

@@ -15,7 +15,7 @@ use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::baselines::file_name;
-use super::strip::stripped;
+use super::strip::{Symbols, stripped};
 use super::{BaselineEntry, Place, SaveReport, Store, names_in};
 use crate::child::{PartError, protocols_of};
 use crate::files::{Document, FileError, hold, remove_leftovers, write_atomically};
@@ -233,7 +233,7 @@ impl Store {
         remove_leftovers(&folder);
         let _held = hold(&folder);
         let aside = tempfile::Builder::new().tempfile_in(&folder).map_err(io)?.into_temp_path();
-        let (digest, size) = write_stripped(program, &aside)?;
+        let (digest, size) = write_with_symbols(program, &aside)?;
         let path = self.program_path(&digest);
         if !path.metadata().is_ok_and(|there| there.len() == size) {
             File::open(&aside).and_then(|file| file.sync_all()).map_err(io)?;
@@ -269,8 +269,17 @@ impl Record {
 
 /// Writes a program without what only debuggers read, and as it is where that can't be done. Gives digest and size.
 pub fn write_stripped(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
+    write_smaller(program, to, Symbols::Removed)
+}
+
+/// As [`write_stripped`], but the functions keep their names.
+pub fn write_with_symbols(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
+    write_smaller(program, to, Symbols::Kept)
+}
+
+fn write_smaller(program: &Path, to: &Path, symbols: Symbols) -> Result<(String, u64), ProgramError> {
     let whole = fs::read(program).map_err(|source| ProgramError::Io { path: program.into(), source })?;
-    let less = stripped(&whole);
+    let less = stripped(&whole, symbols);
     let written = match &less {
         Some(less) => fs::write(to, less),
         // A copy shares its blocks with the program where the file system can.

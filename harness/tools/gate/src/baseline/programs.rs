@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::store::{ProgramError, Store, write_stripped};
+use consensus_bench_data::store::{ProgramError, Store, write_with_symbols};
 use tempfile::TempDir;
 
 use crate::gate::are_stripped_alike;
@@ -36,7 +36,7 @@ impl<'a> Programs<'a> {
             return Ok(ready.clone());
         }
         let path = self.next_path()?;
-        write_stripped(program, &path)?;
+        write_with_symbols(program, &path)?;
         self.ready.insert(program.into(), path.clone());
         Ok(path)
     }
