@@ -67,7 +67,7 @@ fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
     Ok(suite)
 }
 
-/// Writes a protocol's settings to a file that [`from_file`] reads. Those of other protocols stay; its own go, for
+/// Writes a protocol's settings to a file that `from_file` reads. Those of other protocols stay; its own go, for
 /// what was proven is these settings and no mixture.
 pub fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Result<(), Failure> {
     let mut all = kept(path)?;
