@@ -222,6 +222,9 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     let comparable = |metric: &&Metric| same_machine || metric.class == Class::Exact;
 
     let mut notes = differences_to_know(a, b);
+    if a.row.has_unrecorded_timeline() != b.row.has_unrecorded_timeline() {
+        notes.push(consensus_bench_data::task::Difference::Rules.to_string());
+    }
     if !same_machine {
         let [a, b] = machines;
         notes.push(format!("measured on different machines ({a}, {b}): only exact metrics are compared"));

@@ -26,6 +26,8 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     same("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
         Some(other @ Difference::Scenario(_)) => return Err(other.to_string()),
+        // Baselines of released versions stay comparable, and a note says this.
+        Some(Difference::Rules) => {}
         Some(other) => {
             return Err(format!("{other}; save the baseline again, or give the scenario another name"));
         }

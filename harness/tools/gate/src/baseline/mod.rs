@@ -19,6 +19,7 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::plan::{RecordedRows, RowOfRun};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{Recorded, Store};
+use consensus_bench_data::task::Difference;
 use protocol_core::Descriptor;
 
 pub(crate) use growth::sample_block;
@@ -113,6 +114,10 @@ pub fn answer(
     let place = place.map_or(answer.cells.len(), |index| index + 1);
     answer.cells.splice(place..place, outages);
     answer.cells.extend(counts);
+    let is_older = |side: SideRows<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
+    if is_older(a) != is_older(b) {
+        answer.notes.push(format!("Timelines may differ because {}.", Difference::Rules));
+    }
     let families = subjects::families(deferred);
     let mut protocols = deferred.iter().flat_map(|one| &one.protocols);
     answer.notes.extend(protocols.find(|(name, _)| !families.contains(name.as_str())).map(|(other, _)| {
