@@ -1,6 +1,6 @@
 //! The child process: its pipes, the end of its standard error, and the thread that kills it when it hangs.
 //!
-//! A failed child is an error and not a finding, because a fault of the adapter can't be told from one of the library.
+//! A failed child is an error and not a finding, because the harness cannot distinguish the adapter's bugs from the library's.
 
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::PathBuf;

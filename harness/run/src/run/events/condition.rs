@@ -37,7 +37,7 @@ impl Condition {
 
     /// Brings what a replica was given as near to what is wanted as it can be now, and returns the actions that do so.
     ///
-    /// A replica that is down or paused can't be told anything. It gets the rest when it is back.
+    /// A replica that is down or paused accepts no action. It gets the remaining faults when it runs again.
     pub(super) fn approach(
         &mut self,
         mut wanted: Condition,
