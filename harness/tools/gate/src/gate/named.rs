@@ -9,12 +9,13 @@ use consensus_bench_run::suite::Registration;
 
 use super::error::GateError;
 use super::options::GateOptions;
+use super::paired::finding_of;
 use super::run::report_of;
 use super::sides::io;
 use super::tiers::{or_not_run, ran};
-use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, play, play_itself};
+use crate::pair::{Match, MatchLoad, MatchPlan, Player, Quantity, play, play_itself};
 use crate::policy::PairedPolicy;
-use crate::report::{Finding, GateReport, Side, Tier, TierReport};
+use crate::report::{GateReport, Side, Tier, TierReport};
 
 /// Runs clusters of both, as the scenario has them, in turn, beside the base once more as the control, and judges the difference.
 pub fn run_named_pair(
@@ -28,7 +29,11 @@ pub fn run_named_pair(
     let (one, plan) = match_of([base, head], scenario, &options.policy.paired, ruled)?;
     let started = Instant::now();
     let played = play(std::slice::from_ref(&one), &plan, progress).pop().unwrap_or_default();
-    let findings = findings(&played, &one.quantities, head, options);
+    let finding = |quantity: &Quantity| {
+        let (judged, medians) = (*played.metrics.get(quantity.metric)?, played.medians.get(quantity.metric));
+        Some(finding_of(&options.policy, &head.name, quantity, Some(judged), medians.copied()))
+    };
+    let findings = Vec::from_iter(one.quantities.iter().filter_map(finding));
     let busy = played.was_busy.then(|| "the machine was too busy for anything but CPU time".into());
     let notes = played.why_not.into_iter().chain(busy).collect();
     let judged = findings.len();
@@ -81,31 +86,4 @@ fn match_of(
     };
     let plan = MatchPlan::new(policy.clone(), USUAL_SEED);
     Ok((one, if are_servers { plan.of_servers() } else { plan }))
-}
-
-fn findings(
-    played: &Played,
-    quantities: &[Quantity],
-    head: &Registration,
-    options: &GateOptions,
-) -> Vec<Finding> {
-    let row = super::row(&head.name);
-    let finding = |&Quantity { metric, unit, better, tolerance, .. }: &Quantity| {
-        let judged = played.metrics.get(metric)?;
-        let ruling = options.policy.ruling(Tier::Paired, &row, metric);
-        let medians = played.medians.get(metric);
-        Some(Finding {
-            metric: metric.into(),
-            unit: unit.into(),
-            better,
-            verdict: judged.verdict,
-            base: medians.map(|medians| medians.0),
-            head: medians.map(|medians| medians.1),
-            shift: Some(judged.shift),
-            tolerance,
-            owner: ruling.owner,
-            ..Finding::about(&row, ruling.effect)
-        })
-    };
-    quantities.iter().filter_map(finding).collect()
 }

@@ -14,14 +14,15 @@ use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
 use consensus_bench_run::run::{stoppable, time_limit};
 
-use self::judging::{Bench, benches_of, judge_rounds, pairs_to_confirm, suspects_of};
+use self::judging::Benches;
+pub(super) use self::judging::finding_of;
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
 use super::sides::Built;
 use super::tiers::{Gate, broken_promise, ran};
 pub use crate::pair::row;
 use crate::pair::{
-    Arm, Arms, Block, BlockSpec, Blocks, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
+    Arm, Arms, Block, BlockSpec, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
@@ -215,14 +216,12 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
     let base = arm(BASE, contest.base);
     let arms = vec![base.clone(), arm(HEAD, contest.head), arm(COPY, contest.copy)];
     let arms = Arms { arms, seed: contest.seed };
-    let benches = benches_of(contest);
+    let benches = Benches::new(contest);
     let mut specs = Vec::new();
-    for protocol in
-        contest.protocols.iter().filter(|name| benches.iter().any(|bench| bench.protocol == **name))
-    {
+    for &protocol in &benches.protocols {
         progress(&format!("paired/{protocol}: measuring the time per commit"));
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.block_ms)?;
-        specs.push(BlockSpec { protocol: protocol.clone(), clients: CLIENTS, commits, burn: 0 });
+        specs.push(BlockSpec { protocol: protocol.into(), clients: CLIENTS, commits, burn: 0 });
     }
     let design = Design {
         comparisons: specs.len(),
@@ -233,14 +232,12 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
         warms_up: true,
         until: time_limit(),
     };
-    let (screened, confirmed) = (Blocks::new(), Blocks::new());
-    let mut builds =
-        Builds { contest, benches: &benches, arms, specs, screened, confirmed, progress: &progress };
+    let mut builds = Builds { benches, arms, specs, progress: &progress };
     let course = screen_and_confirm(&mut builds, &design)?;
     if !course.interrupted.is_empty() {
         return Err(PairError::Interrupted);
     }
-    let mut outcome = judge_rounds(contest, &benches, &builds.screened, &builds.confirmed);
+    let mut outcome = builds.benches.outcome();
     outcome.notes.extend(course.left_out.iter().map(|(index, took)| {
         let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
         format!("{row}: not measured: a round takes {seconds:.0} s: {NO_TIME}")
@@ -254,12 +251,9 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
 
 /// Base, head and copy as the sides of one comparison for each protocol.
 struct Builds<'a> {
-    contest: &'a Contest<'a>,
-    benches: &'a [Bench<'a>],
+    benches: Benches<'a>,
     arms: Arms,
     specs: Vec<BlockSpec>,
-    screened: Blocks,
-    confirmed: Blocks,
     progress: &'a dyn Fn(&str),
 }
 
@@ -286,20 +280,17 @@ impl Sides for Builds<'_> {
     }
 
     fn record(&mut self, round: Round, blocks: Vec<Block>) {
-        let all = if round.stage == Stage::Confirm { &mut self.confirmed } else { &mut self.screened };
-        all.entry(self.specs[round.comparison].protocol.clone()).or_default().push(self.arms.named(blocks));
+        self.benches.record(round.comparison, round.stage, blocks);
     }
 }
 
 impl Screening for Builds<'_> {
     fn look(&self, comparisons: &[usize]) -> Vec<Look> {
-        let suspects = suspects_of(self.contest, self.benches, &self.screened);
-        let is_suspect = |index: usize| suspects.contains(self.specs[index].protocol.as_str());
-        comparisons.iter().map(|&index| if is_suspect(index) { Look::Suspect } else { Look::Clear }).collect()
+        comparisons.iter().map(|&index| self.benches.look(index)).collect()
     }
 
     fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
-        pairs_to_confirm(self.contest, self.benches, &self.screened, &self.specs[comparison].protocol)
+        self.benches.to_confirm(comparison)
     }
 }
 

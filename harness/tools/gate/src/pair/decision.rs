@@ -1,12 +1,12 @@
-//! From the rounds of matches to their verdicts: who is a suspect, how many fresh rounds it gets, and what those say. Pure
-//! functions over blocks.
+//! From the rounds of matches to their verdicts: who is a suspect, how many fresh rounds it gets, and what those say. Baselines,
+//! programs, protocols and the gate all decide by these pure functions.
 
 use std::collections::BTreeMap;
 
-use consensus_bench_compare::interleave::Look;
+use consensus_bench_compare::interleave::{self, Look};
 use consensus_bench_stats::median;
 
-use super::judge::{Judged, Rules, Stage, pairs_to_show, shift_of, shows, suspicious};
+use super::judge::{Judged, Stage, pairs_to_show, shift_of, shows, suspicious};
 use super::match_plan::{COPY, MatchPlan, NEW, OLD};
 use super::quantity::Quantity;
 use super::row_block::Readings;
@@ -14,23 +14,21 @@ use super::verdicts::{Evidence, have_their_cores, judge_all};
 use crate::report::{FindingVerdict, Shift};
 
 pub(super) const INTERRUPTED: &str = "interrupted";
-/// With fewer pairs, even a change in every one of them is not significant after the correction.
-const FEWEST_TO_CONFIRM: usize = 14;
-/// CPU time gets up to this many times the usual pairs. Its blocks are short, and more of them make up for a busy machine.
-const MOST_TIMES_AS_MANY: usize = 5;
 /// Chance may have made a suspect's change look larger, so fresh rounds have to show this share of it.
 const TO_SHOW: f64 = 0.7;
+/// The least that has to show where any change counts: less would take hours on most machines.
+const SMALLEST_CHANGE: f64 = 0.01;
 
 /// The blocks of one round, by side.
-pub(super) type Round = Vec<Readings>;
+pub(crate) type Round = Vec<Readings>;
 
 /// What was measured of a match.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Rounds {
-    pub(super) quantities: Vec<Quantity>,
+pub(crate) struct Rounds {
+    quantities: Vec<Quantity>,
     pub(super) screened: Vec<Round>,
     /// None unless it is a suspect.
-    pub(super) confirmed: Option<Vec<Round>>,
+    confirmed: Option<Vec<Round>>,
     pub(super) failed: Option<String>,
     /// The exit code of the new side's failure or violation; 0 without one.
     pub(super) exit_code: u8,
@@ -51,15 +49,39 @@ pub(crate) struct Played {
     pub(crate) exit_code: u8,
 }
 
+/// The verdict of one side of a match on one quantity; none without enough pairs.
+pub(crate) struct Decided<'a> {
+    /// The index of the match.
+    pub(crate) of: usize,
+    pub(crate) quantity: &'a Quantity,
+    pub(crate) judged: Option<Judged>,
+}
+
 impl Rounds {
+    pub(crate) fn of(quantities: Vec<Quantity>) -> Rounds {
+        Rounds { quantities, ..Rounds::default() }
+    }
+
+    pub(crate) fn record(&mut self, stage: interleave::Stage, round: Round) {
+        match stage {
+            interleave::Stage::Confirm => self.confirmed.get_or_insert_default().push(round),
+            _ => self.screened.push(round),
+        }
+    }
+
+    /// Lets only fresh rounds decide, even if none was completed.
+    pub(super) fn suspect(&mut self) {
+        self.confirmed.get_or_insert_default();
+    }
+
     /// What the screening rounds show. Without time, only CPU time is worth more of them.
-    pub(super) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
+    pub(crate) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
         let mut look = Look::Clear;
         for (quantity, shift) in self.screened_shifts(plan) {
             if self.is_suspect(plan, quantity, &shift) {
                 return Look::Suspect;
             }
-            if suspicious(&shift, &rules(plan, quantity)) && (has_time || is_cpu(quantity)) {
+            if suspicious(&shift, &plan.rules(quantity)) && (has_time || is_cpu(quantity)) {
                 look = Look::Open;
             }
         }
@@ -67,26 +89,48 @@ impl Rounds {
     }
 
     /// As many fresh rounds as the spread of the first ones asks for.
-    pub(super) fn to_confirm(&self, plan: &MatchPlan, usual: usize) -> usize {
+    pub(crate) fn to_confirm(&self, plan: &MatchPlan) -> usize {
         let suspects = self.screened_shifts(plan).filter(|(one, shift)| self.is_suspect(plan, one, shift));
         let needed = suspects.map(|(quantity, shift)| {
-            let most = if is_cpu(quantity) { MOST_TIMES_AS_MANY * usual } else { usual };
-            let to_show = (TO_SHOW * shift.relative.abs()).max(quantity.tolerance);
-            (pairs_to_show(&shift, to_show).ceil() as usize).clamp(FEWEST_TO_CONFIRM.min(usual), most)
+            let to_show = (TO_SHOW * shift.relative.abs()).max(quantity.tolerance).max(SMALLEST_CHANGE);
+            let (fewest, most) = plan.fresh_pairs(is_cpu(quantity));
+            (pairs_to_show(&shift, to_show).ceil() as usize).clamp(fewest, most)
         });
-        needed.max().unwrap_or(usual)
+        needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
 
     /// CPU time that stays beyond its tolerance after a second screening is worth fresh rounds, however much it varies.
     fn is_suspect(&self, plan: &MatchPlan, quantity: &Quantity, shift: &Shift) -> bool {
+        let rules = plan.rules(quantity);
         let stays_beyond =
             self.screened.len() > plan.policy.screen_pairs && shift.relative > quantity.tolerance;
-        shows(shift, &rules(plan, quantity)) || is_cpu(quantity) && stays_beyond
+        shows(shift, &rules)
+            || is_cpu(quantity) && stays_beyond
+            || plan.is_thorough && suspicious(shift, &rules)
     }
 
+    /// Those of the new side, and those of the copy where it is screened too.
     fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
-        let shift = |one| Some((one, shift_of(&pairs(&self.screened, one, NEW), plan.seed)?));
-        self.holding(plan).filter_map(shift)
+        let shift = |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [OLD, side]), plan.seed)?));
+        self.holding(plan).flat_map(|one| [(one, NEW), (one, COPY)]).filter_map(shift)
+    }
+
+    /// Whether the machine was too busy for some of the quantities.
+    pub(crate) fn was_busy(&self, plan: &MatchPlan) -> bool {
+        self.holding(plan).count() < self.quantities.len()
+    }
+
+    /// What the deciding rounds say of a quantity between two sides.
+    pub(crate) fn evidence(&self, plan: &MatchPlan, quantity: &Quantity, sides: [usize; 2]) -> Evidence {
+        let (rounds, stage) = self.deciding();
+        Evidence { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
+    }
+
+    /// The medians of the old side and another in the deciding rounds.
+    pub(crate) fn medians(&self, quantity: &Quantity, side: usize) -> Option<(f64, f64)> {
+        let (mut old, mut other): (Vec<f64>, Vec<f64>) =
+            pairs(self.deciding().0, quantity, [OLD, side]).into_iter().unzip();
+        median(&mut old).zip(median(&mut other))
     }
 
     /// The quantities that can be judged. What decides has to be quiet, and so has what chose the suspects.
@@ -107,35 +151,33 @@ impl Rounds {
     }
 
     fn without_verdicts(&self, plan: &MatchPlan) -> Played {
-        let medians = |quantity: Quantity| {
-            let (mut old, mut new): (Vec<f64>, Vec<f64>) =
-                pairs(self.deciding().0, &quantity, NEW).into_iter().unzip();
-            Some((quantity.metric, median(&mut old).zip(median(&mut new))?))
-        };
+        let medians = |quantity: Quantity| Some((quantity.metric, self.medians(&quantity, NEW)?));
         Played {
             metrics: BTreeMap::new(),
             medians: Quantity::ALL.into_iter().filter_map(medians).collect(),
-            was_busy: self.holding(plan).count() < self.quantities.len(),
+            was_busy: self.was_busy(plan),
             why_not: self.failed.clone(),
             exit_code: self.exit_code,
         }
     }
 }
 
-/// The verdicts of all matches. Their suspects share one chance of a false alarm.
+/// The verdicts of one side of all matches against their old side. The suspects share one chance of a false alarm.
+pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize) -> Vec<Decided<'a>> {
+    let of_match = all.iter().enumerate();
+    let asked = Vec::from_iter(of_match.flat_map(|(of, one)| one.holding(plan).map(move |one| (of, one))));
+    let evidence = asked.iter().map(|&(of, quantity)| all[of].evidence(plan, quantity, [OLD, side]));
+    let judged = judge_all(&Vec::from_iter(evidence), plan.seed);
+    asked.into_iter().zip(judged).map(|((of, quantity), judged)| Decided { of, quantity, judged }).collect()
+}
+
+/// What became of all matches. A quantity in which the old side differs from its copy gets no verdict.
 pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
     let mut played = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
-    let of_match = all.iter().enumerate();
-    let asked =
-        Vec::from_iter(of_match.flat_map(|(index, one)| one.holding(plan).map(move |of| (index, of))));
-    let judged = |side: usize| {
-        let evidence = |&(index, quantity): &(usize, &Quantity)| {
-            let (rounds, stage) = all[index].deciding();
-            Evidence { pairs: pairs(rounds, quantity, side), rules: rules(plan, quantity), stage }
-        };
-        judge_all(&Vec::from_iter(asked.iter().map(evidence)), plan.seed)
-    };
-    for ((&(index, quantity), judged), control) in asked.iter().zip(judged(NEW)).zip(judged(COPY)) {
+    let controls = decide_all(all, plan, COPY).into_iter().map(|control| control.judged);
+    for (Decided { of: index, quantity, judged }, control) in
+        decide_all(all, plan, NEW).into_iter().zip(controls)
+    {
         let broke_off = all[index].failed.as_ref().is_some_and(|why| why != INTERRUPTED);
         match judged {
             // The rounds before a side failed, or violated safety, do not make it pass.
@@ -155,14 +197,10 @@ pub(super) fn says_changed(judged: &Judged) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
-/// A quantity of the old side and of another, in the rounds in which both have it.
-fn pairs(rounds: &[Round], quantity: &Quantity, side: usize) -> Vec<(f64, f64)> {
+/// A quantity of two sides, in the rounds in which both have it.
+fn pairs(rounds: &[Round], quantity: &Quantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
     let value = |round: &Round, side: usize| round.get(side)?.metric(quantity.metric);
-    rounds.iter().filter_map(|round| value(round, OLD).zip(value(round, side))).collect()
-}
-
-fn rules(plan: &MatchPlan, quantity: &Quantity) -> Rules {
-    Rules { tolerance: quantity.tolerance, significance: plan.policy.significance, better: quantity.better }
+    rounds.iter().filter_map(|round| value(round, from).zip(value(round, to))).collect()
 }
 
 fn is_cpu(quantity: &Quantity) -> bool {
@@ -217,7 +255,7 @@ mod tests {
             [1.2, 1.0].map(|times| screened(times, 0.0).look(&plan(), true)),
             [Look::Suspect, Look::Clear]
         );
-        assert_eq!(screened(1.2, 0.0).to_confirm(&plan(), 24), FEWEST_TO_CONFIRM);
+        assert_eq!(screened(1.2, 0.0).to_confirm(&plan()), 14);
         assert_eq!(verdicts(&[screened(1.2, 0.0)]), [Some(Inconclusive); 3]);
         assert_eq!(verdicts(&[confirmed(14, 1.2, 0.0)]), [Some(Regressed); 3]);
         assert_eq!(verdicts(&[screened(1.0, 0.0)]), [Some(Passed); 3]);

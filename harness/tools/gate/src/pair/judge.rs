@@ -84,7 +84,7 @@ fn detectable(logs: &[f64]) -> f64 {
 }
 
 /// How many pairs with the spread of these would show a relative change of this size.
-pub(crate) fn pairs_to_show(shift: &Shift, change: f64) -> f64 {
+pub(super) fn pairs_to_show(shift: &Shift, change: f64) -> f64 {
     shift.pairs as f64 * (shift.detectable / change).powi(2)
 }
 

@@ -8,13 +8,14 @@ use consensus_bench_compare::interleave::time_per_block;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load_kind::LoadKind;
 
+use super::judge::Rules;
 use super::quantity::Quantity;
 use crate::part::{BlockLoad, RowBlock};
 use crate::policy::PairedPolicy;
 
-pub(super) const OLD: usize = 0;
-pub(super) const NEW: usize = 1;
-pub(super) const COPY: usize = 2;
+pub(crate) const OLD: usize = 0;
+pub(crate) const NEW: usize = 1;
+pub(crate) const COPY: usize = 2;
 /// How many sides take part. What shows at first is only a reason to look closer, so noise needs no control there.
 pub(super) const FIRST_LOOK: usize = 2;
 pub(super) const CLOSER_LOOK: usize = 3;
@@ -26,6 +27,11 @@ const START_OF_SERVERS: Duration = Duration::from_secs(3);
 const BLOCK_OF_SERVERS_MS: f64 = 1_500.0;
 const CONFIRM_SERVERS: usize = 12;
 const TOLERANCE_OF_SERVERS: f64 = 0.1;
+/// With fewer fresh pairs, even a change in every one of them is not significant after the correction.
+const FEWEST_TO_CONFIRM: usize = 14;
+/// CPU time gets up to this many times the usual fresh pairs, and twice that in a thorough plan. Its blocks are short, and more
+/// of them make up for a busy machine.
+const MOST_TIMES_AS_MANY: usize = 5;
 /// A block of an open loop lasts for at least this many requests.
 const FEWEST_REQUESTS: f64 = 12.0;
 /// With fewer, a tail of 2 % would miss the p99 of many blocks.
@@ -98,11 +104,43 @@ pub(crate) struct MatchPlan {
     pub(super) screens_again_for: Duration,
     /// Whether servers that others wrote are among the protocols.
     pub(super) has_servers: bool,
+    /// Whether a match also gets fresh rounds when a change only can't be excluded.
+    pub(super) is_thorough: bool,
 }
 
 impl MatchPlan {
     pub(crate) fn new(policy: PairedPolicy, seed: u64) -> MatchPlan {
-        MatchPlan { policy, seed, planted: 0.0, screens_again_for: Duration::MAX, has_servers: false }
+        MatchPlan {
+            policy,
+            seed,
+            planted: 0.0,
+            screens_again_for: Duration::MAX,
+            has_servers: false,
+            is_thorough: false,
+        }
+    }
+
+    /// The plan of the gate, which takes minutes more to leave little undecided.
+    pub(crate) fn thorough(self) -> MatchPlan {
+        MatchPlan { is_thorough: true, ..self }
+    }
+
+    pub(super) fn rules(&self, quantity: &Quantity) -> Rules {
+        Rules {
+            tolerance: quantity.tolerance,
+            significance: self.policy.significance,
+            better: quantity.better,
+        }
+    }
+
+    /// The fewest and the most fresh pairs of a suspect.
+    pub(super) fn fresh_pairs(&self, is_cpu: bool) -> (usize, usize) {
+        let usual = self.policy.confirm_pairs;
+        let (fewest, times) = match self.is_thorough {
+            true => (usual, 2 * MOST_TIMES_AS_MANY),
+            false => (FEWEST_TO_CONFIRM.min(usual), MOST_TIMES_AS_MANY),
+        };
+        (fewest, if is_cpu && !self.has_servers { times * usual } else { usual })
     }
 
     /// The plan where servers are among the protocols.

@@ -96,7 +96,7 @@ fn decide(mut playing: Vec<Playing<'_>>, plan: &MatchPlan, progress: impl Fn(&st
         all[index].failed = Some(INTERRUPTED.into());
     }
     for &index in &course.suspects {
-        all[index].confirmed.get_or_insert_default();
+        all[index].suspect();
     }
     judge_matches(&all, plan)
 }
@@ -141,9 +141,8 @@ impl Screening for Matches<'_, '_> {
         comparisons.iter().map(|&index| self.playing[index].rounds.look(self.plan, has_time)).collect()
     }
 
-    fn rounds_to_confirm(&self, comparison: usize, usual: usize) -> usize {
-        let most = if self.plan.has_servers { usual } else { usize::MAX };
-        self.playing[comparison].rounds.to_confirm(self.plan, usual).min(most)
+    fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
+        self.playing[comparison].rounds.to_confirm(self.plan)
     }
 }
 
@@ -212,18 +211,14 @@ fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playi
 
 impl<'a> Playing<'a> {
     fn new(of: &'a Match, load: BlockLoad) -> Self {
-        let rounds = Rounds { quantities: of.quantities.clone(), ..Rounds::default() };
-        Playing { of, load, burn: 0, recorded: None, rounds }
+        Playing { of, load, burn: 0, recorded: None, rounds: Rounds::of(of.quantities.clone()) }
     }
 
     fn record(&mut self, stage: Stage, blocks: Round) {
         if let Some(recorded) = &mut self.recorded {
             recorded.pop_front();
         }
-        match stage {
-            Stage::Confirm => self.rounds.confirmed.get_or_insert_default().push(blocks),
-            _ => self.rounds.screened.push(blocks),
-        }
+        self.rounds.record(stage, blocks);
     }
 
     /// A block of a side; none when one failed now or before, which is remembered.

@@ -13,6 +13,7 @@ mod match_plan;
 mod matches;
 mod noise;
 mod quantity;
+mod released;
 mod row_block;
 mod verdicts;
 
@@ -20,14 +21,14 @@ pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cost_of, cpu_per_
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
-pub(crate) use decision::Played;
+pub(crate) use decision::{Decided, Played, Rounds, decide_all};
 pub use error_rates::{Study, StudyPlan, study_of};
-pub(crate) use judge::pairs_to_show;
 pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
-pub(crate) use match_plan::{Match, MatchLoad, MatchPlan, Player};
+pub(crate) use match_plan::{COPY, Match, MatchLoad, MatchPlan, NEW, OLD, Player};
 pub(crate) use matches::{LIMIT, play, play_itself};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
 pub(crate) use quantity::Quantity;
 pub use quantity::row;
+pub use released::{Blocks, is_quiet, pairs_of};
 pub(crate) use row_block::measure_row_block;
-pub use verdicts::{Blocks, Evidence, is_quiet, judge_all, pairs_of};
+pub use verdicts::{Evidence, judge_all};

@@ -1,16 +1,10 @@
 //! From rounds of blocks to verdicts on many benchmarks at once. Pure functions over blocks.
 
-use std::collections::BTreeMap;
-
 use consensus_bench_stats as stats;
 
-use super::arms::Round;
 use super::block::Block;
 use super::judge::{Judged, Rules, Stage, judge, shift_of};
 use crate::report::Shift;
-
-/// Rounds by what was measured in them.
-pub type Blocks = BTreeMap<String, Vec<Round>>;
 
 /// The pairs of a benchmark and what judges them.
 pub struct Evidence {
@@ -20,18 +14,7 @@ pub struct Evidence {
     pub(crate) stage: Stage,
 }
 
-/// A metric of two arms, of the rounds in which both have it.
-pub fn pairs_of(rounds: &[Round], metric: &str, base: &str, arm: &str) -> Vec<(f64, f64)> {
-    let value = |round: &Round, arm: &str| round.get(arm)?.metric(metric);
-    rounds.iter().filter_map(|round| value(round, base).zip(value(round, arm))).collect()
-}
-
-/// Whether threads had their cores: they waited for less than this share of the median block.
-pub fn is_quiet<'a>(rounds: impl IntoIterator<Item = &'a Round>, run_delay: f64) -> bool {
-    have_their_cores(rounds.into_iter().flat_map(BTreeMap::values), run_delay)
-}
-
-/// As [`is_quiet`], of blocks.
+/// Whether threads waited for a core for less than this share of the median block.
 pub(super) fn have_their_cores<'a>(blocks: impl Iterator<Item = &'a Block>, run_delay: f64) -> bool {
     let mut delays: Vec<f64> = blocks.filter_map(|block| block.run_delay).collect();
     stats::median(&mut delays).is_some_and(|delay| delay < run_delay)

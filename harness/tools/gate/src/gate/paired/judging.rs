@@ -1,173 +1,134 @@
-//! From rounds of blocks to findings: who is a suspect, what shares the chance of being none, what the control
-//! allows, and what may block. Pure functions over blocks.
+//! From the verdicts of the rounds to the gate's findings: what the control allows, and what may block. Pure functions over
+//! blocks.
 
-use std::collections::BTreeSet;
+use consensus_bench_compare::interleave::{Look, Stage};
 
-use consensus_bench_data::results::Better;
-use consensus_bench_stats as stats;
-
-use super::{BASE, COPY, Contest, HEAD, Outcome, row};
+use super::{Contest, Outcome, row};
 use crate::pair::{
-    Blocks, Evidence, Judged, Noise, PAIRED_METRICS, Rules, Stage, is_quiet, judge, judge_all, pairs_of,
-    pairs_to_show, shift_of, suspicious,
+    Block, COPY, Decided, Judged, MatchPlan, NEW, Noise, OLD, Quantity, Rounds, decide_all, judge, shift_of,
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Tier};
 
-/// The metric that does not depend on who else used the machine's cores.
-const CPU_TIME: &str = "cpu_ns_per_commit";
-
-/// Suspects get no more than this many times the usual pairs.
-const MOST_TIMES_AS_MANY: usize = 10;
-
-/// The least that is to show where any change counts: less would take hours on most machines.
-const SMALLEST_CHANGE: f64 = 0.01;
-
-/// One metric of one protocol.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Bench<'a> {
-    pub(super) protocol: &'a str,
-    metric: &'static str,
-    unit: &'static str,
-    better: Better,
+/// The protocols of a contest, with their rounds so far. A round has the blocks of base, head and copy, in this order.
+pub(super) struct Benches<'a> {
+    contest: &'a Contest<'a>,
+    plan: MatchPlan,
+    pub(super) protocols: Vec<&'a str>,
+    rounds: Vec<Rounds>,
 }
 
-/// What the policy does not ignore: the rest is not even run, and has no share in the chance of an alarm.
-pub(super) fn benches_of<'a>(contest: &Contest<'a>) -> Vec<Bench<'a>> {
-    let of_protocol = |protocol: &'a String| {
-        PAIRED_METRICS.map(|(metric, unit, better)| Bench { protocol, metric, unit, better })
-    };
-    let judged = |bench: &Bench<'_>| {
-        contest.policy.ruling(Tier::Paired, &row(bench.protocol), bench.metric).effect != Effect::Ignore
-    };
-    contest.protocols.iter().flat_map(of_protocol).filter(judged).collect()
-}
-
-/// Protocols of which a metric looks worse or better than the base's, or the copy does, or is inconclusive.
-pub(super) fn suspects_of<'a>(
-    contest: &Contest<'_>,
-    benches: &[Bench<'a>],
-    screened: &Blocks,
-) -> BTreeSet<&'a str> {
-    let quiet = is_quiet(screened.values().flatten(), contest.policy.paired.run_delay);
-    let is_suspect = |bench: &&Bench<'_>| {
-        let rules = rules(contest.policy, bench);
-        [HEAD, COPY].iter().any(|arm| {
-            let shift = shift_of(&pairs(screened, bench, arm), contest.seed);
-            shift.is_none_or(|shift| suspicious(&shift, &rules))
-        })
-    };
-    let reported = benches.iter().filter(|bench| quiet || bench.metric == CPU_TIME);
-    reported.filter(is_suspect).map(|bench| bench.protocol).collect()
-}
-
-/// How many pairs a suspect gets: as many as the policy says, or more where the spread of the first ones says that a
-/// change beyond the tolerance would not show in them.
-pub(super) fn pairs_to_confirm(
-    contest: &Contest<'_>,
-    benches: &[Bench<'_>],
-    screened: &Blocks,
-    protocol: &str,
-) -> usize {
-    let usual = contest.policy.paired.confirm_pairs;
-    let bench = benches.iter().find(|bench| bench.protocol == protocol && bench.metric == CPU_TIME);
-    let Some(bench) = bench else { return usual };
-    let shift = |arm: &str| shift_of(&pairs(screened, bench, arm), contest.seed);
-    let to_show = match rules(contest.policy, bench).tolerance {
-        // Where any change counts, half of the one that showed: chance may have made it look larger.
-        0.0 => shift(HEAD).map_or(0.0, |shift| shift.relative.abs() / 2.0).max(SMALLEST_CHANGE),
-        tolerance => tolerance,
-    };
-    // Whatever the head does to the median, the spread of both arms is that of the machine.
-    let needed = [HEAD, COPY].iter().filter_map(|arm| Some(pairs_to_show(&shift(arm)?, to_show)));
-    let needed: Vec<f64> = needed.collect();
-    let mean = needed.iter().sum::<f64>() / needed.len().max(1) as f64;
-    (mean.ceil() as usize).clamp(usual, usual * MOST_TIMES_AS_MANY)
-}
-
-/// The findings: of suspects by their fresh rounds alone, of the others by the first ones.
-pub(super) fn judge_rounds(
-    contest: &Contest<'_>,
-    benches: &[Bench<'_>],
-    screened: &Blocks,
-    confirmed: &Blocks,
-) -> Outcome {
-    let policy = &contest.policy.paired;
-    // What decides has to be quiet, and so has what chose the suspects.
-    let is_quiet = |blocks: &Blocks| is_quiet(blocks.values().flatten(), policy.run_delay);
-    let quiet = is_quiet(screened) && (confirmed.is_empty() || is_quiet(confirmed));
-    let measured: Vec<Measured<'_>> = benches
-        .iter()
-        .filter(|bench| quiet || bench.metric == CPU_TIME)
-        .map(|&bench| match confirmed.contains_key(bench.protocol) {
-            true => Measured { bench, stage: Stage::Confirmed, blocks: confirmed },
-            false => Measured { bench, stage: Stage::Screened, blocks: screened },
-        })
-        .collect();
-    let of_copy = verdicts(contest, &measured, COPY);
-    let noise_of_cpu_time = largest_shift(of_copy.iter().filter(|finding| finding.metric == CPU_TIME));
-    let control = control_of(of_copy);
-    let mut findings = verdicts(contest, &measured, HEAD);
-    if !control.alarms.is_empty() {
-        for finding in &mut findings {
-            finding.verdict = FindingVerdict::Inconclusive;
-            finding.reason = Some("the base differs from its own copy".into());
+impl<'a> Benches<'a> {
+    /// What the policy ignores is not run, and has no share in the chance of an alarm.
+    pub(super) fn new(contest: &'a Contest<'a>) -> Self {
+        let policy = contest.policy;
+        let of_protocol = |protocol: &'a String| {
+            let mut judged = Vec::from(Quantity::OF_LOADS.map(|quantity| quantity.under(policy, protocol)));
+            judged.retain(|one| {
+                policy.ruling(Tier::Paired, &row(protocol), one.metric).effect != Effect::Ignore
+            });
+            (!judged.is_empty()).then(|| (protocol.as_str(), Rounds::of(judged)))
+        };
+        let (protocols, rounds) = contest.protocols.iter().filter_map(of_protocol).unzip();
+        Benches {
+            contest,
+            plan: MatchPlan::new(policy.paired.clone(), contest.seed).thorough(),
+            protocols,
+            rounds,
         }
     }
-    let noise = contest.noise.filter(|noise| noise.is_of(policy));
-    for (finding, one) in findings.iter_mut().zip(&measured) {
-        admit(finding, noise, || is_beyond_noise(contest, one));
+
+    /// Both stages over recorded rounds: `next` gives the next round of a protocol.
+    pub(super) fn replay(mut self, mut next: impl FnMut(&str, Stage) -> Vec<Block>) -> Self {
+        for index in 0..self.protocols.len() {
+            let mut draw = |this: &mut Self, stage, count| {
+                (0..count).for_each(|_| this.record(index, stage, next(this.protocols[index], stage)));
+            };
+            let screen_pairs = self.plan.policy.screen_pairs;
+            draw(&mut self, Stage::Screen, screen_pairs);
+            if self.look(index) == Look::Suspect {
+                let fresh_pairs = self.to_confirm(index);
+                draw(&mut self, Stage::Confirm, fresh_pairs);
+            }
+        }
+        self
     }
-    Outcome { findings, control, notes: notes(contest, quiet), noise_of_cpu_time }
-}
 
-fn notes(contest: &Contest<'_>, quiet: bool) -> Vec<String> {
-    let policy = &contest.policy.paired;
-    let mut notes = Vec::new();
-    if !quiet {
-        notes.push(format!(
-            "only CPU time is judged: threads waited for a core for {:.1} % of the time or more",
-            100.0 * policy.run_delay
-        ));
+    pub(super) fn record(&mut self, index: usize, stage: Stage, blocks: Vec<Block>) {
+        self.rounds[index].record(stage, blocks.into_iter().map(Into::into).collect());
     }
-    if contest.noise.is_some_and(|noise| !noise.is_of(policy)) {
-        notes.push(
-            "this machine's noise was measured with other blocks, pairs or significance, and is not used; \
-             `cargo consensus-bench calibrate noise` measures it again"
-                .into(),
-        );
+
+    pub(super) fn look(&self, index: usize) -> Look {
+        self.rounds[index].look(&self.plan, false)
     }
-    notes
-}
 
-/// One metric of one protocol, and where its blocks are.
-struct Measured<'a> {
-    bench: Bench<'a>,
-    stage: Stage,
-    blocks: &'a Blocks,
-}
+    pub(super) fn to_confirm(&self, index: usize) -> usize {
+        self.rounds[index].to_confirm(&self.plan)
+    }
 
-fn pairs(blocks: &Blocks, bench: &Bench<'_>, arm: &str) -> Vec<(f64, f64)> {
-    pairs_between(blocks, bench, [BASE, arm])
-}
+    /// The findings: of suspects by their fresh rounds alone, of the others by the first ones.
+    pub(super) fn outcome(&self) -> Outcome {
+        let finding = |decided: &Decided<'_>, side| {
+            let medians = self.rounds[decided.of].medians(decided.quantity, side);
+            finding_of(
+                self.contest.policy,
+                self.protocols[decided.of],
+                decided.quantity,
+                decided.judged,
+                medians,
+            )
+        };
+        let of_copy =
+            Vec::from_iter(decide_all(&self.rounds, &self.plan, COPY).iter().map(|one| finding(one, COPY)));
+        let noise_of_cpu_time =
+            largest_shift(of_copy.iter().filter(|one| one.metric == Quantity::CPU.metric));
+        let control = control_of(of_copy);
+        let noise = self.contest.noise.filter(|noise| noise.is_of(&self.plan.policy));
+        let admitted = |decided: &Decided<'_>| {
+            let mut finding = finding(decided, NEW);
+            if !control.alarms.is_empty() {
+                finding.verdict = FindingVerdict::Inconclusive;
+                finding.reason = Some("the base differs from its own copy".into());
+            }
+            admit(&mut finding, noise, || self.is_beyond_noise(decided));
+            finding
+        };
+        let findings = decide_all(&self.rounds, &self.plan, NEW).iter().map(admitted).collect();
+        Outcome { findings, control, notes: self.notes(), noise_of_cpu_time }
+    }
 
-fn pairs_between(blocks: &Blocks, bench: &Bench<'_>, [from, to]: [&str; 2]) -> Vec<(f64, f64)> {
-    let rounds = blocks.get(bench.protocol).map(Vec::as_slice).unwrap_or_default();
-    pairs_of(rounds, bench.metric, from, to)
-}
+    fn notes(&self) -> Vec<String> {
+        let policy = &self.plan.policy;
+        let mut notes = Vec::new();
+        let busy = self.protocols.iter().zip(&self.rounds).filter(|(_, rounds)| rounds.was_busy(&self.plan));
+        let busy = Vec::from_iter(busy.map(|(protocol, _)| *protocol));
+        if !busy.is_empty() {
+            notes.push(format!(
+                "only CPU time is judged for {}: threads waited for a core for {:.1} % of the time or more",
+                busy.join(", "),
+                100.0 * policy.run_delay
+            ));
+        }
+        if self.contest.noise.is_some_and(|noise| !noise.is_of(policy)) {
+            notes.push(
+                "this machine's noise was measured with other blocks, pairs or significance, and is not used; \
+                 `cargo consensus-bench calibrate noise` measures it again"
+                    .into(),
+            );
+        }
+        notes
+    }
 
-/// Whether a regression can't be this machine's noise, of which nothing is known but these rounds: the head is as much
-/// worse than the copy as the rules ask for, and surely further from the base than the copy may be.
-fn is_beyond_noise(contest: &Contest<'_>, one: &Measured<'_>) -> bool {
-    let rules = rules(contest.policy, &one.bench);
-    let shift = |sides| shift_of(&pairs_between(one.blocks, &one.bench, sides), contest.seed);
-    let (Some(of_head), Some(of_copy), Some(from_copy)) =
-        (shift([BASE, HEAD]), shift([BASE, COPY]), shift([COPY, HEAD]))
-    else {
-        return false;
-    };
-    judge(from_copy, &rules, one.stage).verdict == FindingVerdict::Regressed
-        && least_change(&of_head) > most_change(&of_copy)
+    /// Whether a regression can't be this machine's noise, of which nothing is known but these rounds: the head is as much
+    /// worse than the copy as the rules ask for, and surely further from the base than the copy may be.
+    fn is_beyond_noise(&self, decided: &Decided<'_>) -> bool {
+        let [of_head, of_copy, from_copy] = [[OLD, NEW], [OLD, COPY], [COPY, NEW]]
+            .map(|sides| self.rounds[decided.of].evidence(&self.plan, decided.quantity, sides));
+        let shifts = [&of_head, &of_copy, &from_copy].map(|one| shift_of(&one.pairs, self.plan.seed));
+        let [Some(of_head), Some(of_copy), Some(beyond_copy)] = shifts else { return false };
+        judge(beyond_copy, &from_copy.rules, from_copy.stage).verdict == FindingVerdict::Regressed
+            && least_change(&of_head) > most_change(&of_copy)
+    }
 }
 
 /// How far a metric has changed at least, and at most, either way.
@@ -179,42 +140,27 @@ fn most_change(shift: &Shift) -> f64 {
     shift.lower.abs().max(shift.upper.abs())
 }
 
-fn rules(policy: &Policy, bench: &Bench<'_>) -> Rules {
-    let tolerance = policy.ruling(Tier::Paired, &row(bench.protocol), bench.metric).tolerance;
-    Rules { tolerance, significance: policy.paired.significance, better: bench.better }
-}
-
-/// The verdicts of an arm against the base; suspects share what chance they may have of being none.
-fn verdicts(contest: &Contest<'_>, measured: &[Measured<'_>], arm: &str) -> Vec<Finding> {
-    let evidence = |one: &Measured<'_>| Evidence {
-        pairs: pairs(one.blocks, &one.bench, arm),
-        rules: rules(contest.policy, &one.bench),
-        stage: one.stage,
-    };
-    let evidence: Vec<Evidence> = measured.iter().map(evidence).collect();
-    let judged = judge_all(&evidence, contest.seed);
-    let finding = |((one, evidence), judged): ((&Measured<'_>, &Evidence), Option<Judged>)| {
-        finding_of(contest.policy, one, &evidence.pairs, judged)
-    };
-    measured.iter().zip(&evidence).zip(judged).map(finding).collect()
-}
-
-fn finding_of(policy: &Policy, one: &Measured<'_>, pairs: &[(f64, f64)], judged: Option<Judged>) -> Finding {
-    let Bench { protocol, metric, unit, better } = one.bench;
+/// A verdict as a finding, with the medians of both sides.
+pub(in crate::gate) fn finding_of(
+    policy: &Policy,
+    protocol: &str,
+    &Quantity { metric, unit, better, tolerance, .. }: &Quantity,
+    judged: Option<Judged>,
+    medians: Option<(f64, f64)>,
+) -> Finding {
     let ruling = policy.ruling(Tier::Paired, &row(protocol), metric);
-    let middle =
-        |side: fn(&(f64, f64)) -> f64| stats::median(&mut pairs.iter().map(side).collect::<Vec<_>>());
+    let (base, head) = medians.unzip();
     Finding {
         row: row(protocol),
         metric: metric.into(),
         unit: unit.into(),
         better,
-        verdict: judged.map_or(FindingVerdict::Inconclusive, |judged: Judged| judged.verdict),
+        verdict: judged.map_or(FindingVerdict::Inconclusive, |judged| judged.verdict),
         effect: ruling.effect,
-        base: middle(|pair| pair.0),
-        head: middle(|pair| pair.1),
+        base,
+        head,
         shift: judged.map(|judged| judged.shift),
-        tolerance: ruling.tolerance,
+        tolerance,
         owner: ruling.owner,
         reason: judged.is_none().then(|| "not available on this system".to_string()),
     }
@@ -257,8 +203,9 @@ fn admit(finding: &mut Finding, noise: Option<&Noise>, is_beyond_noise: impl FnO
 mod tests {
     use std::path::Path;
 
+    use super::super::{BASE, COPY, HEAD};
     use super::*;
-    use crate::pair::{BLOCK_VERSION, BenchNoise, Block, NOISE_SCHEMA_VERSION};
+    use crate::pair::{BLOCK_VERSION, BenchNoise, Blocks, NOISE_SCHEMA_VERSION, PAIRED_METRICS};
 
     const PROTOCOLS: [&str; 2] = ["abd", "raft-rs"];
 
@@ -315,11 +262,16 @@ mod tests {
         let policy = Policy::parse(Path::new("policy.toml"), policy).unwrap();
         let protocols = PROTOCOLS.map(String::from);
         let contest = Contest { noise: noise.as_ref(), ..Contest::of_records(&protocols, &policy, 1) };
-        let benches = benches_of(&contest);
-        let suspects = suspects_of(&contest, &benches, screened);
-        let mut confirmed = confirmed.clone();
-        confirmed.retain(|protocol, _| suspects.contains(protocol.as_str()));
-        judge_rounds(&contest, &benches, screened, &confirmed)
+        replayed(&contest, screened, confirmed).outcome()
+    }
+
+    fn replayed<'a>(contest: &'a Contest<'a>, screened: &Blocks, confirmed: &Blocks) -> Benches<'a> {
+        let mut drawn = 0;
+        Benches::new(contest).replay(|protocol, stage| {
+            let rounds = &if stage == Stage::Confirm { confirmed } else { screened }[protocol];
+            drawn += 1;
+            [BASE, HEAD, COPY].map(|arm| rounds[drawn % rounds.len()][arm].clone()).into()
+        })
     }
 
     fn slow_head(protocol: &str, arm: &str) -> f64 {
@@ -364,14 +316,14 @@ mod tests {
                 *cost *= if up { 1.05 } else { 0.95 };
             }
         }
-        let pairs = |blocks: &Blocks| pairs_to_confirm(&contest, &benches_of(&contest), blocks, "raft-rs");
-        assert_eq!((pairs(&calm), pairs(&Blocks::new())), (24, 24));
+        let pairs = |blocks: &Blocks| replayed(&contest, blocks, blocks).to_confirm(1);
+        assert_eq!((pairs(&calm), Benches::new(&contest).to_confirm(1)), (24, 24));
         assert!((60..=240).contains(&pairs(&wild)), "{}", pairs(&wild));
         // What shows at once needs no more where nothing is tolerated either.
         let strict = policy.to_prove(1).unwrap();
         let contest = Contest::of_records(&protocols, &strict, 1);
         let faster = blocks(10, |_, arm| if arm == HEAD { 0.8 } else { 1.0 }, 0.0);
-        assert_eq!(pairs_to_confirm(&contest, &benches_of(&contest), &faster, "raft-rs"), 24);
+        assert_eq!(replayed(&contest, &faster, &faster).to_confirm(1), 24);
     }
 
     #[test]
@@ -397,8 +349,10 @@ mod tests {
         for (first, second) in [(0.5, 0.0), (0.0, 0.5)] {
             let outcome = judged("", &blocks(10, slow_head, first), &blocks(24, slow_head, second), true);
             let reported = reported(&outcome);
-            assert_eq!(reported.len(), 2, "{reported:?}");
-            assert!(reported.iter().all(|line| line.contains("cpu_ns_per_commit")), "{reported:?}");
+            let of_suspect = Vec::from_iter(reported.iter().filter(|line| line.contains("raft-rs")));
+            assert_eq!(of_suspect, ["commit/raft-rs cpu_ns_per_commit regressed Block"]);
+            // abd had no fresh rounds.
+            assert_eq!(reported.len(), if first > 0.0 { 2 } else { 4 }, "{reported:?}");
             assert!(outcome.notes[0].starts_with("only CPU time is judged"));
         }
     }

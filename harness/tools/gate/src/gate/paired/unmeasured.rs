@@ -4,9 +4,9 @@
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::judging::{benches_of, judge_rounds, pairs_to_confirm, suspects_of};
-use super::{BASE, COPY, Contest, HEAD};
-use crate::pair::{Blocks, Round};
+use super::Contest;
+use super::judging::Benches;
+use crate::pair::{Block, Round};
 use crate::policy::Policy;
 use crate::report::{Effect, FindingVerdict};
 
@@ -23,29 +23,17 @@ pub fn blocked_unmeasured(
     if rounds.len() < screen + confirm {
         return None;
     }
-    let renamed = |round: &Round| -> Option<Round> {
-        arms.iter()
-            .zip([BASE, COPY, HEAD])
-            .map(|(arm, name)| Some((name.into(), round.get(*arm)?.clone())))
-            .collect()
-    };
-    let rounds: Vec<Round> = rounds.iter().map(renamed).collect::<Option<_>>()?;
+    let [base, copy, head] = arms;
+    let in_order = |round: &Round| [base, head, copy].iter().map(|arm| round.get(*arm).cloned()).collect();
+    let rounds: Vec<Vec<Block>> = rounds.iter().map(in_order).collect::<Option<_>>()?;
     let protocols = [protocol.to_string()];
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let mut draw = |count: usize| -> Blocks {
-        // Each round may come again: a gate needs more than were recorded where they vary much.
-        let drawn = (0..count).map(|_| rounds[random.random_range(0..rounds.len())].clone());
-        [(protocol.to_string(), drawn.collect())].into()
-    };
     let blocks = |gate: &usize| {
         let contest = Contest::of_records(&protocols, policy, seed.wrapping_add(*gate as u64));
-        let benches = benches_of(&contest);
-        let screened = draw(screen);
-        let confirmed = match suspects_of(&contest, &benches, &screened).is_empty() {
-            true => Blocks::new(),
-            false => draw(pairs_to_confirm(&contest, &benches, &screened, protocol)),
-        };
-        let outcome = judge_rounds(&contest, &benches, &screened, &confirmed);
+        // Each round may come again: a gate needs more than were recorded where they vary much.
+        let outcome = Benches::new(&contest)
+            .replay(|_, _| rounds[random.random_range(0..rounds.len())].clone())
+            .outcome();
         outcome
             .findings
             .iter()
@@ -57,7 +45,7 @@ pub fn blocked_unmeasured(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pair::{BLOCK_VERSION, Block};
+    use crate::pair::BLOCK_VERSION;
 
     #[test]
     fn a_slower_arm_is_blocked_and_a_third_copy_is_not() {
