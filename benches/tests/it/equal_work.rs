@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use protocol_core::{
-    Change, Command, CommandId, DiskFault, Fault, LaunchSpec, Members, Protocol, ReplicaId, Settings,
-    Simulation, SimulationSpec, StorageSpec, Time, Timing, submit_and_wait,
+    Change, Cluster, Command, CommandId, DiskFault, Fault, LaunchSpec, Members, Protocol, ReplicaId,
+    Settings, Simulation, SimulationSpec, StorageSpec, Time, Timing, submit_and_wait,
 };
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -45,9 +45,11 @@ fn commit(simulation: &mut dyn Simulation, id: u64) -> Option<u64> {
     })
 }
 
-/// Commits 128 KiB, and returns the size of the largest log. The cluster has to come back from its logs.
-async fn largest_log_bytes(name: &str, compaction_mib: f64) -> u64 {
+/// Commits 128 KiB, and then empty commands until the largest log is smaller than `awaited_bytes`, because replicas compact in the
+/// background. Returns that log's size. The cluster has to come back from its logs.
+async fn largest_log_bytes(name: &str, compaction_mib: f64, awaited_bytes: u64) -> u64 {
     const COMMANDS: u64 = 32;
+    const MOST_COMMANDS: u64 = 1_000;
     let mut values = vec![("compaction_mib", compaction_mib)];
     // Its log is rewritten at a checkpoint.
     values.extend(name.starts_with("pbft").then_some(("checkpoint_interval_batches", 2.0)));
@@ -58,23 +60,49 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64) -> u64 {
         timing: Timing::for_delay(25 * MILLISECOND),
         ..LaunchSpec::in_memory(4)
     };
-    for ids in [0..COMMANDS, COMMANDS..COMMANDS + 1] {
-        let cluster = protocol.launch(spec.clone()).await.unwrap();
-        for id in ids.clone() {
-            submit_and_wait(&*cluster, Command::new(CommandId(id), &[7; 1 << 12])).await.unwrap();
-        }
-        assert_eq!(cluster.audit().iter().map(|(_, log)| log.ids().len()).max(), Some(ids.end), "{name}");
-        cluster.stop().await;
+    let largest = || {
+        let logs = ReplicaId::all(4).filter_map(|id| spec.storage.log_of(id));
+        logs.filter_map(|log| Some(log.metadata().ok()?.len())).max().unwrap()
+    };
+    let mut ids = (0..).map(CommandId);
+    let cluster = protocol.launch(spec.clone()).await.unwrap();
+    for _ in 0..COMMANDS {
+        commit_live(&*cluster, &mut ids, &[7; 1 << 12]).await;
     }
-    let logs = ReplicaId::all(4).filter_map(|id| spec.storage.log_of(id));
-    logs.map(|log| log.metadata().unwrap().len()).max().unwrap()
+    let (mut commands, mut bytes) = (COMMANDS, largest());
+    while bytes >= awaited_bytes && commands < MOST_COMMANDS {
+        commit_live(&*cluster, &mut ids, &[]).await;
+        (commands, bytes) = (commands + 1, largest());
+    }
+    cluster.stop().await;
+
+    let cluster = protocol.launch(spec.clone()).await.unwrap();
+    commit_live(&*cluster, &mut ids, &[]).await;
+    let kept = cluster.audit().iter().map(|(_, log)| log.ids().len()).max().unwrap();
+    assert!(kept > commands, "{name}: {kept} of {commands} commands and one more");
+    cluster.stop().await;
+    bytes
+}
+
+/// Commits a payload. A busy machine can cause an election, which loses the request.
+async fn commit_live(cluster: &dyn Cluster, ids: &mut impl Iterator<Item = CommandId>, payload: &[u8]) {
+    let mut errors = Vec::new();
+    for id in ids.take(6) {
+        match submit_and_wait(cluster, Command::new(id, payload)).await {
+            Ok(_) => return,
+            Err(error) => errors.push(error),
+        }
+    }
+    panic!("{errors:?}");
 }
 
 #[tokio::test]
 async fn every_log_is_compacted_by_the_one_setting() {
+    const COMPACTED_BYTES: u64 = 96 << 10;
     for name in WITH_A_LOG {
-        let (often, never) = (largest_log_bytes(name, 1.0 / 64.0).await, largest_log_bytes(name, 64.0).await);
-        assert!(often < 96 << 10 && never >= 128 << 10, "{name}: {often} and {never} bytes");
+        let often = largest_log_bytes(name, 1.0 / 64.0, COMPACTED_BYTES).await;
+        let never = largest_log_bytes(name, 64.0, u64::MAX).await;
+        assert!(often < COMPACTED_BYTES && never >= 128 << 10, "{name}: {often} and {never} bytes");
     }
 }
 

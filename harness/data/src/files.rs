@@ -116,7 +116,6 @@ pub struct Document {
 /// A run's `results.json`.
 pub(crate) const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
 /// What `receipt` writes.
-/// A receipt. Other files are told from it here, by its fields.
 pub const RECEIPT: Document = Document { what: "receipt", version: 2 };
 
 /// Files that people give to the wrong command: the fields that show the kind, and what to do with one.

@@ -61,20 +61,24 @@ impl Row {
         let has_registers = self.family == Family::Quorum.name();
         let reads = if has_registers { Operation::READ_PERCENT } else { Operation::READ_PERCENT_OF_LOG };
         let read_percent = self.settings.get(reads.name).copied().unwrap_or(reads.default);
-        let set = |tunable: Tunable| {
-            self.settings
-                .get(tunable.name)
-                .filter(|&&value| value != tunable.default)
-                .map(|&value| (tunable.name, value))
+        let changed = |tunable: Tunable| {
+            let value = *self.settings.get(tunable.name)?;
+            (value != tunable.default).then_some((tunable.name, value))
         };
+        let mut workload = BTreeMap::from_iter(
+            [Operation::KEYS, Operation::SKEW, Operation::SIZES].into_iter().filter_map(changed),
+        );
+        // A log without reads writes registers as soon as keys are set, even to their default.
+        let sets_keys =
+            [Operation::KEYS, Operation::SKEW].iter().any(|one| self.settings.contains_key(one.name));
+        if sets_keys && !has_registers && read_percent == 0.0 {
+            workload.entry(Operation::KEYS.name).or_insert(Operation::KEYS.default);
+        }
         Task {
             scenario: load_of(&self.scenario, &self.work),
             events: events_of(&self.work),
             read_percent,
-            workload: [Operation::KEYS, Operation::SKEW, Operation::SIZES]
-                .into_iter()
-                .filter_map(set)
-                .collect(),
+            workload,
             has_unrecorded_timeline: self.has_unrecorded_timeline(),
         }
     }
@@ -255,6 +259,14 @@ pub(crate) mod tests {
         ] {
             assert_eq!(between(&row(&a), &row(&b)), None, "{a}");
         }
+    }
+
+    #[test]
+    fn keys_at_their_default_make_a_log_do_other_work() {
+        let plain = row("");
+        let mut with_keys = plain.clone();
+        with_keys.settings.insert(Operation::KEYS.name.into(), Operation::KEYS.default);
+        assert!(between(&plain, &with_keys).is_some());
     }
 
     #[test]

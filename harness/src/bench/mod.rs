@@ -69,7 +69,7 @@ pub fn commit(suite: &Suite) -> ExitCode {
 /// As [`commit`], of only these protocols in the [overview](overview()) of a plain `cargo bench`.
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     take_over(suite).unwrap_or_else(|| match overview::is_plain(&BenchArgs::from_env()) {
-        // Blocks of both programs stand for its closed loops. As the first target, it checks the baseline.
+        // The final comparison replaces this target's closed loops. As the first target, it validates the baseline.
         true if BenchArgs::from_env().baseline.is_some() => target("commit", suite, &[], Closed::Overview),
         true => selected(suite, protocols).map_or_else(|error| usage(&error), |suite| commit(&suite)),
         false => commit(suite),
@@ -145,7 +145,7 @@ pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCo
 
 /// The short form of a target in a plain `cargo bench`: these scenarios of these protocols, or of all if none is named, with the first faults and sizes
 /// of a list and without Criterion's closed loop, which the target `commit` measures. None if `cargo bench` was given a target or a
-/// filter, or the environment chooses protocols or scenarios. With `--baseline` it measures only what decides: counts, and in the last
+/// filter, or the environment chooses protocols or scenarios. With `--baseline` alone it measures only what gets a verdict: counts, and in the last
 /// target short blocks of both programs.
 pub fn overview(names: &[&str], protocols: &[&str], suite: &Suite) -> Option<ExitCode> {
     take_over(suite).or_else(|| {

@@ -184,9 +184,14 @@ impl Compare {
             .map(|(recorded, name)| SideRows { recorded, reference: Some(name) });
         let mut answer =
             answer(sides, &[], &how, |text| eprintln!("{text}"), |step| line.set_message(step.to_string()))?;
-        answer.notes.extend((!self.all).then(|| "`--all` adds the stored numbers.".into()));
-        let judged = &answer.judged;
         line.finish_and_clear();
+        match self.format() {
+            Format::Text => {
+                answer.notes.extend((!self.all).then(|| "`--all` adds the stored numbers.".into()))
+            }
+            Format::Json => answer.notes.iter().for_each(|note| eprintln!("{note}")),
+        }
+        let judged = &answer.judged;
         match self.format() {
             Format::Text => say!("{}", answer.shown(self.all)),
             Format::Json => say!("{}", serde_json::to_string_pretty(judged)?),

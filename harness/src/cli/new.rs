@@ -221,7 +221,7 @@ fn placed(text: &str, place: &str) -> String {
     let line = |line: &str| match (line.split_once(": ").filter(|_| line.contains("PLACE")), place) {
         (Some((_, "PLACE")), "") => String::new(),
         (_, "") => line.replace("PLACE/", "") + "\n",
-        // YAML reads a string of JSON as it is, whatever ` #` or `: ` it has. It would take a number for one.
+        // YAML reads a string of JSON as it is, whatever ` #` or `: ` it has. Unquoted, `2024` would be a number.
         (Some((key, value)), _) if !is_plain || place.starts_with(|letter: char| !letter.is_alphabetic()) => {
             let value = if value == "PLACE" { place.into() } else { filled(value) };
             format!("{key}: {}\n", serde_json::Value::from(value))

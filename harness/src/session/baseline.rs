@@ -4,7 +4,7 @@
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::compare_rows;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::plan::{Plan, RecordedRows, RunRows};
@@ -62,7 +62,8 @@ impl Session {
             eprintln!(
                 "error: baseline `{name}` lacks `{scenario}`: save the whole overview again, or name the targets that it has"
             );
-            (self.baseline, self.worst) = (None, EXIT_BASELINE);
+            self.baseline = None;
+            self.end_with(EXIT_BASELINE);
             return;
         }
         let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
@@ -126,8 +127,7 @@ impl Session {
         let needs_a_row = !(self.options.baselines.lenient || self.only_compares || self.folder.is_none());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
-            // What failed says more: it may be why.
-            self.worst = if self.worst == EXIT_OK { EXIT_BASELINE } else { self.worst };
+            self.end_with(EXIT_BASELINE);
         }
         if let Some(call) = self.options.call {
             if call.ends_here(self.worst != EXIT_OK || self.is_over()) == Some(false) {
@@ -147,11 +147,12 @@ impl Session {
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
         let deferred = self.options.call.map(|call| call.deferred(&self.store)).unwrap_or_default();
-        if self.only_compares && deferred.is_empty() && baseline.rows().any(|one| !one.row.work.is_virtual())
-        {
+        let has_real_time = baseline.rows().any(|one| !one.row.work.is_virtual());
+        // A failure ends `cargo bench` before the later targets can defer anything.
+        if self.only_compares && deferred.is_empty() && has_real_time && self.worst == EXIT_OK {
             return self.failed(
                 "baseline",
-                "what the earlier targets left to compare is lost; run one `cargo bench` at a time",
+                "the scenarios that earlier targets queued for the comparison are missing; run one `cargo bench` at a time",
             );
         }
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
@@ -185,7 +186,7 @@ impl Session {
         }
         let code = answer.exit_code(self.fails_on_regression);
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
-            self.worst = if self.worst == EXIT_OK { code } else { self.worst };
+            self.end_with(code);
         }
         if self.only_compares {
             let path = self.store.home.join(PAGE);
@@ -193,6 +194,13 @@ impl Session {
                 Ok(()) => say!("report: {}", path.display()),
                 Err(error) => self.failed("report", &error.to_string()),
             }
+        }
+    }
+
+    /// Keeps the code of an earlier failure, which may be the cause of this one. A violation always decides.
+    fn end_with(&mut self, code: u8) {
+        if self.worst == EXIT_OK || code == EXIT_UNSAFE {
+            self.worst = code;
         }
     }
 

@@ -1,13 +1,19 @@
 //! Which rows stand in one table. Rates and sizes may be those that suit each protocol, but the same must have happened to
 //! all of them.
 
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use consensus_bench_data::row::Row;
 
 /// What stands with a table whose scenario has the name of an earlier one.
-pub const OTHER_WORK: &str =
-    "An earlier table has the same scenario name but other work or events, so don't compare the two";
+pub const OTHER_WORK: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
+
+/// Each name once, in the order in which they first appear.
+pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = BTreeSet::new();
+    names.filter(|name| seen.insert(*name)).collect()
+}
 
 /// Whether two rows have the same scenario name and kind of work, and the same events in episodes of the same name.
 pub fn share_a_table(a: &Row, b: &Row) -> bool {

@@ -57,7 +57,7 @@ pub use {
     column::{Column, Shown},
     faults::fault_lengths,
     full::full_tables,
-    grouping::{OTHER_WORK, by_table, share_a_table},
+    grouping::{OTHER_WORK, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
     notes::read_notes,
     series::{in_terminal, sheets_about},

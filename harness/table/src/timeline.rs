@@ -5,7 +5,7 @@ use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
 
 /// Events that are listed, at most.
 const MOST_LISTED: usize = 12;
-/// An event that begins less late than this counts as punctual.
+/// An event that is delayed by less than this counts as punctual.
 const PUNCTUAL_NS: u64 = 20_000_000;
 
 /// The events of the cycle with the median outage, a line each; nothing for a row without the record of a timeline.

@@ -16,7 +16,7 @@ use surface::Surface;
 
 const HARNESS: &str = "consensus_bench";
 
-/// The lines of all promised libraries, and the holes in the fence of the harness.
+/// The lines of all promised libraries, and the exports of whole modules of the harness.
 static PRESENT: LazyLock<(BTreeSet<String>, Vec<String>)> = LazyLock::new(|| {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut source = Source::default();

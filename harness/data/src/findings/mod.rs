@@ -27,7 +27,7 @@ use rules::{idle_after_failure, is_affordable_linger, quota, stalled_leader, unb
 use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
 use crate::row::Row;
 
-/// What held a result back, the gravest first; nothing of one whose generator did not keep up, but that.
+/// What held a result back, the gravest first. If the generator fell behind, only that is reported.
 pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
     let mut found: Vec<Bottleneck> = findings(&result.clone().into(), descriptor, &Background::default())
         .iter()

@@ -21,7 +21,7 @@ impl<'a> EventLines<'a> {
         EventLines { text, scenarios: scenarios.into_iter().flatten().cloned().collect() }
     }
 
-    /// Why the first event that can't be read is none, with its place in the text.
+    /// The parse error of the first invalid event, with its place in the text.
     pub(super) fn first_error(&self) -> Option<Error> {
         let lists = (0..self.scenarios.len())
             .flat_map(|scenario| ["fault", "event"].map(|key| self.list(scenario, key)));

@@ -12,13 +12,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
 use super::{BaselineEntry, Place, SaveReport, Store, names_in};
 use crate::child::{PartError, protocols_of};
-use crate::files::{Document, FileError, hold, remove_leftovers, write_atomically};
+use crate::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
 use crate::results::{RunResults, ScenarioResult};
 use crate::scenario::plan::Work;
 use crate::text::parse_age;
@@ -173,7 +172,7 @@ impl Store {
             }
             Err(source) => return Err(ProgramError::Io { path, source }),
         };
-        if digest_of(&content) != *digest {
+        if files::digest(&content) != *digest {
             return Err(ProgramError::Changed { path });
         }
         // Its time counts from its last use. A store that can't be written is still of use.
@@ -289,16 +288,12 @@ fn write_smaller(program: &Path, to: &Path, symbols: Symbols) -> Result<(String,
         .and_then(|()| fs::set_permissions(to, program.metadata()?.permissions()))
         .map_err(|source| ProgramError::Io { path: to.into(), source })?;
     let content = less.unwrap_or(whole);
-    Ok((digest_of(&content), content.len() as u64))
+    Ok((files::digest(&content), content.len() as u64))
 }
 
 fn age_limit(variable: Option<String>) -> Result<Duration, ProgramError> {
     let Some(text) = variable.filter(|text| !text.is_empty()) else { return Ok(USUAL_AGE) };
     parse_age(&text).ok_or(ProgramError::BadAge { text })
-}
-
-fn digest_of(content: &[u8]) -> String {
-    format!("{:032x}", xxh3_128(content))
 }
 
 fn unix_s(time: SystemTime) -> u64 {

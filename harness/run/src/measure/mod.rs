@@ -27,7 +27,7 @@ pub(crate) use exact::{closed_loop_metrics, shares_of_variants};
 pub(crate) use generators::{GeneratorRecord, names as names_of_generators};
 pub use latency::latency_metrics;
 pub(crate) use outage::{
-    Course, acknowledged_in, cycle_of_course, gap_before, longest_outage, restart_metric,
+    Course, acknowledged_in, cycle_of_course, gap_before, longest_outage, p99_of, restart_metric,
 };
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,

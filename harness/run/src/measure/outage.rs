@@ -79,8 +79,9 @@ pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Cour
         first_commit_ns: first_ack.map(|at| at - since),
         recovered_ns: recovered.map(|at| at - since),
         backlog_drain_ns: first_ack.and_then(|first| cycle.drained_after(first)),
-        p99_before_ns: p99_of(cycle.due(marks.calm_ns, marks.fault_ns)),
-        p99_during_ns: p99_of(course.during.iter().flat_map(|time| cycle.due(time.start, time.end))),
+        p99_before_ns: p99_of(cycle.due(marks.calm_ns, marks.fault_ns)).unwrap_or(0),
+        p99_during_ns: p99_of(course.during.iter().flat_map(|time| cycle.due(time.start, time.end)))
+            .unwrap_or(0),
         failed: cycle.due(marks.fault_ns, marks.watched_ns).filter(|one| !one.acknowledged).count() as u64,
         acknowledged_during: course
             .in_force
@@ -216,10 +217,10 @@ impl<'a> Cycle<'a> {
     }
 }
 
-fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> u64 {
+pub(crate) fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u64> {
     let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
     times.sort_unstable();
-    nearest_rank(&times, 0.99).unwrap_or(0)
+    nearest_rank(&times, 0.99)
 }
 
 /// Medians over the cycles of one fault, with their intervals or ranges.

@@ -11,10 +11,10 @@ use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 const KEPT_UP: f64 = 0.97;
 /// Recovered means within this factor of the steady 99th percentile …
 const RECOVERED_WITHIN: f64 = 1.1;
-/// The share of the steady intervals whose p99 counts as usual.
-const USUAL_INTERVALS: f64 = 0.9;
 /// … for this many intervals in a row, so that one lucky interval is not taken for recovery.
 const RECOVERED_FOR: usize = 3;
+/// The share of the steady intervals whose p99 counts as usual.
+const USUAL_INTERVALS: f64 = 0.9;
 
 /// How a whole phase at one rate went.
 #[derive(Clone, Copy, Debug)]

@@ -41,7 +41,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
 
 fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
     let mut all = shown.iter().flat_map(|row| cells(row).iter().map(move |cell| (row, cell)));
-    // Of several places the farthest but the planet, of which not every cluster has enough replicas.
+    // The widest topology except the planet, for which some clusters are too small.
     let (row, cell) =
         all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
     let quantity = if has_places { LATENCY } else { MESSAGES };

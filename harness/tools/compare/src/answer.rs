@@ -5,6 +5,7 @@ use std::fmt::Write;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::output::printable;
 use consensus_bench_table::Table;
+use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::{Change, JudgedComparison, Verdict};
@@ -253,12 +254,6 @@ impl Answer {
         let lines = distinct(reasons.iter().map(|(_, why)| *why)).into_iter().map(line);
         [Vec::from_iter(busy), shortened(lines.collect()), self.notes.clone()].concat()
     }
-}
-
-/// Each name once, in the order in which they first come.
-fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let mut seen = std::collections::BTreeSet::new();
-    names.filter(|name| seen.insert(*name)).collect()
 }
 
 fn shortened(mut lines: Vec<String>) -> Vec<String> {

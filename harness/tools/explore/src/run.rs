@@ -104,7 +104,7 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
         Order::Reads | Order::Eventual => settings.or(&Operation::KEYS, REGISTERS),
         Order::Total if descriptor.tunables.contains(&Operation::READ_PERCENT_OF_LOG) => {
             let settings = settings.or(&Operation::READ_PERCENT_OF_LOG, READS_OF_LOG);
-            // Keys would give a log without reads registers, and so other snapshots.
+            // Setting keys would add registers to a log without reads, and change its snapshots.
             let reads = settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
             if reads { settings.or(&Operation::KEYS, REGISTERS) } else { settings }
         }

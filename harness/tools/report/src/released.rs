@@ -8,6 +8,7 @@ use consensus_bench_data::results::{Advice, Metric, Ranking, Recommendation, Run
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_history::Trend;
+use consensus_bench_table::distinct;
 use consensus_bench_table::shows_numbers;
 
 use crate::report::charts::{self, Card};
@@ -81,7 +82,7 @@ impl Material {
 
     /// All protocols, in the order in which they first appear.
     pub fn protocols(&self) -> Vec<&str> {
-        material::distinct(self.results().map(|result| result.protocol.as_str()))
+        distinct(self.results().map(|result| result.protocol.as_str()))
     }
 
     /// The results by scenario, in the order in which they first appear.
@@ -90,10 +91,7 @@ impl Material {
             scenario,
             all: self.results().filter(|one| one.scenario.name == scenario).collect(),
         };
-        material::distinct(self.results().map(|result| result.scenario.name.as_str()))
-            .into_iter()
-            .map(rows)
-            .collect()
+        distinct(self.results().map(|result| result.scenario.name.as_str())).into_iter().map(rows).collect()
     }
 
     fn of(material: material::Material) -> Material {

@@ -72,7 +72,7 @@ impl Line {
     }
 }
 
-/// What a fault takes for itself on each replica that it hits. A second fault of the same sort would add nothing there, so
+/// A state that only one fault at a time can cause on a replica. A second fault of the same sort would add nothing there, so
 /// it needs another replica. All other faults overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Seizure {
@@ -238,7 +238,7 @@ impl Event {
                 Procedure::RemoveFollower | Procedure::RemoveLeader => 3,
                 _ => 1,
             });
-            // Who has no choice of replicas chooses first.
+            // Targets with the fewest candidates are resolved first.
             let targets =
                 [FaultTarget::Majority, FaultTarget::Leader, FaultTarget::Minority, FaultTarget::Follower];
             let target = targets.iter().position(|&target| event.target == Some(target));

@@ -3,6 +3,7 @@
 //! Every cycle gets a new cluster, because a fault leaves traces that can't be observed. Servers with a log keep theirs, as
 //! they start slowly and show that they have caught up.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus_bench_data::plan::nanos;
@@ -265,7 +266,7 @@ fn wait_or_restart(
     let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
     let may_be_stuck = |(id, disk): &(ReplicaId, DiskCycle)| !disk.restart_needed && members.contains(id);
     let disks = timeline.strikes.over.iter().flat_map(|given| &given.disks);
-    let suspects: Vec<ReplicaId> = disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id).collect();
+    let suspects = BTreeSet::from_iter(disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id));
     if !suspects.is_empty() {
         if let Some(now) = wait(timeline, look, pace.patience, &state)? {
             return Ok(Some(now));

@@ -8,13 +8,13 @@ use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{Ended, Trace};
-use consensus_bench_stats::nearest_rank;
 use protocol_core::Counters;
 
 use super::availability::{availability, availability_metric, virtual_availability_metrics};
 use super::cause::unrecovered_ns;
 use super::cycle::Seen;
 use super::tolerance::Tolerance;
+use crate::measure::p99_of;
 use crate::measure::{
     FaultMarks, acknowledged_in, change_metrics, cycle_of_course, disk_metrics, fault_metrics, gap_before,
     longest_outage, read_metrics, restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics,
@@ -202,10 +202,4 @@ fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
 
 fn p99_after(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
     p99_of(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.intended_ns)))
-}
-
-fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u64> {
-    let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
-    times.sort_unstable();
-    nearest_rank(&times, 0.99)
 }

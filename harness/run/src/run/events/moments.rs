@@ -7,7 +7,7 @@ use protocol_core::{Members, ReplicaId};
 
 use super::tolerance::Tolerance;
 
-/// Who belongs to a cluster, as far as its operator has seen to it.
+/// The members of a cluster, according to the operator's changes.
 #[derive(Clone)]
 pub(super) struct Roster {
     pub(super) members: Members,
@@ -77,11 +77,11 @@ fn moment(
         both.iter().all(|members| (*members & &faulty).len() <= tolerance.tolerates(members.len()));
     // Nobody was about to be elected when the first fault took the leader.
     let first = strikes.iter().find(|strike| strike.silenced());
-    let beheading = first
+    let leader_lost = first
         .filter(|one| one.hit_leader && one.event.target == Some(FaultTarget::Majority) && is_in_force(one));
     let lacks_quorum = |ability| {
         let left = all.difference(&out(&|strike| takes(tolerance, strike, ability))).count();
-        let needs_leader = beheading.is_some_and(|strike| takes(tolerance, strike, ability));
+        let needs_leader = leader_lost.is_some_and(|strike| takes(tolerance, strike, ability));
         both.iter().all(|members| tolerance.must_stop(members.len(), left, needs_leader))
     };
     // While one fault is given or taken back in real time, others may be lifted for an instant.

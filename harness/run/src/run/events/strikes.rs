@@ -124,7 +124,7 @@ impl Strikes {
         mut given: Given,
         length_ns: u64,
     ) -> Result<(), EventError> {
-        // What disks have seen so far is not its doing.
+        // Earlier flushes do not count for this fault.
         given.hit.iter().try_for_each(|&id| self.enter_flushes(scene, id))?;
         given.links.iter_mut().for_each(|fault| *fault = self.mending.form_of(*fault));
         given.began_ns = scene.now_ns();
@@ -247,7 +247,7 @@ impl Strikes {
     }
 
     /// The replicas that have survived a failed flush so far. A library may notice the error only later.
-    pub(super) fn shaken(&self) -> impl Iterator<Item = ReplicaId> {
+    pub(super) fn with_failed_flush(&self) -> impl Iterator<Item = ReplicaId> {
         let disks = self.over.iter().flat_map(|given| &given.disks);
         disks.filter(|(_, disk)| disk.seen.failed > 0 && !disk.stopped).map(|(id, _)| *id)
     }
@@ -258,7 +258,9 @@ impl Strikes {
         scene: &mut dyn Scene,
         should_run: impl Fn(ReplicaId) -> bool,
     ) -> Result<(), EventError> {
-        for id in BTreeSet::from_iter(self.shaken().filter(|&id| should_run(id) && !self.keeps_down(id))) {
+        for id in
+            BTreeSet::from_iter(self.with_failed_flush().filter(|&id| should_run(id) && !self.keeps_down(id)))
+        {
             if !scene.observe()?.replicas[id.index()].live {
                 let disks = self.over.iter_mut().flat_map(|given| &mut given.disks);
                 disks

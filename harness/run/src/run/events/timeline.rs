@@ -174,7 +174,7 @@ impl<'a> Timeline<'a> {
 
     /// Later events must not meet a replica that an earlier one has stopped unnoticed.
     fn watches_disks(&self) -> bool {
-        self.tolerance.episode.is_timeline() && self.strikes.shaken().next().is_some()
+        self.tolerance.episode.is_timeline() && self.strikes.with_failed_flush().next().is_some()
     }
 
     fn next_look_ns(&self, since_ns: u64) -> u64 {

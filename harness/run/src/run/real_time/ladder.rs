@@ -25,7 +25,9 @@ const BELOW_CAPACITY: f64 = 0.01;
 const CAPACITY_ERROR: f64 = 0.01;
 /// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
 const OTHER_SPEED: f64 = 1.15;
+/// A probe that commits this share of its rate was not saturated.
 const ALL_SERVED: f64 = 0.99;
+/// How many contradicted rates are discarded, at most.
 const MOST_RETRIES: usize = 2;
 /// A probe of the estimate is too short to tell a slight overload from a stall. Committing less than this share is clear.
 const CLEARLY_SATURATED: f64 = 0.8;

@@ -16,6 +16,7 @@ use consensus_bench_history::{
 use consensus_bench_profile::{FoundProfile, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
+use consensus_bench_table::distinct;
 use consensus_bench_table::{by_table, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
@@ -316,12 +317,6 @@ pub(crate) fn name_among<'a>(
 ) -> String {
     let alike = all.filter(|other| other.protocol == result.protocol);
     if alike.count() > 1 { result.row_name() } else { result.protocol.clone() }
-}
-
-/// Each name once, in the order in which they first appear.
-pub(crate) fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let mut seen = BTreeSet::new();
-    names.filter(|name| seen.insert(*name)).collect()
 }
 
 /// Rows by scenario, in the order in which these first appear. Rows with other events under the same name stand apart.
