@@ -1,5 +1,6 @@
 //! The closed loop under Criterion: time per commit with c requests in flight.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::exit;
 use std::time::{Duration, SystemTime};
@@ -13,7 +14,7 @@ use consensus_bench_run::run::{ClosedStage, Limits, Pair};
 use consensus_bench_run::suite::Suite;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, Throughput};
-use protocol_core::Order;
+use protocol_core::{Family, Operation, Order};
 
 use super::BenchArgs;
 use super::args::Manner;
@@ -50,7 +51,7 @@ impl ClosedLoops<'_> {
         // One for all, so that Criterion's pages set the protocols side by side.
         let mut group = self.criterion.benchmark_group(&scenario.name);
         group.throughput(Throughput::Elements(1));
-        let (mut times, mut without) = (Vec::new(), Vec::new());
+        let (mut times, mut without, mut reading) = (Vec::new(), Vec::new(), BTreeSet::new());
         for protocol in suite.all() {
             // A closed loop waits for every answer, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
@@ -74,6 +75,14 @@ impl ClosedLoops<'_> {
                 if let Err(reason) = self.samples.save(id) {
                     session.failed(&id.join("/"), &reason);
                 }
+                if protocol.protocol.descriptor().family == Family::Quorum {
+                    let reads = Operation::READ_PERCENT;
+                    let percent = pair.settings.get(reads.name).copied().unwrap_or(reads.default);
+                    reading.insert(format!(
+                        "{}: {percent} % of the requests are reads, which count as commits",
+                        protocol.name
+                    ));
+                }
                 let stored = self.samples.beside.as_ref().and_then(|name| self.samples.stored(id, name));
                 times.push(Timed { protocol: protocol.name.clone(), clients, time, stored });
             }
@@ -83,6 +92,7 @@ impl ClosedLoops<'_> {
         // Criterion's own lines say the same.
         if !table.is_empty() && !talks {
             say!("{table}");
+            reading.iter().for_each(|line| say!("{line}"));
             if !without.is_empty() {
                 let names = without.join(", ");
                 say!(

@@ -23,6 +23,8 @@ pub struct Layout {
     pub about: String,
     /// The columns of the short table.
     pub short: Vec<Column>,
+    /// What a reader has to know of those columns, a line each.
+    pub notes: Vec<String>,
     /// A sheet that is the short table, instead of columns.
     pub sheet: Option<&'static Sheet>,
     /// The episodes that have columns in the short table.

@@ -185,6 +185,7 @@ const COUNTED: &[Quantity] = &[
     lower("client_latency_ns_p99", "ns").form(Percentile(9_900)),
     lower("leader_latency_ns_p50", "ns").form(Percentile(5_000)),
     lower("leader_latency_ns_p99", "ns").form(Percentile(9_900)),
+    lower("write_latency_ns_p50", "ns").form(Percentile(5_000)),
     lower("rounds_per_commit", "1"),
     lower("signatures_per_commit", "1"),
     lower("verifications_per_commit", "1"),

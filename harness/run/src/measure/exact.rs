@@ -42,6 +42,8 @@ impl Times {
 pub struct Latencies {
     at_leader: Times,
     at_client: Times,
+    /// Those of `at_leader` that wrote a register.
+    of_writes: Times,
 }
 
 impl Latencies {
@@ -49,6 +51,11 @@ impl Latencies {
     pub fn record(&mut self, answered: &Answered) {
         self.at_leader.record(answered.decided.0 - answered.taken_up.0);
         self.at_client.record(answered.answered.0 - answered.submitted.0);
+    }
+
+    /// Records that a command which was recorded wrote a register.
+    pub(crate) fn record_write(&mut self, answered: &Answered) {
+        self.of_writes.record(answered.decided.0 - answered.taken_up.0);
     }
 
     /// A quantile of the time from sent to answered, in nanoseconds; not a number when nothing was recorded.
@@ -131,7 +138,8 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
         metrics.push(Metric::exact("allocations_per_commit", heap.allocations as f64 / commands));
         metrics.push(Metric::exact("allocated_bytes_per_commit", bytes));
     }
-    let Latencies { at_leader, at_client } = record.latencies;
+    let Latencies { at_leader, at_client, of_writes } = record.latencies;
+    metrics.push(Metric::exact("write_latency_ns_p50", of_writes.quantile(0.5)));
     for (place, times) in [("leader", at_leader), ("client", at_client)] {
         for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
             let name = format!("{place}_latency_ns_{name}");

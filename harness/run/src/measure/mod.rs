@@ -35,7 +35,7 @@ pub use outage::{
 };
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{reads_apart, without_floors};
-pub use target::{Steadiness, derived_metrics, generator_kept_up};
+pub use target::{Steadiness, derived_metrics, generator_kept_up, overloaded_ns};
 pub use virtual_faults::virtual_fault_metrics;
 
 use consensus_bench_data::machine::CpuTimes;

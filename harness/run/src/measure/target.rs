@@ -85,8 +85,18 @@ pub fn derived_metrics(
 }
 
 fn within(interval: &Interval) -> f64 {
-    let asked = interval.sent.max(interval.succeeded).max(1);
-    (interval.succeeded as f64 / asked as f64).min(1.0)
+    interval.succeeded as f64 / interval.sent.max(interval.succeeded).max(1) as f64
+}
+
+fn meets(interval: &Interval, target: &Target) -> bool {
+    target.holds(interval.p99_ns, within(interval))
+}
+
+/// For how long the stress phase missed the target at its end. That decides how long a queue there is to recover from.
+pub fn overloaded_ns(result: &ScenarioResult) -> Option<f64> {
+    let intervals = &result.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
+    let missed = intervals.iter().rev().take_while(|interval| !meets(interval, &result.scenario.target));
+    Some(missed.fold(0.0, |sum, interval| sum + interval.duration_s * 1e9))
 }
 
 fn achieved(interval: &Interval) -> f64 {
@@ -132,15 +142,17 @@ pub fn generator_kept_up(interval: &Interval) -> bool {
     interval.was_sent()
 }
 
-/// The offered rate of the first interval that broke the target, with the last that held before it
-/// as its lower end; none when none broke while the generator kept up.
+/// The offered rate of the first interval that missed the target at or above the highest rate that met it, which is its lower
+/// end. A miss at a lower rate was a pause. None when none missed while the generator kept up.
 fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
-    let broke = intervals.iter().position(|interval| !target.holds(interval.p99_ns, within(interval)))?;
+    let met = intervals.iter().filter(|interval| generator_kept_up(interval) && meets(interval, target));
+    let held = met.map(|interval| interval.offered_per_s).fold(0.0, f64::max);
+    let breaks = |interval: &Interval| interval.offered_per_s >= held && !meets(interval, target);
+    let broke = intervals.iter().position(breaks)?;
     if !intervals[..=broke].iter().all(generator_kept_up) {
         return None;
     }
     let rate = intervals[broke].offered_per_s;
-    let held = intervals[..broke].last().map_or(0.0, |interval| interval.offered_per_s);
     Some(Metric::measured("breaking_point_per_s", rate, Some((held, rate)), 1))
 }
 
@@ -161,9 +173,14 @@ fn recovery(phase: &PhaseResult, steady_p99: Option<f64>) -> Option<Metric> {
     let calm = |interval: &Interval| interval.succeeded > 0 && interval.p99_ns as f64 <= limit;
     let back = phase.intervals.windows(RECOVERED_FOR).find(|window| window.iter().all(calm))?;
     let first = &back[0];
-    let end = first.start_s + first.duration_s;
-    let value = first.start_s * 1e9;
-    Some(Metric::measured("recovery_ns", value, Some((value, end * 1e9)), 1))
+    // Requests count in the interval in which they end, so the queue was gone when the first calm one began.
+    let lower_s = (first.start_s - first.duration_s).max(0.0);
+    Some(Metric::measured(
+        "recovery_ns",
+        first.start_s * 1e9,
+        Some((lower_s * 1e9, first.start_s.max(first.duration_s) * 1e9)),
+        1,
+    ))
 }
 
 #[cfg(test)]
@@ -204,6 +221,9 @@ mod tests {
         let failing = [interval(0, 100.0, 50, 1_000), interval(1, 200.0, 90, 1_000)];
         assert_eq!(breaking_point(&failing, &target).unwrap().value, 200.0);
         assert_eq!(breaking_point(&slow[..1], &target), None);
+        let paused = [slow[1].clone(), interval(1, 300.0, 150, 1_000), interval(2, 400.0, 200, 200_000_000)];
+        let point = breaking_point(&paused, &target).unwrap();
+        assert_eq!((point.lower, point.value), (Some(300.0), 400.0));
         let mut late = slow;
         late[1].reached = 0.8;
         assert_eq!(breaking_point(&late, &target), None, "it was the generator that broke");
@@ -217,7 +237,7 @@ mod tests {
         let steady = phase(PhaseKind::Steady, Vec::new(), 100.0);
         let recovering = phase(PhaseKind::Recovery, intervals.clone(), 0.0);
         let found = recovery(&recovering, steady_p99([&steady].into_iter())).unwrap();
-        assert_eq!((found.value, found.upper), (1.5e9, Some(2e9)));
+        assert_eq!((found.lower, found.value, found.upper), (Some(1e9), 1.5e9, Some(1.5e9)));
         let uneven = phase(PhaseKind::Steady, intervals.clone(), 100.0);
         assert_eq!(recovery(&recovering, steady_p99([&uneven].into_iter())).unwrap().value, 0.0);
         let never = phase(PhaseKind::Recovery, intervals[..5].to_vec(), 0.0);

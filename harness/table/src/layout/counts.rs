@@ -16,13 +16,18 @@ use crate::virtual_load::virtual_load_table;
 
 /// Places that have a column, at most.
 const TOPOLOGIES: usize = 5;
-const LATENCY: &str = "client_latency_ns_p50";
+/// Without the client's round trip: a client is next to a leader, but far from most replicas that it asks in turn.
+const LATENCY: &str = "leader_latency_ns_p50";
+/// The median of a mix of reads and writes is that of either, by a few requests more or less.
+const WRITE_LATENCY: &str = "write_latency_ns_p50";
 const MESSAGES: &str = "messages_per_commit";
 
 pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     let (has_places, load) = (plan.topologies.len() > 1, first_load(plan));
     let (about, short) = if has_places {
-        let about = format!("median latency by topology with {load}, counted (and the number of replicas)");
+        let about = format!(
+            "median time from accepting a command to its commit, with {load} (and the number of replicas)"
+        );
         (about, plan.topologies.iter().take(TOPOLOGIES).map(|place| latency(place)).collect())
     } else if plan.costs.is_none() {
         let sizes = Column::text("replicas", |row| range(row, |cell| Some(cell.replicas.to_string())));
@@ -36,7 +41,16 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
         false => vec![virtual_load_table],
     };
     let headline = headline(shown, has_places).unwrap_or_default();
-    Layout { about, short, headline, conditions: closed_loop(first), details, ..Layout::default() }
+    let reading =
+        shown.iter().filter(|row| cells(row).iter().any(|cell| cell.metric(WRITE_LATENCY).is_some()));
+    let reading = Vec::from_iter(reading.map(|row| row.protocol.as_str())).join(", ");
+    let note = match has_places {
+        true => "these are the times of writes alone",
+        false => "reads of keys that were not written yet carry no value, so longer runs send more bytes",
+    };
+    let notes =
+        Vec::from_iter((!reading.is_empty() && plan.costs.is_none()).then(|| format!("{reading}: {note}")));
+    Layout { about, short, notes, headline, conditions: closed_loop(first), details, ..Layout::default() }
 }
 
 fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
@@ -76,7 +90,8 @@ fn latency(topology: &str) -> Column {
     Column::text(topology, move |row| {
         let mut here = under_first_load(row).filter(|cell| cell.topology == place);
         let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
-        Some(format!("{} ({})", quantity::in_unit(cell.metric(LATENCY)?.value, "ns"), cell.replicas))
+        let median = cell.metric(WRITE_LATENCY).or(cell.metric(LATENCY))?;
+        Some(format!("{} ({})", quantity::in_unit(median.value, "ns"), cell.replicas))
     })
 }
 
@@ -128,5 +143,7 @@ mod tests {
         row.exact = Some(ExactResult { cells, ..ExactResult::default() });
         let shown = ["wan3", "planet13"].map(|topology| latency(topology).of(&row).unwrap().value);
         assert_eq!(shown, ["1.00 ms (5)", "1.00 ms (13)"]);
+        row.exact.as_mut().unwrap().cells[0].metrics.push(Metric::exact(WRITE_LATENCY, 2e6));
+        assert_eq!(latency("wan3").of(&row).unwrap().value, "2.00 ms (5)");
     }
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::Part;
 use consensus_bench_data::output::printable;
-use consensus_bench_data::plan::{Clock, EventLoad, TIMELINE, Topic};
+use consensus_bench_data::plan::{Clock, Episode, EventKind, EventLoad, TIMELINE, Topic};
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::FaultKind;
 
 use super::{Headline, Layout, about, open_loop};
 use crate::column::{Column, Shown};
@@ -63,7 +64,24 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
         Column::text("lost", |row| Some(row.commands_lost()?.to_string())),
     ];
     let short = episodes.iter().flat_map(|name| outage(name)).chain(others).collect();
-    Layout { about, short, episodes, sheet: sheet_about(topic), ..layout }
+    Layout { about, short, notes: notes(shown, &episodes), episodes, sheet: sheet_about(topic), ..layout }
+}
+
+/// The timers behind outages that the column of election time-outs does not explain.
+fn notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
+    let is_late = |episode: &Episode| {
+        episodes.contains(&episode.name)
+            && episode.events.iter().any(|event| event.kind == EventKind::Fault(FaultKind::Late))
+    };
+    let late = shown.iter().any(|row| row.episodes().iter().any(is_late));
+    let late = late.then(|| {
+        "A late replica delays each message by 80 % of the time-out, so gaps are about that long".into()
+    });
+    let gossip = shown.iter().filter(|row| row.family == "gossip").map(|row| row.protocol.as_str());
+    let gossip = Vec::from_iter(gossip).join(", ");
+    let gossip = (!gossip.is_empty())
+        .then(|| format!("{gossip}: gossip has no leader; its outage follows its own time-outs for repairs"));
+    late.into_iter().chain(gossip).collect()
 }
 
 fn own_sheet(rows: &[&Row]) -> String {

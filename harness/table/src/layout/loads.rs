@@ -8,6 +8,7 @@ use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_data::summary::{
     HIGHEST_RATE, MEMORY_COMMANDS, OWN_MEMORY, SATURATED_CPU, resident_memory,
 };
+use consensus_bench_run::measure::overloaded_ns;
 
 use super::{Headline, Layout, about, open_loop};
 use crate::column::{Column, Shown};
@@ -26,9 +27,10 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
             offered().headed("steady load"),
             Column::metric(P99).headed("steady p99"),
             Column::number("breaking point", |row| row.breaking_point()),
+            Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
         ];
-        ("a steady load, a rising one until the target is missed, and the steady one again".into(), columns)
+        ("a steady load, one that rises beyond the breaking point, and the steady one again".into(), columns)
     } else if is_rising(first) {
         let reached = Column::number("reached", |row| row.reached_rate());
         ("a load that rises for as long as requests succeed".into(), vec![offered(), reached])
@@ -81,6 +83,9 @@ pub(super) fn throughput(first: &Row) -> Layout {
             near_half_load("a medium rate", "throughput_per_s", |point| point.offered_per_s),
             near_half_load("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
             near_half_load("p99 there", P99, |point| point.p99_ns as f64),
+        ],
+        notes: vec![
+            "p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into(),
         ],
         headline: Headline::of(HIGHEST_RATE),
         details: vec![throughput_table],

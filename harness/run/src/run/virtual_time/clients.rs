@@ -90,6 +90,11 @@ impl VirtualClients {
         self.registers.is_some()
     }
 
+    /// Whether a command writes a register.
+    pub(crate) fn is_write(&self, id: CommandId) -> bool {
+        self.registers.as_ref().is_some_and(|registers| !registers.is_read(id))
+    }
+
     /// Whether the next request is a read.
     pub(crate) fn next_is_read(&self) -> bool {
         self.registers.as_ref().is_some_and(|registers| registers.is_read(CommandId(self.submitted)))

@@ -220,6 +220,9 @@ impl ClosedRun {
                 self.spreading.record(&answered);
                 if answered.outcome.is_ok() {
                     latencies.record(&answered);
+                    if self.clients.is_write(answered.id) {
+                        latencies.record_write(&answered);
+                    }
                 }
                 self.send(answered.answered);
             }

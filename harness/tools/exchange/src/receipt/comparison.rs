@@ -195,8 +195,15 @@ fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&
 /// Whether released versions wrote their receipts without this metric.
 fn is_newer_than_receipts(name: &str) -> bool {
     let quantity = metric::Key::of(name).quantity.name;
-    let mut newer =
-        ["availability_ratio", "best_per_s", "cpu_cluster_share", OWN_MEMORY, SATURATED_CPU].into_iter();
+    let mut newer = [
+        "availability_ratio",
+        "best_per_s",
+        "cpu_cluster_share",
+        "write_latency_ns_p50",
+        OWN_MEMORY,
+        SATURATED_CPU,
+    ]
+    .into_iter();
     newer.any(|known| known == quantity) || ELECTION_WINDOW.contains(&quantity)
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use consensus_bench_compare::interleave::{self, Look};
 use consensus_bench_stats::median;
 
-use super::judge::{Judged, Stage, pairs_to_show, shift_of, shows, suspicious};
+use super::judge::{Judged, Stage, judge, pairs_to_show, shift_of, shows, suspicious};
 use super::match_plan::{COPY, MatchPlan, NEW, OLD};
 use super::quantity::Quantity;
 use super::row_block::Readings;
@@ -16,6 +16,8 @@ use crate::report::{FindingVerdict, Shift};
 pub(super) const INTERRUPTED: &str = "interrupted";
 /// Chance may have made a suspect's change look larger, so fresh rounds have to show this share of it.
 const TO_SHOW: f64 = 0.7;
+/// Fewer fresh pairs have too rough an interval to clear a suspect.
+const FEWEST_TO_CLEAR: usize = 8;
 /// The least that has to show where any change counts: less would take hours on most machines.
 const SMALLEST_CHANGE: f64 = 0.01;
 
@@ -97,6 +99,19 @@ impl Rounds {
             (pairs_to_show(&shift, to_show).ceil() as usize).clamp(fewest, most)
         });
         needed.max().unwrap_or(plan.policy.confirm_pairs)
+    }
+
+    /// Whether the fresh rounds so far exclude every change that would count. Stopping then can't raise a false alarm.
+    pub(super) fn is_cleared(&self, plan: &MatchPlan) -> bool {
+        let is_cleared = |quantity: &Quantity| {
+            let Evidence { pairs, rules, stage } = self.evidence(plan, quantity, [OLD, NEW]);
+            shift_of(&pairs, plan.seed).is_some_and(|shift| {
+                judge(shift, &rules, stage).verdict == FindingVerdict::Passed
+                    && shift.relative.abs() <= rules.tolerance
+            })
+        };
+        self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= FEWEST_TO_CLEAR)
+            && self.holding(plan).all(is_cleared)
     }
 
     /// CPU time that stays beyond its tolerance after a second screening is worth fresh rounds, however much it varies.
@@ -259,6 +274,12 @@ mod tests {
         assert_eq!(verdicts(&[screened(1.2, 0.0)]), [Some(Inconclusive); 3]);
         assert_eq!(verdicts(&[confirmed(14, 1.2, 0.0)]), [Some(Regressed); 3]);
         assert_eq!(verdicts(&[screened(1.0, 0.0)]), [Some(Passed); 3]);
+    }
+
+    #[test]
+    fn a_suspect_gets_no_more_rounds_once_no_change_can_count() {
+        let is_cleared = |(count, times)| confirmed(count, times, 0.0).is_cleared(&plan());
+        assert_eq!([(8, 1.0), (7, 1.0), (8, 1.04), (8, 0.9)].map(is_cleared), [true, false, false, false]);
     }
 
     #[test]

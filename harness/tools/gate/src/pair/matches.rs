@@ -40,6 +40,8 @@ struct Playing<'a> {
     /// Rounds that ran before, to be judged as if they ran now.
     recorded: Option<VecDeque<Round>>,
     rounds: Rounds,
+    /// Whether it was a suspect that needs no more rounds.
+    is_cleared: bool,
 }
 
 /// Plays all matches; `progress` is called with what runs. One that fails takes nothing from the others, and
@@ -127,11 +129,14 @@ impl Sides for Matches<'_, '_> {
     }
 
     fn measure(&mut self, round: interleave::Round, side: usize) -> Result<Option<Readings>, Infallible> {
-        Ok(self.playing[round.comparison].block(side))
+        let playing = &mut self.playing[round.comparison];
+        Ok(if playing.is_cleared { None } else { playing.block(side) })
     }
 
     fn record(&mut self, round: interleave::Round, blocks: Round) {
-        self.playing[round.comparison].record(round.stage, blocks);
+        let playing = &mut self.playing[round.comparison];
+        playing.record(round.stage, blocks);
+        playing.is_cleared = playing.rounds.is_cleared(self.plan);
     }
 }
 
@@ -211,7 +216,14 @@ fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playi
 
 impl<'a> Playing<'a> {
     fn new(of: &'a Match, load: BlockLoad) -> Self {
-        Playing { of, load, burn: 0, recorded: None, rounds: Rounds::of(of.quantities.clone()) }
+        Playing {
+            of,
+            load,
+            burn: 0,
+            recorded: None,
+            rounds: Rounds::of(of.quantities.clone()),
+            is_cleared: false,
+        }
     }
 
     fn record(&mut self, stage: Stage, blocks: Round) {

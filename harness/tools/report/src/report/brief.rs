@@ -26,7 +26,7 @@ pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a Row>) -> String {
 }
 
 fn table(rows: &Rows) -> String {
-    let Layout { about, short: columns, sheet, episodes, .. } = Layout::of(&rows.all);
+    let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
         let table = in_terminal(sheet, &rows.shown().collect::<Vec<_>>());
@@ -75,6 +75,7 @@ fn table(rows: &Rows) -> String {
     {
         parts.push(format!("Available: the share of the fault's time with commits. {lengths}"));
     }
+    parts.extend(of_columns);
     if shows_phases(rows) {
         parts.extend(response_notes(&results_of(&Vec::from_iter(rows.shown()))));
     }

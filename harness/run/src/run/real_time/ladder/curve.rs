@@ -84,9 +84,9 @@ impl Ladder {
         let capacities = Vec::from_iter(capacities.map(|probe| judge.achieved_per_s(probe)));
         let (held, broke) = (highest_rate.value, self.knee().broke_at_per_s);
         highest_rate.lower = Some(capacities.iter().copied().fold(held, f64::min));
-        let highest = capacities.into_iter().reduce(f64::max).filter(|&highest| highest > held);
+        let highest = capacities.iter().copied().reduce(f64::max).filter(|&highest| highest > held);
         highest_rate.upper = broke.map(|broke| highest.unwrap_or(broke));
-        highest_rate.n = if highest.is_some() { self.rounds() as u64 } else { 1 };
+        highest_rate.n = if highest.is_some() { capacities.len() as u64 } else { 1 };
     }
 
     /// The rung with the most commits per second among those that kept the replicas busy.

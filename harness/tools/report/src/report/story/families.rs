@@ -36,6 +36,8 @@ pub struct Family<'a> {
     pub protocol: &'a str,
     /// A number for each column, with the result that it is from.
     numbers: [Option<(Number, &'a ScenarioResult)>; COLUMNS.len()],
+    /// `no-op` in the scenario of its response times.
+    floor: Option<&'a ScenarioResult>,
     /// The best change of a setting, and the best one of code, the more promising one first.
     pub steps: Vec<&'a Recommendation>,
 }
@@ -89,7 +91,14 @@ impl<'a> Family<'a> {
             found.min_by_key(|(order, ..)| *order).map(|(_, number, result)| (number, result))
         };
         let steps = steps_of(advice, &first.protocol);
-        Family { name: &first.family, protocol: &first.protocol, numbers: COLUMNS.map(number), steps }
+        let numbers = COLUMNS.map(number);
+        let is_floor = |result: &&ScenarioResult| {
+            let is_beside =
+                numbers[2].as_ref().is_some_and(|(_, own)| own.scenario.name == result.scenario.name);
+            is_beside && result.protocol == NO_OP && shows_numbers(result)
+        };
+        let floor = rows.iter().map(|(result, _)| *result).find(is_floor);
+        Family { name: &first.family, protocol: &first.protocol, numbers, floor, steps }
     }
 
     /// Whether it has a number for most questions, and so says more than the tables of single scenarios.
@@ -131,12 +140,19 @@ fn sources(families: &[Family]) -> String {
         let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
         Some(quantity::in_unit(phase.rate_per_s, "1/s"))
     };
+    let floor = families.iter().find_map(|family| {
+        let [p50, p99] = [2, 3].map(|column| Some(family.floor?.number(COLUMNS[column].1)?.value_text()));
+        Some(format!(
+            ", where {NO_OP} shows that the benchmark and the machine alone take p50 {} and p99 {}",
+            p50?, p99?
+        ))
+    });
     let parts = [
         each(0, "highest rate with p99 ≤", |result| {
             Some(format!("{} ms and no growing queue", result.scenario.target.response_p99_ms))
         }),
         each(1, "CPU time of all replicas", |_| Some("at saturation".into())),
-        each(2, "response times at", rate),
+        each(2, "response times at", rate).map(|times| times + &floor.unwrap_or_default()),
         each(4, "heap of all replicas after", |_| {
             Some(format!("{} commands", quantity::count(MEMORY_COMMANDS as f64)))
         }),
