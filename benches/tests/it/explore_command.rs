@@ -36,26 +36,11 @@ fn a_varied_schedule_keeps_what_is_given_and_its_finding_repeats() {
 #[cfg(target_os = "linux")]
 #[test]
 fn an_interrupt_keeps_what_was_found() {
-    use std::process::{Command, Stdio};
-
-    let place = Place::new();
     // Its first seed has a stale read.
     let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --set election_max_ms=450 --commands 1500 \
                      --first-seed 251 --seeds 100000000";
-    let child = place.command(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    let ticks = || -> u64 {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
-        assert!(!stat.contains(") Z "), "it ended by itself");
-        stat.rsplit_once(") ").unwrap().1.split(' ').nth(11).unwrap().parse().unwrap()
-    };
     // Two seconds of CPU time are many schedules, however busy the machine is.
-    while ticks() < 200 {
-        std::thread::sleep(std::time::Duration::from_millis(20));
-    }
-    assert!(
-        Command::new("sh").args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap().success()
-    );
-    let ended = child.wait_with_output().unwrap();
+    let ended = Place::new().interrupted(arguments, 200);
     let said = text(&ended.stdout);
     assert_eq!(ended.status.code(), Some(130), "{said}");
     assert!(said.contains(" of 100000000 seeds") && said.contains("seed 251\n  linearizability: "), "{said}");

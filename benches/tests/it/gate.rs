@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::place::text;
+use crate::place::{Place, text};
 
 /// One scenario, one schedule and no real runs: the gate in seconds.
 const BRIEF_POLICY: &str = r#"
@@ -497,4 +497,12 @@ fn programs_are_measured_against_each_other() {
     assert_eq!(nothing.status.code(), Some(5), "{}", text(&nothing.stderr));
     assert!(text(&nothing.stderr).starts_with("error: base: its program can't measure this kind of block"));
     assert_eq!(repository.run(&format!("pair /nowhere {program}")).status.code(), Some(1));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_interrupted_comparison_of_protocols_does_not_pass() {
+    let place = Place::with("policy.toml", "[paired]\nscreen_pairs = 500\n");
+    let ended = place.interrupted("compare raft-rs abd --policy policy.toml", 100);
+    assert_eq!(ended.status.code(), Some(130));
 }

@@ -36,6 +36,9 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
     compared(5, "its program has changed since it was saved");
     std::fs::remove_file(program).unwrap();
     compared(5, "its program was removed");
+    let run = place.run("run --no-history --file s.toml --protocol raft-rs --baseline before");
+    let warning = "baseline `before`: timings will get no verdict: ";
+    assert!(text(&run.stderr).contains(warning), "{}", text(&run.stderr));
     std::fs::remove_file(place.home().join("baselines/before/kept-programs")).unwrap();
     compared(0, "it was saved without its program");
     assert!(text(&place.run("baseline show before").stdout).contains("brief"));

@@ -46,6 +46,31 @@ impl Place {
         self.command(arguments).output().unwrap()
     }
 
+    /// Sends SIGTERM once the command and its finished children have used this many hundredths of a second of CPU time.
+    #[cfg(target_os = "linux")]
+    pub fn interrupted(&self, arguments: &str, after_ticks: u64) -> Output {
+        use std::process::Stdio;
+
+        let child = self.command(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let ticks = || -> u64 {
+            let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
+            assert!(!stat.contains(") Z "), "it ended by itself");
+            let fields = Vec::from_iter(stat.rsplit_once(") ").unwrap().1.split(' '));
+            [11, 13].iter().map(|&field| fields[field].parse::<u64>().unwrap()).sum()
+        };
+        while ticks() < after_ticks {
+            std::thread::sleep(std::time::Duration::from_millis(20));
+        }
+        assert!(
+            Command::new("sh")
+                .args(["-c", &format!("kill -TERM {}", child.id())])
+                .status()
+                .unwrap()
+                .success()
+        );
+        child.wait_with_output().unwrap()
+    }
+
     /// What a command prints that must work.
     pub fn says(&self, arguments: &str) -> String {
         let output = self.run(arguments);

@@ -162,7 +162,9 @@ fn a_timeline_without_a_record_and_another_workload_are_other_work() {
         |other: &Row| row.task().difference(&other.task()).map(|why| why.to_string()).unwrap_or_default();
     assert!(differs(&Row { record: Default::default(), ..row.clone() }).contains("an earlier version"));
     for (setting, value, expected) in [
-        ("keys_skew", 0.0, ""),
+        ("payload_sizes_flag", 0.0, ""),
+        // Even at its default, it makes a log write registers.
+        ("keys_skew", 0.0, "its workload differs: keys none ≠ 1000.0"),
         ("payload_sizes_flag", 1.0, "its workload differs: payload_sizes_flag none ≠ 1.0"),
     ] {
         let mut other = row.clone();

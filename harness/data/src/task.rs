@@ -262,14 +262,6 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn keys_at_their_default_make_a_log_do_other_work() {
-        let plain = row("");
-        let mut with_keys = plain.clone();
-        with_keys.settings.insert(Operation::KEYS.name.into(), Operation::KEYS.default);
-        assert!(between(&plain, &with_keys).is_some());
-    }
-
-    #[test]
     fn the_first_difference_is_named() {
         let usual = row(&format!("event = [{CRASH}]"));
         for (keys, expected) in [

@@ -27,6 +27,7 @@ use consensus_bench_data::caller::folder_of_caller;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE, exit_code_of};
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::store::check_name;
 use consensus_bench_gate::answer::take_over;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
@@ -260,6 +261,10 @@ fn target(label: &str, suite: &Suite, plans: &[Plan], closed_loops: Closed) -> E
     let criterion = criterion();
     fit_terminal();
     let (args, manner) = (BenchArgs::from_env(), Manner::from_env());
+    // Criterion's samples are stored under this name too.
+    if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
+        return failed(&error, exit_code_of(&error));
+    }
     if let Err(error) = interrupt::listen() {
         eprintln!("Ctrl-C will lose results: {error}");
     }

@@ -8,6 +8,7 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::plan::{Plan, RecordedRows, RunRows};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::RESULTS_FILE;
 use consensus_bench_gate::baseline::{
     Deferred, OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, why_unusable, why_work_is_not_judged,
@@ -44,7 +45,7 @@ impl Session {
     pub(crate) fn compare_overview(&mut self) -> Result<bool, String> {
         let Some((baseline, call)) = self.baseline.as_ref().zip(self.options.call) else { return Ok(false) };
         let is_first = call.runs(&self.store).is_empty() && call.deferred(&self.store).is_empty();
-        if let Some(why) = is_first.then(|| why_unusable(&self.store, baseline)).flatten() {
+        if let Some(why) = is_first.then(|| why_unusable(&self.store, baseline, |_| true)).flatten() {
             return Err(format!("baseline `{}`: {why}", baseline.name));
         }
         self.only_compares = true;
@@ -83,8 +84,13 @@ impl Session {
     /// Says before the start which scenarios a baseline can't judge, and returns whether they may run. A run that is to fail
     /// on a regression is refused. A `cargo bench` goes on, because cargo would skip its other targets, and fails at the end.
     pub(super) fn admits_to_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
-        if self.baseline.is_none() {
-            return true;
+        let Some(baseline) = &self.baseline else { return true };
+        let is_run = |row: &Row| {
+            jobs.iter()
+                .any(|(_, job)| job.pair.scenario.name == row.scenario.name && job.pair.name == row.protocol)
+        };
+        if let Some(why) = why_unusable(&self.store, baseline, is_run) {
+            eprintln!("baseline `{}`: timings will get no verdict: {why}", baseline.name);
         }
         let all = jobs.iter().map(|(_, job)| (&job.pair.scenario, &job.work));
         let mut unjudged: Vec<_> =

@@ -92,11 +92,11 @@ fn meets(interval: &Interval, target: &Target) -> bool {
     target.holds(interval.p99_ns, within(interval))
 }
 
-/// For how long the stress phase missed the target at its end. That decides how long a queue there is to recover from.
+/// For how long the stress phase missed the target at its end, if it did. That decides how long the queue is.
 pub fn overloaded_ns(result: &ScenarioResult) -> Option<f64> {
     let intervals = &result.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
     let missed = intervals.iter().rev().take_while(|interval| !meets(interval, &result.scenario.target));
-    Some(missed.fold(0.0, |sum, interval| sum + interval.duration_s * 1e9))
+    missed.map(|interval| interval.duration_s * 1e9).reduce(|sum, ns| sum + ns)
 }
 
 fn achieved(interval: &Interval) -> f64 {
@@ -221,7 +221,7 @@ mod tests {
         let failing = [interval(0, 100.0, 50, 1_000), interval(1, 200.0, 90, 1_000)];
         assert_eq!(breaking_point(&failing, &target).unwrap().value, 200.0);
         assert_eq!(breaking_point(&slow[..1], &target), None);
-        let paused = [slow[1].clone(), interval(1, 300.0, 150, 1_000), interval(2, 400.0, 200, 200_000_000)];
+        let paused = [slow[1], interval(1, 300.0, 150, 1_000), interval(2, 400.0, 200, 200_000_000)];
         let point = breaking_point(&paused, &target).unwrap();
         assert_eq!((point.lower, point.value), (Some(300.0), 400.0));
         let mut late = slow;

@@ -94,6 +94,9 @@ pub fn answer(
     let (counts, outages) = of_virtual_time(a.recorded, &comparison, is_overview);
     let is_simulated = |protocol: &str| outages.iter().any(|cell| cell.line == protocol);
     let (mut subjects, lacking) = subjects::deferred(a, deferred, how.store, is_simulated);
+    if !lacking.is_empty() {
+        say(&format!("baseline `{}` lacks {}: save it again", a.recorded.name, lacking.join(", ")));
+    }
     if !how.budget.is_zero() {
         subjects.extend(subjects::measured([a, b], &comparison, how));
     }
@@ -142,9 +145,9 @@ fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool)
     (counts, outages.collect())
 }
 
-/// Why the overview can't be compared with a baseline, with the remedy; none if it can.
-pub fn why_unusable(store: &Store, baseline: &RecordedRows) -> Option<String> {
-    let mut real = baseline.rows().filter(|one| !one.row.work.is_virtual());
+/// Why the timings of a baseline's `wanted` rows can't be judged, with the remedy; none if they can.
+pub fn why_unusable(store: &Store, baseline: &RecordedRows, wanted: impl Fn(&Row) -> bool) -> Option<String> {
+    let mut real = baseline.rows().filter(|one| !one.row.work.is_virtual() && wanted(one.row));
     real.find_map(|RowOfRun { run, row }| match &run.manifest.machine.fingerprint {
         other if *other != store.fingerprint => Some(format!(
             "it was saved on another machine, kernel or compiler ({other}, this one is {}); save it again here",

@@ -217,7 +217,8 @@ impl Judging {
         let line = step_line();
         let report = judge(&|what| line.set_message(what.to_string()));
         line.finish_and_clear();
-        let report = report?;
+        // Ctrl-C also ends the block that is running, which is no failure of its program.
+        let report = if interrupt::requested() { Err(GateError::Interrupted) } else { report }?;
         for output in &self.write {
             write(&report, output.format, &output.path)?;
         }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::place::is_server;
@@ -12,8 +13,8 @@ use super::options::GateOptions;
 use super::paired::finding_of;
 use super::run::report_of;
 use super::sides::io;
-use super::tiers::{or_not_run, ran};
-use crate::pair::{Match, MatchLoad, MatchPlan, Player, Quantity, play, play_itself};
+use super::tiers::{broken_promise, or_not_run, ran};
+use crate::pair::{Match, MatchLoad, MatchPlan, Player, Quantity, play, play_itself, row};
 use crate::policy::PairedPolicy;
 use crate::report::{GateReport, Side, Tier, TierReport};
 
@@ -35,9 +36,15 @@ pub fn run_named_pair(
     };
     let findings = Vec::from_iter(one.quantities.iter().filter_map(finding));
     let busy = played.was_busy.then(|| "the machine was too busy for anything but CPU time".into());
-    let notes = played.why_not.into_iter().chain(busy).collect();
-    let judged = findings.len();
-    let tier = or_not_run(TierReport { judged, findings, notes, ..ran(Tier::Paired) });
+    let tier = match played.why_not {
+        Some(reason) if played.exit_code == EXIT_UNSAFE => {
+            broken_promise(Tier::Paired, &row(&head.name), reason, &options.policy)
+        }
+        why_not => {
+            let notes = why_not.into_iter().chain(busy).collect();
+            or_not_run(TierReport { judged: findings.len(), findings, notes, ..ran(Tier::Paired) })
+        }
+    };
     let tiers = vec![TierReport { seconds: started.elapsed().as_secs_f64(), ..tier }];
     let side = |one: &Registration| Side {
         name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),

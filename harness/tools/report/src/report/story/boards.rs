@@ -97,7 +97,7 @@ impl<'a> Boards<'a> {
             let mut board = self.board(rows, of_cell.as_deref().unwrap_or(metric), label, card)?;
             if let Some((_, cell)) = first {
                 board.note = format!(
-                    "On {}, the smallest cluster that each protocol supports.",
+                    "On {}, with each protocol's smallest cluster in this scenario.",
                     printable(&cell.topology)
                 );
             }
