@@ -142,17 +142,23 @@ pub fn generator_kept_up(interval: &Interval) -> bool {
     interval.was_sent()
 }
 
-/// The offered rate of the first interval that missed the target at or above the highest rate that met it, which is its lower
-/// end. A miss at a lower rate was a pause. None when none missed while the generator kept up.
+/// The offered rate of the first interval that missed the target, with the highest rate below it that met the target as its
+/// lower end. A miss was only a pause if a later interval met the target at that rate or a higher one. None when none
+/// missed while the generator kept up.
 fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
-    let met = intervals.iter().filter(|interval| generator_kept_up(interval) && meets(interval, target));
-    let held = met.map(|interval| interval.offered_per_s).fold(0.0, f64::max);
-    let breaks = |interval: &Interval| interval.offered_per_s >= held && !meets(interval, target);
-    let broke = intervals.iter().position(breaks)?;
+    let held = |interval: &&Interval| generator_kept_up(interval) && meets(interval, target);
+    let breaks = |&index: &usize| {
+        let mut later = intervals[index..].iter().filter(held);
+        !meets(&intervals[index], target)
+            && later.all(|one| one.offered_per_s < intervals[index].offered_per_s)
+    };
+    let broke = (0..intervals.len()).find(breaks)?;
     if !intervals[..=broke].iter().all(generator_kept_up) {
         return None;
     }
     let rate = intervals[broke].offered_per_s;
+    let rates = intervals.iter().filter(held).map(|interval| interval.offered_per_s);
+    let held = rates.filter(|&held| held < rate).fold(0.0, f64::max);
     Some(Metric::measured("breaking_point_per_s", rate, Some((held, rate)), 1))
 }
 
@@ -171,14 +177,13 @@ fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> 
 fn recovery(phase: &PhaseResult, steady_p99: Option<f64>) -> Option<Metric> {
     let limit = steady_p99? * RECOVERED_WITHIN;
     let calm = |interval: &Interval| interval.succeeded > 0 && interval.p99_ns as f64 <= limit;
-    let back = phase.intervals.windows(RECOVERED_FOR).find(|window| window.iter().all(calm))?;
-    let first = &back[0];
+    let back = phase.intervals.windows(RECOVERED_FOR).position(|window| window.iter().all(calm))?;
     // Requests count in the interval in which they end, so the queue was gone when the first calm one began.
-    let lower_s = (first.start_s - first.duration_s).max(0.0);
+    let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;
     Some(Metric::measured(
         "recovery_ns",
-        first.start_s * 1e9,
-        Some((lower_s * 1e9, first.start_s.max(first.duration_s) * 1e9)),
+        start_ns(back),
+        Some((start_ns(back.max(1) - 1), start_ns(back.max(1)))),
         1,
     ))
 }
@@ -224,6 +229,9 @@ mod tests {
         let paused = [slow[1], interval(1, 300.0, 150, 1_000), interval(2, 400.0, 200, 200_000_000)];
         let point = breaking_point(&paused, &target).unwrap();
         assert_eq!((point.lower, point.value), (Some(300.0), 400.0));
+        let repeated = [slow[1], interval(1, 200.0, 100, 1_000), interval(2, 300.0, 150, 200_000_000)];
+        let point = breaking_point(&repeated, &target).unwrap();
+        assert_eq!((point.lower, point.value), (Some(200.0), 300.0));
         let mut late = slow;
         late[1].reached = 0.8;
         assert_eq!(breaking_point(&late, &target), None, "it was the generator that broke");

@@ -22,7 +22,8 @@ use crate::{quantity, results_of};
 const P99: &str = "response_ns_p99";
 
 pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
-    let (about, short) = if first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress) {
+    let is_stress = first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress);
+    let (about, short) = if is_stress {
         let columns = vec![
             offered().headed("steady load"),
             Column::metric(P99).headed("steady p99"),
@@ -38,7 +39,11 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
         response_times(first, shown)
     };
     let headline = Headline::of(if is_rising(first) { "throughput_per_s" } else { P99 });
-    Layout { about, short, headline, details: vec![phases_table], ..phases(first) }
+    let notes = Vec::from_iter(is_stress.then(|| {
+        let most = quantity::count(first.scenario.max_in_flight as f64);
+        format!("Requests beyond {most} in flight are dropped unsent, which shortens the recovery of fast protocols")
+    }));
+    Layout { notes, about, short, headline, details: vec![phases_table], ..phases(first) }
 }
 
 pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
