@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
@@ -165,18 +166,7 @@ impl Store {
         let record = Record::read(&self.local_baselines().join(baseline))?;
         let digest = record.rows.get(row).ok_or(ProgramError::NeverKept)?;
         let path = self.program_path(digest);
-        let content = match fs::read(&path) {
-            Ok(content) => content,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                return Err(ProgramError::Gone { path });
-            }
-            Err(source) => return Err(ProgramError::Io { path, source }),
-        };
-        if files::digest(&content) != *digest {
-            return Err(ProgramError::Changed { path });
-        }
-        // Its time counts from its last use. A store that can't be written is still of use.
-        File::open(&path).and_then(|file| file.set_modified(SystemTime::now())).ok();
+        check_once(&path, digest)?;
         Ok(path)
     }
 
@@ -264,6 +254,27 @@ impl Record {
             .map_err(|error| FileError::NotReadableBack { path: path.clone(), reason: error.to_string() })?;
         write_atomically(&path, &bytes)
     }
+}
+
+/// Checks a kept program against its digest. Many rows have one program, which is read again only after it has changed.
+fn check_once(path: &Path, digest: &str) -> Result<(), ProgramError> {
+    static CHECKED: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
+    let mut checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
+    let modified = || path.metadata().and_then(|there| there.modified()).ok();
+    if modified().is_some_and(|time| checked.get(path) == Some(&time)) {
+        return Ok(());
+    }
+    let content = fs::read(path).map_err(|source| match source.kind() {
+        std::io::ErrorKind::NotFound => ProgramError::Gone { path: path.into() },
+        _ => ProgramError::Io { path: path.into(), source },
+    })?;
+    if files::digest(&content) != digest {
+        return Err(ProgramError::Changed { path: path.into() });
+    }
+    // Its time counts from its last use. A store that can't be written is still of use.
+    File::open(path).and_then(|file| file.set_modified(SystemTime::now())).ok();
+    checked.extend(modified().map(|time| (path.into(), time)));
+    Ok(())
 }
 
 /// Writes a program without what only debuggers read, and as it is where that can't be done. Gives digest and size.

@@ -1,7 +1,7 @@
 //! Programs without what only debuggers read: of an optimised build that is nine tenths of the file.
 
 use object::build::elf::Builder;
-use object::elf;
+use object::{Object, ObjectSection, elf};
 
 /// What becomes of the names of functions.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -11,15 +11,22 @@ pub(super) enum Symbols {
     Removed,
 }
 
-/// The program without its debug sections; none where it is not ELF, or not as we know it.
+/// The program without its debug sections; none where there is nothing to remove, or it is not ELF as we know it.
 pub(super) fn stripped(program: &[u8], symbols: Symbols) -> Option<Vec<u8>> {
     let removes_symbols = symbols == Symbols::Removed;
+    let is_for_debuggers = |name: &[u8]| name.starts_with(b".debug");
+    // Rewriting the symbols takes a second.
+    let file = object::File::parse(program).ok()?;
+    let is_removed =
+        |one: object::Section| one.address() == 0 && one.name_bytes().is_ok_and(is_for_debuggers);
+    if !removes_symbols && !file.sections().any(is_removed) {
+        return None;
+    }
     let mut builder = Builder::read(program).ok()?;
     for section in &mut builder.sections {
         let is_loaded = section.is_alloc();
         let is_of_symbols = section.sh_type == elf::SHT_SYMTAB || section.name.as_slice() == b".strtab";
-        section.delete =
-            !is_loaded && (removes_symbols && is_of_symbols || section.name.starts_with(b".debug"));
+        section.delete = !is_loaded && (removes_symbols && is_of_symbols || is_for_debuggers(&section.name));
     }
     // Without their section there is no place for them.
     builder.symbols.iter_mut().for_each(|symbol| symbol.delete = removes_symbols);
@@ -50,6 +57,7 @@ mod tests {
             [&less, &stripped(&whole, Symbols::Removed).unwrap()].map(|one| for_debuggers(one)),
             [1, 0]
         );
+        assert_eq!(stripped(&less, Symbols::Kept), None);
         let copy = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         std::fs::write(&copy, less).unwrap();
         std::fs::set_permissions(&copy, program.metadata().unwrap().permissions()).unwrap();

@@ -41,7 +41,9 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let headline = Headline::of(if is_rising(first) { "throughput_per_s" } else { P99 });
     let notes = Vec::from_iter(is_stress.then(|| {
         let most = quantity::count(first.scenario.max_in_flight as f64);
-        format!("Requests beyond {most} in flight are dropped unsent, which shortens the recovery of fast protocols")
+        format!(
+            "Requests beyond {most} in flight are dropped unsent; the time to recover is then a lower bound"
+        )
     }));
     Layout { notes, about, short, headline, details: vec![phases_table], ..phases(first) }
 }

@@ -109,8 +109,12 @@ impl JudgedComparison {
             all => format!(" and {} more", all - ROWS_NAMED),
         };
         let named = names[..names.len().min(ROWS_NAMED)].join("; ");
+        // Another baseline helps only where this one lacks a row, has another scenario, or has lost its program.
+        let is_outdated = !(refused.is_empty() && only_in_b.is_empty())
+            || self.side_by_side.iter().any(|ran| ran.lost_program);
+        let or_save = if is_outdated { ", or save the baseline again" } else { "" };
         Some(format!(
-            "a regression can't be ruled out in {named}{more}: leave out what can't be compared, or save the baseline again"
+            "a regression can't be ruled out in {named}{more}: leave out what can't be compared{or_save}"
         ))
     }
 

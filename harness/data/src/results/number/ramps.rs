@@ -8,6 +8,7 @@ use crate::scenario::PhaseKind;
 /// The generator kept up when it sent this share of an interval's load.
 const KEPT_UP: f64 = 0.97;
 const RAMP_ENDED: &str = "the ramp ended there";
+const BACKLOG_CUT: &str = "requests of the overload failed, which shortened its backlog";
 const GENERATOR: &str = "the generator could not send faster";
 
 impl Interval {
@@ -47,7 +48,13 @@ impl ScenarioResult {
     pub fn recovery_time(&self) -> Option<Number> {
         const NAME: &str = "recovery_ns";
         let phase = self.phase_of(PhaseKind::Recovery)?;
+        let stress = self.phase_of(PhaseKind::Stress);
+        let was_cut = stress.is_some_and(|stress| stress.intervals.iter().any(|one| one.failed > 0));
         Some(match self.number(NAME) {
+            Some(number) if was_cut => match number.ends().0 {
+                0.0 => number.absent(BACKLOG_CUT),
+                least => number.bound(NumberKind::AtLeast, least, BACKLOG_CUT),
+            },
             Some(number) if number.metric.value == 0.0 => {
                 let first_interval = number.metric.upper?;
                 number.bound(

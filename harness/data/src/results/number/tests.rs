@@ -162,6 +162,7 @@ fn a_ramp_that_ends_before_the_cluster_does_gives_bounds() {
             offered_per_s: sent as f64,
             sent,
             succeeded,
+            failed: sent.saturating_sub(succeeded),
             duration_s: 1.0,
             reached: 1.0,
             ..usual.intervals[0]
@@ -187,4 +188,9 @@ fn a_ramp_that_ends_before_the_cluster_does_gives_bounds() {
     assert_eq!(row.recovery_time().unwrap().value_text(), "≥ 2.00 s");
     row.metrics.push(Metric::measured("recovery_ns", 0.0, Some((0.0, 5e7)), 1));
     assert_eq!(row.recovery_time().unwrap().value_text(), "< 50.0 ms");
+    let stress = row.phases.len() - 2;
+    row.phases[stress] = phase(PhaseKind::Stress, &[(300, 200)]);
+    assert_eq!(row.recovery_time().unwrap().kind, NumberKind::Absent);
+    *row.metrics.last_mut().unwrap() = Metric::measured("recovery_ns", 2e8, Some((15e7, 2e8)), 1);
+    assert_eq!(row.recovery_time().unwrap().value_text(), "≥ 150 ms");
 }

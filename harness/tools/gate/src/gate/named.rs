@@ -2,19 +2,19 @@
 
 use std::time::Instant;
 
-use consensus_bench_data::exit::EXIT_UNSAFE;
+use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
 
 use super::error::GateError;
-use super::options::GateOptions;
+use super::options::{GateOptions, HEAD};
 use super::paired::finding_of;
 use super::run::report_of;
 use super::sides::io;
 use super::tiers::{broken_promise, or_not_run, ran};
-use crate::pair::{Match, MatchLoad, MatchPlan, Player, Quantity, play, play_itself, row};
+use crate::pair::{Match, MatchLoad, MatchPlan, PairError, Player, Quantity, play, play_itself, row};
 use crate::policy::PairedPolicy;
 use crate::report::{GateReport, Side, Tier, TierReport};
 
@@ -39,6 +39,9 @@ pub fn run_named_pair(
     let tier = match played.why_not {
         Some(reason) if played.exit_code == EXIT_UNSAFE => {
             broken_promise(Tier::Paired, &row(&head.name), reason, &options.policy)
+        }
+        Some(reason) if played.exit_code == EXIT_TOOL => {
+            return Err(PairError::Failed { arm: HEAD.into(), protocol: head.name.clone(), reason }.into());
         }
         why_not => {
             let notes = why_not.into_iter().chain(busy).collect();

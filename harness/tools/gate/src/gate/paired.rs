@@ -202,6 +202,12 @@ fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
         .args(["list", "--format", "json"])
         .output()
         .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
+    if output.status.code().is_none() {
+        let reason = format!("it crashed at its start ({}): build it again", output.status);
+        return Err(
+            PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) }.into()
+        );
+    }
     let listed: serde_json::Value =
         serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;
     let protocols = listed["protocols"].as_array().ok_or_else(|| no_list("it lists no protocols".into()))?;

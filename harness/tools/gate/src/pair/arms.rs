@@ -166,7 +166,10 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
         text.lines().rev().find(reported).unwrap_or("it printed nothing").to_string()
     };
     if !output.status.success() {
-        let reason = last_line(&output.errors);
+        let mut reason = last_line(&output.errors);
+        if output.errors.is_empty() {
+            reason += &format!(" ({})", output.status);
+        }
         let (arm, protocol) = (arm.name.clone(), spec.protocol.clone());
         // What clap exits with when it does not know a subcommand.
         return Err(match output.status.code() {
@@ -218,6 +221,6 @@ mod tests {
             run_block(&arm, &spec).unwrap_err().to_string()
         };
         assert!(of("/bin/true").contains("can't measure this kind of block"), "{}", of("/bin/true"));
-        assert!(of("/bin/false").ends_with("it printed nothing"), "{}", of("/bin/false"));
+        assert!(of("/bin/false").ends_with("it printed nothing (exit status: 1)"), "{}", of("/bin/false"));
     }
 }

@@ -16,6 +16,8 @@ use crate::report::{FindingVerdict, Shift};
 pub(super) const INTERRUPTED: &str = "interrupted";
 /// Chance may have made a suspect's change look larger, so fresh rounds have to show this share of it.
 const TO_SHOW: f64 = 0.7;
+/// The signed-rank test gives no interval for fewer pairs.
+const FEWEST_TO_SCREEN: usize = 6;
 /// Fewer fresh pairs have too rough an interval to clear a suspect.
 const FEWEST_TO_CLEAR: usize = 8;
 /// The least that has to show where any change counts: less would take hours on most machines.
@@ -101,8 +103,11 @@ impl Rounds {
         needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
 
-    /// Whether the fresh rounds so far exclude every change that would count. Stopping then can't raise a false alarm.
+    /// Whether the deciding rounds so far exclude every change that would count. Stopping then can't raise a false alarm.
     pub(super) fn is_cleared(&self, plan: &MatchPlan) -> bool {
+        let Some(fresh) = &self.confirmed else {
+            return self.screened.len() >= FEWEST_TO_SCREEN && self.look(plan, true) == Look::Clear;
+        };
         let is_cleared = |quantity: &Quantity| {
             let Evidence { pairs, rules, stage } = self.evidence(plan, quantity, [OLD, NEW]);
             shift_of(&pairs, plan.seed).is_some_and(|shift| {
@@ -110,8 +115,7 @@ impl Rounds {
                     && shift.relative.abs() <= rules.tolerance
             })
         };
-        self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= FEWEST_TO_CLEAR)
-            && self.holding(plan).all(is_cleared)
+        fresh.len() >= FEWEST_TO_CLEAR && self.holding(plan).all(is_cleared)
     }
 
     /// CPU time that stays beyond its tolerance after a second screening is worth fresh rounds, however much it varies.
@@ -277,7 +281,10 @@ mod tests {
     }
 
     #[test]
-    fn a_suspect_gets_no_more_rounds_once_no_change_can_count() {
+    fn a_match_gets_no_more_rounds_once_no_change_can_count() {
+        let after = |(count, times)| Rounds { screened: rounds(count, times, 0.0), ..screened(times, 0.0) };
+        let is_cleared = |first| after(first).is_cleared(&plan());
+        assert_eq!([(6, 1.0), (5, 1.0), (6, 1.04), (6, 0.9)].map(is_cleared), [true, false, false, false]);
         let is_cleared = |(count, times)| confirmed(count, times, 0.0).is_cleared(&plan());
         assert_eq!([(8, 1.0), (7, 1.0), (8, 1.04), (8, 0.9)].map(is_cleared), [true, false, false, false]);
     }

@@ -40,7 +40,7 @@ struct Playing<'a> {
     /// Rounds that ran before, to be judged as if they ran now.
     recorded: Option<VecDeque<Round>>,
     rounds: Rounds,
-    /// Whether it was a suspect that needs no more rounds.
+    /// Whether it needs no more rounds.
     is_cleared: bool,
 }
 
@@ -256,5 +256,59 @@ impl<'a> Playing<'a> {
             _ => EXIT_OK,
         };
         answer.map_err(|error| self.rounds.failed = Some(why(error))).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::scenario::profile;
+    use rand::Rng;
+
+    use super::super::{Block, Player, Quantity};
+    use super::*;
+    use crate::policy::Policy;
+    use crate::report::FindingVerdict;
+
+    /// The matches of the overview that have a closed loop.
+    const MATCHES: usize = 12;
+    const COMPARISONS: usize = 300;
+
+    /// Whole comparisons of a program with itself, from the rounds that `calibrate noise --blocks` wrote to the file `BLOCKS`.
+    /// Each match plays consecutive rounds, so that noise which outlasts a round stays in.
+    #[test]
+    #[ignore = "a study: ci/study alarms"]
+    fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
+        let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
+        let recorded: std::collections::BTreeMap<String, Vec<super::super::Round>> =
+            serde_json::from_slice(&file).unwrap();
+        let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
+        let player = Player { program: "".into(), protocol: "p".into(), settings: [].into() };
+        let load = BlockLoad::Closed { clients: 1, commits: 1 };
+        let of = Match {
+            name: "p".into(),
+            cluster: profile("quick").unwrap().remove(0),
+            load: MatchLoad::Fixed(load, 0.0),
+            quantities: Quantity::OF_LOADS.map(|one| one.under(&policy, "p")).into(),
+            old: player.clone(),
+            copy: "".into(),
+            new: player,
+        };
+        let (plan, mut random) = (MatchPlan::new(policy.paired, 1), ChaCha8Rng::seed_from_u64(1));
+        let mut draw = |index: usize| {
+            let rounds = &recorded[index % recorded.len()];
+            let mut arms = ["base", "copy", "slower by 0"];
+            arms.shuffle(&mut random);
+            let window = rounds.iter().cycle().skip(random.random_range(0..rounds.len())).take(rounds.len());
+            let blocks = window.map(|round| arms.map(|arm| Block::clone(&round[arm]).into()).into());
+            Playing { recorded: Some(blocks.collect()), ..Playing::new(&of, load) }
+        };
+        let raises_alarm = |_: &usize| {
+            let played = decide((0..MATCHES).map(&mut draw).collect(), &plan, |_| ());
+            let mut verdicts = played.iter().flat_map(|one| one.metrics.values());
+            verdicts.any(|judged| judged.verdict == FindingVerdict::Regressed)
+        };
+        let alarms = (0..COMPARISONS).filter(raises_alarm).count();
+        println!("{alarms} of {COMPARISONS} whole comparisons raised a false alarm");
+        assert!(100 * alarms <= COMPARISONS);
     }
 }
