@@ -116,6 +116,12 @@ pub fn quoted(text: &str) -> String {
     format!("\"{kept}{}\"", if text.chars().nth(QUOTED_CHARACTERS).is_some() { "…" } else { "" })
 }
 
+/// An argument of a command as a shell takes it.
+pub fn as_typed(argument: &str) -> String {
+    let plain = argument.chars().all(|c| c.is_ascii_alphanumeric() || "-_./=,:~^@".contains(c));
+    if plain { argument.into() } else { format!("'{}'", argument.replace('\'', "'\\''")) }
+}
+
 /// Text for a cell of a CSV file. Spreadsheets take a cell that begins with one of these signs for a formula, unless an apostrophe
 /// stands in front. Numbers do not need it, and would no longer be numbers.
 pub fn for_spreadsheets(text: &str) -> String {
@@ -134,6 +140,12 @@ pub use crate::say;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_a_shell_would_change_is_quoted() {
+        assert_eq!(as_typed("--patch"), "--patch");
+        assert_eq!(as_typed("raft=../it's mine"), "'raft=../it'\\''s mine'");
+    }
 
     #[test]
     fn hints_have_the_command_that_was_called() {

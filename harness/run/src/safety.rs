@@ -118,7 +118,7 @@ pub(crate) fn progress(observation: &Observation, submitted: u64) -> u64 {
 
 /// As [`check`], but replicas that only lack the end of what another one applied are an error and no violation: they
 /// stopped catching up, and nothing is lost.
-pub(crate) fn check_unless_behind(
+pub fn check_unless_behind(
     logs: &[(ReplicaId, AppliedLog)],
     observation: &Observation,
     claims: &Claims,

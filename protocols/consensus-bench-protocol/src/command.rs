@@ -13,9 +13,16 @@ use crate::wire::{Wire, WireError};
 pub struct CommandId(pub u64);
 
 /// One command: an id and an opaque payload. Cloning shares the buffer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Command {
     encoded: Bytes,
+}
+
+/// Without the payload, which would fill the description of every message.
+impl std::fmt::Debug for Command {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "command {} of {} bytes", self.id().0, self.payload().len())
+    }
 }
 
 impl Command {

@@ -26,6 +26,11 @@ pub trait Content: Sized + Send + Sync + 'static {
     fn variant(&self) -> Option<&'static str> {
         None
     }
+
+    /// The message in one line; see [`Message::describe`].
+    fn describe(&self) -> Option<String> {
+        None
+    }
 }
 
 /// A [`Message`] kept with its encoding, which is made once: for its size, for all who receive it, and for all to whom
@@ -117,6 +122,10 @@ impl<T: Content> Message for Encoded<T> {
 
     fn variant(&self) -> Option<&'static str> {
         self.content.variant()
+    }
+
+    fn describe(&self) -> Option<String> {
+        self.content.describe()
     }
 }
 

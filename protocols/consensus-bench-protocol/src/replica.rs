@@ -148,8 +148,8 @@ pub enum AfterFailedFlush {
 /// socket and iterates over nothing unordered: all it knows comes in through `step`, and the same
 /// inputs give the same effects. Then the same replica runs in real time and in a simulator.
 ///
-/// A panic in virtual time is a finding about the protocol. A replica that fails for another reason unwinds with a
-/// [`LaunchError`](crate::LaunchError) as the payload, which ends the run as an error.
+/// A panic in virtual time is a finding about the protocol. A replica whose program has ended unwinds with a
+/// [`LaunchError`](crate::LaunchError) as the payload: that is a finding of a schedule, and an error of any other run.
 pub trait Replica: Send + Sized + 'static {
     /// Messages between replicas.
     type Message: Message;

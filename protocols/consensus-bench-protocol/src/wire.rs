@@ -29,6 +29,12 @@ pub trait Message: Wire + Clone {
     fn variant(&self) -> Option<&'static str> {
         None
     }
+
+    /// The message in one line, with what matters most at the start. It is asked for only to explain a violation;
+    /// `Some(format!("{self:?}"))` will do. Without it, a message is told by its variant and its size.
+    fn describe(&self) -> Option<String> {
+        None
+    }
 }
 
 /// What a message is for. Heartbeats are counted apart, because they cost per second and not per

@@ -144,6 +144,13 @@ impl protocol_core::Message for OmniMessage {
             _ => return None,
         })
     }
+
+    fn describe(&self) -> Option<String> {
+        Some(match &self.0 {
+            Message::BLE(election) => format!("{:?}", election.msg),
+            Message::SequencePaxos(paxos) => format!("{:?}", paxos.msg),
+        })
+    }
 }
 
 /// One change of a replica's log. Each says what holds after it, so a change made twice is made once.

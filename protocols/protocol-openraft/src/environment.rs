@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use openraft::AsyncRuntime;
 use openraft::raft::ClientWriteResult;
+use protocol_core::simulation::Step;
 use protocol_core::{Network, ReplicaId, Wal};
 
 use crate::gate::{GatedRuntime, GatedTasks};
@@ -40,6 +41,9 @@ pub trait Environment: Copy + Debug + Default + Ord + Send + Sync + 'static {
 
     /// The state machine applied a command: when, where applying takes time of its own.
     fn applied_one() -> Option<Self::Moment>;
+
+    /// The state machine took a step that a simulation's witness has to see.
+    fn show(_step: impl FnOnce() -> Step) {}
 }
 
 /// Carries messages one way; they may be lost.

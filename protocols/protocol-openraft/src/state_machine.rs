@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use protocol_core::simulation::Step;
 use protocol_core::{Application, ReplicaId, Slot};
 
 use crate::environment::{Environment, RealTime};
@@ -54,6 +55,7 @@ impl<E: Environment> StateMachine<E> {
             match entry.payload {
                 EntryPayload::Normal(proposal) => {
                     log.apply(Slot(entry.log_id.index), &proposal.0);
+                    E::show(|| Step::Applied(Slot(entry.log_id.index), proposal.0.clone()));
                     at = E::applied_one();
                 }
                 EntryPayload::Membership(membership) => {
@@ -107,6 +109,7 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, state: Bytes) -> Result<(), io::Error> {
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
         self.application.restore(state.clone()).map_err(invalid)?;
+        E::show(|| Step::Installed);
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.note_members();

@@ -207,6 +207,31 @@ impl<E: Environment> Message for Rpc<E> {
             _ => return None,
         })
     }
+
+    fn describe(&self) -> Option<String> {
+        Some(match self {
+            Rpc::Append { request, .. } | Rpc::Ask { question: Question::Append(request), .. } => {
+                format!("AppendEntriesRequest {request}")
+            }
+            Rpc::Ask { question: Question::Heartbeat(request), .. } => format!("Heartbeat {request}"),
+            Rpc::Ask { question: Question::Vote(request), .. } => format!("VoteRequest {request}"),
+            Rpc::Ask { question: Question::PreVote(request), .. } => format!("PreVoteRequest {request}"),
+            Rpc::Ask { question: Question::Snapshot { vote, meta, .. }, .. } => {
+                format!("Snapshot {vote} {meta}")
+            }
+            Rpc::Ask { question, .. } => format!("{question:?}"),
+            Rpc::Appended { result: Ok(Some(matched)), .. } => {
+                format!("AppendEntriesResponse up to {matched}")
+            }
+            Rpc::Appended { result, .. } => format!("AppendEntriesResponse {result:?}"),
+            Rpc::Answer { answer: Answer::Vote(response), .. } => {
+                let said = if response.vote_granted { "granted" } else { "refused" };
+                format!("VoteResponse {said} {response}")
+            }
+            Rpc::Answer { answer, .. } => format!("{answer:?}"),
+            Rpc::Broken { .. } => format!("{self:?}"),
+        })
+    }
 }
 
 impl<E: Environment> Wire for Rpc<E> {

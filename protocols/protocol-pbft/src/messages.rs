@@ -190,6 +190,10 @@ impl Message for PbftMessage {
             _ => return None,
         })
     }
+
+    fn describe(&self) -> Option<String> {
+        Some(format!("{:?}", self.body))
+    }
 }
 
 /// Who leads a view (§4.1 of the paper: p = v mod |R|).

@@ -39,6 +39,10 @@ impl protocol_core::Message for GossipMessage {
             Kind::Control => MessageKind::Control,
         }
     }
+
+    fn describe(&self) -> Option<String> {
+        Some(format!("{:?}", self.0))
+    }
 }
 
 #[cfg(test)]

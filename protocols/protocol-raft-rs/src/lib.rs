@@ -1,6 +1,7 @@
 //! consensus-bench adapter over TiKV's [`raft`]: one [`RawNode`](raft::RawNode) as a
 //! [`Replica`](protocol_core::Replica).
 
+mod log;
 mod members;
 mod messages;
 mod reads;

@@ -48,6 +48,31 @@ impl protocol_core::Message for RaftMessage {
             _ => return None,
         })
     }
+
+    fn describe(&self) -> Option<String> {
+        let Message { msg_type, term, log_term, index, commit, entries, reject, .. } = &self.0;
+        let place = |index: u64, term: u64| format!("{index} of term {term}");
+        let said = match msg_type {
+            MessageType::MsgAppend => {
+                let last = entries.last().map(|last| format!(", up to {}", place(last.index, last.term)));
+                format!("after {}{}, commit {commit}", place(*index, *log_term), last.unwrap_or_default())
+            }
+            MessageType::MsgAppendResponse if *reject => format!("refuses what follows {index}"),
+            MessageType::MsgAppendResponse => format!("has up to {index}"),
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
+                format!("last entry {}", place(*index, *log_term))
+            }
+            MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse => {
+                (if *reject { "refused" } else { "granted" }).into()
+            }
+            MessageType::MsgSnapshot => {
+                let covered = self.0.get_snapshot().get_metadata();
+                format!("up to {}", place(covered.index, covered.term))
+            }
+            _ => format!("commit {commit}"),
+        };
+        Some(format!("{msg_type:?} of term {term}: {said}"))
+    }
 }
 
 /// What a node writes to its log.

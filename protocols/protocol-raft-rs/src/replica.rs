@@ -136,7 +136,7 @@ impl RaftReplica {
             ..Config::default()
         };
         let applied = store.snapshot_index();
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let logger = crate::log::logger();
         let mut node = RawNode::new(&config, store, &logger)
             .map_err(|error| LaunchError::Settings(error.to_string()))?;
         if fresh && boot.id == ReplicaId(0) {

@@ -69,6 +69,10 @@ impl Message for RegisterMessage {
             RegisterMessage::Repair { .. } => "Repair",
         })
     }
+
+    fn describe(&self) -> Option<String> {
+        Some(format!("{self:?}"))
+    }
 }
 
 impl Wire for RegisterMessage {

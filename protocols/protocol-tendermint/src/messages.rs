@@ -197,6 +197,10 @@ impl Message for TendermintMessage {
             _ => return None,
         })
     }
+
+    fn describe(&self) -> Option<String> {
+        Some(format!("{self:?}"))
+    }
 }
 
 pub(crate) fn polka_len(certificate: &PolkaCertificate<Chain>) -> usize {

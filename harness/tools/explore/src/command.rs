@@ -1,11 +1,14 @@
 //! `consensus-bench explore`: seeded schedules of faults in virtual time.
 
+mod findings;
+
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
+use std::path::PathBuf;
 
 use crate::{
-    ExploreError, Plan, Schedule, Survey, Sweep, SweepReport, Violation, differs_again, survey,
-    survey_varied, varied_differs_again,
+    ExploreError, Plan, Promise, Schedule, Search, Series, Survey, SweepReport, Violation, differs_again,
+    varied_differs_again,
 };
 use clap::Args;
 use clap::builder::StringValueParser;
@@ -23,8 +26,8 @@ use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, exit_codes, help, settings};
 
-/// Runs that shrinking one schedule may take: seconds.
-const SHRINK_BUDGET: usize = 1_500;
+use self::findings::Files;
+
 /// Failing seeds that are named when they are not shown in full.
 const NAMED_SEEDS: usize = 10;
 
@@ -58,6 +61,10 @@ pub struct Explore {
     /// Makes links deliver messages in order, as TCP does
     #[arg(long, help_heading = help::SCHEDULES)]
     fifo: bool,
+    /// Runs the schedule in this file once, instead of seeds; each finding is written to such a file
+    #[arg(long, value_name = "FILE", help_heading = help::SCHEDULES,
+          conflicts_with_all = ["seeds", "first_seed", "varied", "replicas", "byzantine", "commands", "horizon_ms", "fifo"])]
+    replay: Option<PathBuf>,
     /// Sets a protocol's tunable; `list` shows them
     #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
@@ -86,6 +93,9 @@ struct Explored {
     shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
     /// The command that runs each finding again, in their order.
     replay: Vec<String>,
+    /// By seed, the files that explain the first finding of each kind.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    files: BTreeMap<u64, Files>,
     /// Seeds that were cut off at the limit of events, and so have no verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     undecided: Vec<u64>,
@@ -97,17 +107,17 @@ struct Explored {
 impl Explore {
     /// Runs the command, and gives its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let suite = suite.select(&self.protocol)?.with_settings(&settings::parse(&self.settings)?)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose the findings: {error}");
         }
+        let settings = settings::parse(&self.settings)?;
+        if let Some(path) = &self.replay {
+            return findings::replay(suite, path, &self.protocol, &settings, self.format);
+        }
+        let suite = suite.select(&self.protocol)?.with_settings(&settings)?;
         let mut all = Vec::new();
         for registration in suite.all().iter().take_while(|_| !interrupt::requested()) {
-            let explored = self.explore(registration)?;
-            if self.format == Format::Text {
-                self.print(&explored);
-            }
-            all.push(explored);
+            all.push(self.explore(registration)?);
         }
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&all)?);
@@ -118,8 +128,9 @@ impl Explore {
         if all.iter().all(|explored| explored.report.is_none()) {
             return Err(Failure::usage(NOT_SIMULATED));
         }
-        if all.iter().any(|explored| !explored.replay.is_empty()) {
-            return Ok(EXIT_UNSAFE);
+        let findings = all.iter().flat_map(|explored| &explored.report).flat_map(|report| &report.findings);
+        if let Some(code) = exit_code_of(findings.flat_map(|finding| &finding.violations)) {
+            return Ok(code);
         }
         if all.iter().any(|explored| explored.not_deterministic.is_some()) {
             return Ok(EXIT_TOOL);
@@ -134,39 +145,49 @@ impl Explore {
         let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())
             .map_err(|error| failed(error.into()))?;
         let plan = self.plan(&protocol.descriptor(), &settings)?;
+        let series = if self.varied { Series::Varied(self.replicas) } else { Series::Plain };
+        let search = Search { name: &name, protocol, settings: &settings, plan, series };
         let bar = progress_bar(&name, self.seeds);
-        let sweep_options = Sweep { plan, seeds: self.seeds, shrink_budget: SHRINK_BUDGET };
-        let swept = match self.varied {
-            true => survey_varied(protocol, &settings, &sweep_options, self.replicas, || bar.inc(1)),
-            false => survey(protocol, &settings, &sweep_options, || bar.inc(1)),
-        };
+        let swept = search.run(self.seeds, &|| bar.inc(1));
         bar.finish_and_clear();
-        match swept {
-            Ok(Survey { report, undecided, shrunk_varied, .. }) => {
-                let replay =
-                    report.findings.iter().map(|found| self.replay(&name, &plan, found.seed)).collect();
-                // Ctrl-C ends the repetition, and must not take the findings with it.
-                let repeated =
-                    stoppable(None, || self.not_repeated(protocol, &settings, &report, &undecided));
-                Ok(Explored {
-                    protocol: name,
-                    not_simulated: None,
-                    not_deterministic: repeated.unwrap_or(Ok(None)).map_err(failed)?,
-                    report: Some(report),
-                    varied: self.varied,
-                    shrunk_varied,
-                    replay,
-                    undecided,
-                    interrupted: interrupt::requested(),
-                })
-            }
+        let mut survey = match swept {
             // A request for all explores those that it can, and reports the others.
             Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
                 if self.protocol.is_empty() =>
             {
-                Ok(Explored { protocol: name, not_simulated: Some(error.to_string()), ..Explored::default() })
+                self.tell(&format!("{name}: not explored: {error}"));
+                return Ok(Explored {
+                    protocol: name,
+                    not_simulated: Some(error.to_string()),
+                    ..Explored::default()
+                });
             }
-            Err(error) => Err(failed(error)),
+            swept => swept.map_err(failed)?,
+        };
+        self.tell(&self.summary(&name, &survey));
+        let files = findings::explain(&search, registration, &mut survey, &|text| self.tell(text))?;
+        let Survey { report, undecided, shrunk_varied, .. } = survey;
+        // Ctrl-C ends the repetition, and must not take the findings with it.
+        let repeated = stoppable(None, || self.not_repeated(protocol, &settings, &report, &undecided));
+        let not_deterministic = repeated.unwrap_or(Ok(None)).map_err(failed)?;
+        not_deterministic.iter().for_each(|what| self.tell(what));
+        Ok(Explored {
+            replay: report.findings.iter().map(|found| self.command_of(&name, &plan, found.seed)).collect(),
+            protocol: name,
+            not_simulated: None,
+            not_deterministic,
+            report: Some(report),
+            varied: self.varied,
+            shrunk_varied,
+            files,
+            undecided,
+            interrupted: interrupt::requested(),
+        })
+    }
+
+    fn tell(&self, text: &str) {
+        if self.format == Format::Text {
+            say!("{text}");
         }
     }
 
@@ -186,7 +207,8 @@ impl Explore {
         })
     }
 
-    fn replay(&self, name: &str, plan: &Plan, seed: u64) -> String {
+    /// The command that runs one seed again.
+    fn command_of(&self, name: &str, plan: &Plan, seed: u64) -> String {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let byzantine =
             if self.byzantine > 0 { format!(" --byzantine {}", self.byzantine) } else { String::new() };
@@ -229,39 +251,74 @@ impl Explore {
         Ok(found.map(|what| format!("seed {seed}: {what}")))
     }
 
-    fn print(&self, explored: &Explored) {
-        let Explored { protocol, undecided, .. } = explored;
-        if let Some(why) = &explored.not_simulated {
-            return say!("{protocol}: not explored: {why}");
-        }
-        let Some(report) = &explored.report else { return };
-        let of = if explored.interrupted { format!(" of {}", self.seeds) } else { String::new() };
-        say!(
-            "{protocol}: {}{of} seeds from {} in {:.1} s, {} events/s, {} commands acknowledged: {}",
+    /// What the seeds came to, with the first finding of each kind.
+    fn summary(&self, name: &str, survey: &Survey) -> String {
+        let Survey { report, undecided, .. } = survey;
+        let of = if report.seeds < self.seeds { format!(" of {}", self.seeds) } else { String::new() };
+        let mut lines = vec![format!(
+            "{name}: {}{of} seeds from {} in {:.1} s, {} events/s, {} commands acknowledged: {}",
             report.seeds,
             report.plan.seed,
             report.elapsed_s,
             quantity::count(report.events_per_s),
             report.acknowledged,
-            match (report.findings.len(), undecided.len()) {
-                (0, 0) if report.seeds == 0 => "no verdict".to_string(),
-                (0, 0) => "no violations".to_string(),
-                (0, count) => format!("{count} without a verdict"),
-                (count, _) => format!("{count} VIOLATED A GUARANTEE"),
+            verdict_of(survey)
+        )];
+        let (firsts, mut others) = (survey.first_of_each_promise(), Vec::new());
+        for (index, finding) in report.findings.iter().enumerate() {
+            if firsts.contains(&index) {
+                lines.push(format!("seed {}", finding.seed));
+                lines.extend(finding.violations.iter().map(|violation| format!("  {violation}")));
+            } else {
+                others.push(finding.seed);
             }
-        );
-        if let Some(what) = &explored.not_deterministic {
-            say!("{what}");
         }
-        print_findings(report, explored);
+        if !others.is_empty() {
+            lines.push(format!("the same kinds of findings have seeds {}", first_of(&others)));
+        }
         if !undecided.is_empty() {
-            say!(
+            lines.push(format!(
                 "no verdict on seeds {}: {}; try fewer `--commands` or `--replicas`, or longer timers",
                 first_of(undecided),
                 Survey::why_undecided()
-            );
+            ));
         }
+        lines.join("\n")
     }
+}
+
+/// How many seeds were unsafe, crashed and stalled. A seed counts once, by its worst violation.
+fn verdict_of(survey: &Survey) -> String {
+    let (mut violated, mut crashed, mut stalled) = (0, 0, 0);
+    for finding in &survey.report.findings {
+        let mut promises = finding.violations.iter().map(|violation| violation.promise);
+        *match (promises.clone().any(Promise::is_safety), promises.any(|one| one == Promise::Health)) {
+            (true, _) => &mut violated,
+            (false, true) => &mut crashed,
+            (false, false) => &mut stalled,
+        } += 1;
+    }
+    let counts = [
+        (violated, "VIOLATED A GUARANTEE"),
+        (crashed, "CRASHED"),
+        (stalled, "STALLED"),
+        (survey.undecided.len(), "without a verdict"),
+    ];
+    let found = Vec::from_iter(
+        counts.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")),
+    );
+    match (found.is_empty(), survey.report.seeds) {
+        (true, 0) => "no verdict".into(),
+        (true, _) => "no violations".into(),
+        (false, _) => found.join(", "),
+    }
+}
+
+/// A crash is a failure of the system under test, and breaks no guarantee. None without violations.
+fn exit_code_of<'a>(violations: impl IntoIterator<Item = &'a Violation>) -> Option<u8> {
+    let code =
+        |violation: &Violation| if violation.promise == Promise::Health { EXIT_TOOL } else { EXIT_UNSAFE };
+    violations.into_iter().map(code).max()
 }
 
 /// Why this many Byzantine replicas are impossible; none if they are possible.
@@ -289,35 +346,6 @@ fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
     match style {
         Ok(style) => bar.with_style(style),
         Err(_) => bar,
-    }
-}
-
-fn print_findings(report: &SweepReport, Explored { replay, shrunk_varied, .. }: &Explored) {
-    let (mut shown, mut others) = (Vec::new(), Vec::new());
-    for (finding, replay) in report.findings.iter().zip(replay) {
-        // The first that breaks a guarantee is shown in full, also when there was no time to shrink it.
-        let promise = finding.violations.first().map(|violation| violation.promise);
-        if shown.contains(&promise) {
-            others.push(finding.seed);
-            continue;
-        }
-        shown.push(promise);
-        say!("seed {}", finding.seed);
-        finding.violations.iter().for_each(|found| say!("  {}: {}", found.promise.name(), found.what));
-        say!("replay: {replay}");
-        let (schedule, violations) = match (&finding.shrunk, shrunk_varied.get(&finding.seed)) {
-            (Some((schedule, violations)), _) => {
-                let (faults, commands) = (schedule.steps.len(), schedule.commands_us.len());
-                (format!("shrunk to {faults} faults and {commands} commands:\n{schedule}"), violations)
-            }
-            (None, Some((schedule, violations))) => (format!("shrunk to:\n{schedule}"), violations),
-            (None, None) => continue,
-        };
-        say!("{schedule}");
-        violations.iter().for_each(|found| say!("  {}: {}", found.promise.name(), found.what));
-    }
-    if !others.is_empty() {
-        say!("the same guarantees are violated with seeds {}", first_of(&others));
     }
 }
 

@@ -51,11 +51,20 @@ pub(super) struct Timed {
 
 impl fmt::Display for Timed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>12.3} ms  ", self.at_us as f64 / 1e3)?;
-        match self.event {
+        write!(f, "{:>12.3} ms  {}", self.at_us as f64 / 1e3, self.event)
+    }
+}
+
+/// The alternate form is that of files, which rounds nothing.
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
             Event::Operator(task, ReplicaId(replica)) => write!(f, "{task} {replica}"),
             Event::Disk(ReplicaId(replica), disk) => match disk {
                 Disk::Stalled => write!(f, "the disk of {replica} stalls"),
+                Disk::Slow(by) if f.alternate() => {
+                    write!(f, "flushes of {replica} take {:.3} ms more", by.as_micros() as f64 / 1e3)
+                }
                 Disk::Slow(by) => write!(f, "flushes of {replica} take {by:?} more"),
                 Disk::Healthy => write!(f, "the disk of {replica} recovers"),
                 Disk::FailingOnce => write!(f, "the next flush of {replica} fails"),
@@ -69,7 +78,8 @@ impl fmt::Display for Timed {
                 Fault::Cut { from, to } => write!(f, "cut {} to {}", from.0, to.0),
                 Fault::Degrade { from: ReplicaId(from), to: ReplicaId(to), extra_delay, loss } => {
                     let delay_ms = extra_delay.as_micros() as f64 / 1e3;
-                    write!(f, "degrade {from} to {to}: {delay_ms:.3} ms later, {:.0} % lost", 100.0 * loss)
+                    let percent = if f.alternate() { 100.0 * loss } else { (100.0 * loss).round() };
+                    write!(f, "degrade {from} to {to}: {delay_ms:.3} ms later, {percent} % lost")
                 }
                 Fault::Heal => write!(f, "heal all links and disks"),
                 Fault::Corrupt(id, behaviour) => write!(f, "make {} {}", id.0, behaviour.name()),

@@ -1,25 +1,33 @@
 //! Safety sweeps: many seeded schedules of faults in virtual time, each followed by a check of what
-//! clients were promised. A schedule that breaks a promise is made smaller until a person can read it.
+//! clients were promised. A schedule that breaks a promise is made smaller, written to a file, and explained.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
+mod case;
 pub mod command;
 mod draw;
 mod event;
+mod file;
+mod history;
+mod invariants;
 mod legacy;
 mod operator;
 mod outcome;
+mod page;
 mod panics;
 mod repeat;
 mod run;
 mod shrink;
+mod story;
 mod strike;
 mod sweep;
 mod timeline;
 mod varied;
+mod watch;
 
+pub use case::{Case, EXTENSION, Explained, FINDINGS, Written};
 pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
 pub use outcome::{ExploreError, Outcome, Promise, Violation};
 pub use repeat::{not_deterministic, varied_differs_again};
-pub use sweep::{Finding, Survey, Sweep, SweepReport, survey, survey_varied, sweep};
+pub use sweep::{Effort, Finding, Search, Series, Survey, Sweep, SweepReport, survey, survey_varied, sweep};
 pub use timeline::{Conditions, Plan};

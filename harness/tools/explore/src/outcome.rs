@@ -1,5 +1,8 @@
 //! What can come of a schedule: promises that were kept or broken, or a reason why it did not run.
 
+use std::fmt;
+
+use consensus_bench_data::output::printable;
 use protocol_core::{FaultError, LaunchError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -22,11 +25,11 @@ pub enum Promise {
     /// No replica panics, stops by itself, or fails to start from its own log; and each does the same again under the
     /// same seed, which is looked at before a schedule is made smaller.
     Health,
-    /// All replicas apply the same commands in the same slots, in all their lives.
+    /// All replicas apply the same commands in the same slots, in all their lives; and a term of Raft has one leader.
     Agreement,
-    /// Only what clients sent is applied.
+    /// Only what clients sent is applied, with the payload that they sent.
     Validity,
-    /// Slots ascend, and a command comes twice only if a client sent it twice.
+    /// Slots ascend, terms don't fall, and a command comes twice only if a client sent it twice.
     Integrity,
     /// What was acknowledged is applied on every replica; where replicas share no order, on every one that
     /// did not crash.
@@ -40,6 +43,11 @@ pub enum Promise {
 }
 
 impl Promise {
+    /// Whether breaking it is a safety violation. A crash and a stall are none.
+    pub fn is_safety(self) -> bool {
+        !matches!(self, Promise::Health | Promise::Liveness)
+    }
+
     /// The name in reports.
     pub fn name(self) -> &'static str {
         match self {
@@ -61,6 +69,12 @@ pub struct Violation {
     pub promise: Promise,
     /// How it was broken.
     pub what: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.promise.name(), printable(&self.what))
+    }
 }
 
 /// What came of a schedule.

@@ -15,17 +15,9 @@ thread_local! {
 
 static HOOK: Once = Once::new();
 
-/// Why work did not return.
-#[derive(Debug)]
-pub(super) enum Unwound {
-    /// Where the protocol panicked, and its message.
-    Panic(String),
-    /// A replica failed for a reason outside its protocol.
-    Error(LaunchError),
-}
-
-/// Runs `work`; where and with what it panicked, if it did. Other threads' panics are reported as usual.
-pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Unwound> {
+/// Runs `work`. If it panicked, the error says where and with what; if a replica's program failed, how. Other threads' panics
+/// are reported as usual.
+pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     HOOK.call_once(|| {
         let before = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
@@ -46,7 +38,11 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Unwound> {
     let message = CAUGHT.take().unwrap_or_default();
     outcome.map_err(|panic| match Stopped::of(&*panic) {
         Some(_) => resume_unwind(panic),
-        None => panic.downcast().map_or(Unwound::Panic(message), |error| Unwound::Error(*error)),
+        None => match panic.downcast::<LaunchError>().map(|error| *error) {
+            Ok(LaunchError::Library(why)) => why,
+            Ok(error) => error.to_string(),
+            Err(_) => message,
+        },
     })
 }
 
@@ -56,9 +52,7 @@ mod tests {
 
     #[test]
     fn a_panic_is_caught_with_its_place_and_its_message() {
-        let Err(Unwound::Panic(message)) = catch(|| -> u32 { panic!("no such {}", "entry") }) else {
-            panic!()
-        };
+        let message = catch(|| -> u32 { panic!("no such {}", "entry") }).unwrap_err();
         assert!(message.contains("panics.rs") && message.ends_with("no such entry"), "{message}");
         assert_eq!(catch(|| 7).unwrap(), 7);
     }

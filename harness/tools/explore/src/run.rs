@@ -8,16 +8,19 @@ use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::{self, Claims, Registers};
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, AppliedLog, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Observation, Operation,
-    Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, AppliedLog, CommandId, DiskFault, Fault, FaultError, IdSet, Mix, Observation, Operation, Order,
+    Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};
+use super::history::Happened;
+use super::invariants::Invariants;
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
-use super::panics::{self, Unwound};
+use super::panics;
 use super::strike::Striker;
 use super::timeline::Timeline;
+use super::watch::{Blame, Watch};
 
 /// How often replicas are compared while they run. A restart forgets what was applied before it, so
 /// looking at the end alone would miss it.
@@ -74,27 +77,32 @@ pub(super) fn run_timeline(
     schedule: &Timeline,
     trace: Option<&Trace>,
 ) -> Result<Ran, ExploreError> {
-    let ran = panics::catch(|| -> Result<Ran, ExploreError> {
-        let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
-        let mut run = Run::start(protocol, &settings, schedule, trace)?;
-        run.follow(schedule)?;
-        let is_cut_off = run.is_at_limit() || !run.recover(schedule)?;
-        run.judge(is_cut_off);
-        Ok(Ran { outcome: run.outcome, is_cut_off })
-    });
-    ran.unwrap_or_else(|unwound| match unwound {
-        Unwound::Panic(what) => {
-            let violations = vec![Violation { promise: Promise::Health, what }];
-            Ok(Ran { outcome: Outcome { violations, ..Outcome::default() }, is_cut_off: false })
-        }
-        Unwound::Error(error) => Err(failed_in(schedule, error)),
-    })
+    run_watched(protocol, settings, schedule, trace, &mut Watch::for_violations())
 }
 
-/// An error of a replica program, with the seed that repeats it.
-pub(super) fn failed_in(schedule: &Timeline, error: impl std::fmt::Display) -> ExploreError {
-    let kind = if schedule.variation.is_some() { "varied seed" } else { "seed" };
-    LaunchError::Library(format!("{kind} {}: {error}", schedule.seed)).into()
+/// The same under a watch of the caller's. A panic, or the end of a replica's program, is a violation like any other.
+pub(super) fn run_watched(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    schedule: &Timeline,
+    trace: Option<&Trace>,
+    watch: &mut Watch,
+) -> Result<Ran, ExploreError> {
+    let witness = watch.witness.clone();
+    let whole = || -> Result<Ran, ExploreError> {
+        let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
+        let mut run = Run::start(protocol, &settings, schedule, trace, watch)?;
+        run.follow(schedule)?;
+        let is_cut_off = run.is_at_limit() || !run.recover(schedule)?;
+        Ok(Ran { outcome: run.judge(is_cut_off), is_cut_off })
+    };
+    let mut ran = panics::catch(|| witness.during(whole)).unwrap_or_else(|crash| {
+        watch.catch_up();
+        watch.break_promise(Promise::Health, crash);
+        Ok(Ran { outcome: Outcome::default(), is_cut_off: false })
+    })?;
+    ran.outcome.violations = watch.violations.clone();
+    Ok(ran)
 }
 
 /// The settings with registers that are read, wherever a protocol has any.
@@ -112,8 +120,11 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
     }
 }
 
-struct Run {
+struct Run<'a> {
+    watch: &'a mut Watch,
     order: Order,
+    /// What commands read and write; none where they only append.
+    mix: Option<Mix>,
     workload: Workload,
     simulation: Box<dyn Simulation>,
     operator: Operator,
@@ -143,16 +154,16 @@ struct Run {
     most_events: u64,
     /// When the next stretch begins. None for a traced run, whose events all stay in memory.
     next_stretch: Option<Time>,
-    outcome: Outcome,
 }
 
-impl Run {
+impl<'a> Run<'a> {
     fn start(
         protocol: &dyn Protocol,
         settings: &Settings,
         schedule: &Timeline,
         trace: Option<&Trace>,
-    ) -> Result<Run, ExploreError> {
+        watch: &'a mut Watch,
+    ) -> Result<Run<'a>, ExploreError> {
         let descriptor = protocol.descriptor();
         let promised = descriptor.order != Order::Eventual;
         let mut simulation = simulate(protocol, &schedule.spec(settings))?;
@@ -161,8 +172,15 @@ impl Run {
         let delay = Duration::from_micros(schedule.conditions.delay_us);
         // Every schedule has payloads of its own.
         let workload = Workload::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
+        watch.invariants = Some(Invariants::new(&descriptor, &workload, schedule.replicas));
         let mut run = Run {
+            watch,
             order: descriptor.order,
+            mix: match descriptor.order {
+                Order::Total => Mix::of_log(settings),
+                Order::Set => None,
+                Order::Reads | Order::Eventual => Some(Mix::of_registers(settings)),
+            },
             striker: variation.map(|_| Striker::new(&schedule.strikes)),
             look_every: if schedule.strikes.is_empty() { LOOK_EVERY } else { delay },
             fewest_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
@@ -182,7 +200,6 @@ impl Run {
             looks,
             most_events: MOST_EVENTS,
             next_stretch: trace.is_none().then_some(Time(0) + STRETCH),
-            outcome: Outcome::default(),
         };
         run.simulation.limit_events(MOST_EVENTS);
         schedule.commands_us.iter().for_each(|&at_us| run.submit(micros(at_us)));
@@ -217,12 +234,6 @@ impl Run {
             self.next_stretch = Some(now + STRETCH);
             self.most_events = self.simulation.events() + MOST_EVENTS;
             self.simulation.limit_events(self.most_events);
-        }
-    }
-
-    fn break_promise(&mut self, promise: Promise, what: String) {
-        if !self.outcome.breaks(promise) {
-            self.outcome.violations.push(Violation { promise, what });
         }
     }
 
@@ -273,7 +284,9 @@ impl Run {
         }
         let due = striker.look(at, now);
         // A simulation that can't lose them follows the rest of the strike.
-        due.silenced.map(|id| self.simulation.act(Action::LoseMessages(id)));
+        if let Some(id) = due.silenced.filter(|&id| self.simulation.act(Action::LoseMessages(id)).is_ok()) {
+            self.watch.note(at, || Happened::Silenced(id));
+        }
         due.events.into_iter().try_for_each(|event| self.act(event))
     }
 
@@ -291,6 +304,10 @@ impl Run {
 
     fn act(&mut self, event: Event) -> Result<(), ExploreError> {
         self.look();
+        if matches!(event, Event::Fault(fault) if !self.applies(fault)) {
+            return Ok(());
+        }
+        self.watch.note_event(self.simulation.now(), event);
         match event {
             Event::Fault(fault) => self.inject(fault)?,
             Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
@@ -305,24 +322,29 @@ impl Run {
 
     /// A fault of a replica that is in no state for it does nothing: shrinking takes the crash out
     /// before the restart.
-    fn inject(&mut self, fault: Fault) -> Result<(), ExploreError> {
-        let applies = match fault {
+    fn applies(&self, fault: Fault) -> bool {
+        match fault {
             Fault::Crash(id) | Fault::Corrupt(id, _) => !self.down[id.index()],
             Fault::Restart(id) => self.down[id.index()],
             Fault::Pause(id) => !self.down[id.index()] && !self.paused[id.index()],
             Fault::Resume(id) => self.paused[id.index()],
             Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => true,
-        };
-        if !applies {
-            return Ok(());
         }
+    }
+
+    fn inject(&mut self, fault: Fault) -> Result<(), ExploreError> {
         if fault == Fault::Heal {
             let all = ReplicaId::all(self.down.len());
             all.for_each(|replica| drop(self.simulation.break_disk(replica, DiskFault::Heal)));
         }
         match (fault, self.simulation.inject(fault)) {
             (Fault::Restart(id), Err(FaultError::NotApplicable { why, .. })) => {
-                self.break_promise(Promise::Health, format!("replica {} can't restart: {why}", id.0));
+                self.watch.catch_up();
+                self.watch.blame(
+                    Promise::Health,
+                    format!("replica {id} can't restart: {why}"),
+                    Blame::Replica(id),
+                );
                 return Ok(());
             }
             (_, injected) => injected?,
@@ -332,13 +354,17 @@ impl Run {
             Fault::Restart(id) => self.down[id.index()] = false,
             Fault::Pause(id) => self.paused[id.index()] = true,
             Fault::Resume(id) => self.paused[id.index()] = false,
-            Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal | Fault::Corrupt(..) => {}
+            Fault::Corrupt(id, _) => {
+                self.watch.invariants.iter_mut().for_each(|invariants| invariants.excuse(id))
+            }
+            Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => {}
         }
         Ok(())
     }
 
     /// Takes answers, and compares replicas that applied as many commands, in whichever life.
     fn look(&mut self) -> Observation {
+        self.watch.catch_up();
         for answer in self.simulation.take_answers() {
             if let Some(registers) = &mut self.registers {
                 let output = answer.outcome.is_ok().then_some(answer.output);
@@ -346,6 +372,8 @@ impl Run {
             }
             let Ok(slot) = answer.outcome else { continue };
             self.acknowledged.insert(answer.id);
+            let operation = self.mix.map_or(Operation::Append, |mix| mix.operation(answer.id));
+            self.watch.note(answer.decided, || Happened::Answer(answer, operation));
             // Reads need no slot of their own.
             let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(answer.id));
             if !is_read {
@@ -358,7 +386,7 @@ impl Run {
             if first != answer.id {
                 let (slot, first, second) = (slot.0, first.0, answer.id.0);
                 let what = format!("slot {slot} was acknowledged for commands {first} and {second}");
-                self.break_promise(Promise::Agreement, what);
+                self.watch.break_promise(Promise::Agreement, what);
             }
         }
         let observation = self.simulation.observe();
@@ -377,7 +405,7 @@ impl Run {
                 let what = format!(
                     "replicas {other} and {replica} diverge within their first {delivered} deliveries"
                 );
-                self.break_promise(Promise::Agreement, what);
+                self.watch.blame(Promise::Agreement, what, Blame::Replica(ReplicaId(replica as u32)));
             }
         }
         observation
@@ -392,7 +420,9 @@ impl Run {
             (self.down[replica], self.paused[replica]) = (true, false);
             if !self.may_stop[replica] {
                 let why = status.failure.as_deref().unwrap_or("cause unknown");
-                self.break_promise(Promise::Health, format!("replica {replica} stopped by itself: {why}"));
+                let (what, id) =
+                    (format!("replica {replica} stopped by itself: {why}"), ReplicaId(replica as u32));
+                self.watch.blame(Promise::Health, what, Blame::Replica(id));
             }
         }
     }
@@ -415,7 +445,7 @@ impl Run {
         loop {
             // Those that hear only now that a flush had failed. One that can't restart would be tried for ever.
             let all = ReplicaId::all(schedule.replicas);
-            for replica in all.filter(|_| !self.outcome.breaks(Promise::Health)).collect::<Vec<_>>() {
+            for replica in all.filter(|_| !self.watch.breaks(Promise::Health)).collect::<Vec<_>>() {
                 self.act(Event::Fault(Fault::Restart(replica)))?;
             }
             let observation = self.look();
@@ -445,7 +475,7 @@ impl Run {
                     probes.end - probes.start,
                     if are_members { "" } else { "; not all replicas have rejoined" }
                 );
-                self.break_promise(Promise::Liveness, what);
+                self.watch.break_promise(Promise::Liveness, what);
                 return Ok(true);
             }
             if self.order == Order::Set && self.simulation.now() >= probe_again {
@@ -457,44 +487,57 @@ impl Run {
         }
     }
 
-    fn judge(&mut self, is_cut_off: bool) {
+    /// The outcome without its violations, which the watch has.
+    fn judge(&mut self, is_cut_off: bool) -> Outcome {
+        self.watch.catch_up();
         let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
-        self.outcome.events = self.simulation.events();
-        self.outcome.acknowledged = self.acknowledged.len();
-        self.outcome.digest = observation
-            .replicas
-            .iter()
-            .fold(0, |digest: u64, replica| digest.rotate_left(7) ^ replica.digest ^ replica.delivered);
+        self.check_end(&logs, &observation, is_cut_off);
+        let digest =
+            |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;
+        Outcome {
+            violations: Vec::new(),
+            events: self.simulation.events(),
+            acknowledged: self.acknowledged.len(),
+            digest: observation.replicas.iter().fold(0, digest),
+        }
+    }
+
+    fn check_end(&mut self, logs: &[(ReplicaId, AppliedLog)], observation: &Observation, is_cut_off: bool) {
         // In a run that was cut off, replicas may be down or behind because of a fault that had not ended.
-        if let Some(what) = safety::stopped(&observation).filter(|_| !is_cut_off) {
-            self.break_promise(Promise::Health, what);
+        if let Some(what) = safety::stopped(observation).filter(|_| !is_cut_off) {
+            self.watch.break_promise(Promise::Health, what);
         }
         if let Some(mut registers) = self.registers.take() {
             for what in registers.broken() {
-                self.break_promise(Promise::Linearizability, what);
+                self.watch.break_promise(Promise::Linearizability, what);
             }
         }
         let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
         let claims = Claims { submitted: self.submitted, acknowledged };
-        let safety = safety::check(&logs, &observation, &claims);
+        // Replicas that only lack the end of the log have lost nothing: that is the stall, which is reported already.
+        let safety = match safety::check_unless_behind(logs, observation, &claims) {
+            Ok(safety) => safety,
+            Err(_) if self.watch.breaks(Promise::Liveness) || self.watch.breaks(Promise::Health) => return,
+            Err(_) => safety::check(logs, observation, &claims),
+        };
         if safety.violations.is_empty() {
             return;
         }
         let what = safety.violations.join("; ");
         let mut known = false;
         for (promise, broken) in [
-            (Promise::Agreement, parted(&logs)),
+            (Promise::Agreement, parted(logs)),
             (Promise::Validity, logs.iter().any(|(_, log)| invents(log, self.submitted))),
             (Promise::Integrity, safety.applied_twice > 0 || logs.iter().any(|(_, log)| breaks_rules(log))),
             (Promise::Durability, safety.lost > 0),
         ] {
             if broken {
                 known = true;
-                self.break_promise(promise, what.clone());
+                self.watch.break_promise(promise, what.clone());
             }
         }
         if !known {
-            self.break_promise(Promise::Integrity, what);
+            self.watch.break_promise(Promise::Integrity, what);
         }
     }
 }

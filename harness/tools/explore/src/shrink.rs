@@ -1,7 +1,21 @@
 //! Makes a failing schedule smaller: delta debugging (Zeller and Hildebrandt, 2002) over its faults,
 //! then over its commands, then over its conditions.
 
+use super::file::without_numbers;
+use super::outcome::{Promise, Violation};
 use super::timeline::Timeline;
+
+/// Whether two violations differ only in their numbers, and in the details that follow their first clause.
+pub(super) fn are_alike(one: &Violation, other: &Violation) -> bool {
+    let kind = |violation: &Violation| {
+        // The first clause of a panic is only its file.
+        let ends: &[char] = if violation.promise == Promise::Health { &[';'] } else { &[';', ':'] };
+        let (shape, _) = without_numbers(violation.what.split(ends).next().unwrap_or_default());
+        let words = shape.split(|letter: char| !letter.is_alphabetic());
+        (violation.promise, String::from_iter(words.filter(|word| !["and", "more"].contains(word))))
+    };
+    kind(one) == kind(other)
+}
 
 /// Removes what is not needed for `fails` to hold, in `budget` runs at most. Returns the smallest that was found, and the
 /// runs that it took.
@@ -107,6 +121,22 @@ mod tests {
         let left = &shrunk.schedule;
         assert_eq!((left.steps.len(), crashes(left), left.commands_us.len()), (2, 2, 3));
         assert_eq!((left.conditions.loss, left.conditions.fifo), (0.0, true));
+    }
+
+    #[test]
+    fn a_violation_stays_the_same_while_only_its_numbers_change() {
+        use crate::{Promise, Violation};
+        let alike = |promise, texts: [&str; 2]| {
+            let [one, other] = texts.map(|what| Violation { promise, what: what.into() });
+            super::are_alike(&one, &other)
+        };
+        let lost = "replica 1 did not apply acknowledged command 1, 2 and 3 more; replica 2 too";
+        assert!(alike(Promise::Durability, [lost, "replica 0 did not apply acknowledged command 7"]));
+        assert!(!alike(
+            Promise::Agreement,
+            ["replicas 0 and 1 both lead term 8", "replica 1 skipped slot 2"]
+        ));
+        assert!(!alike(Promise::Health, ["panicked at a.rs:1:2: no entry", "panicked at a.rs:7:2: no term"]));
     }
 
     #[test]

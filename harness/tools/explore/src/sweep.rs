@@ -1,23 +1,27 @@
 //! Many seeds of one plan, on all cores; what they found, in order of seed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
 use std::sync::Mutex;
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::{stoppable, time_limit};
 use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
 
+use super::case::Case;
 use super::legacy::Schedule;
 use super::outcome::{ExploreError, Promise, Violation};
 use super::repeat::{VARIES, first_difference};
-use super::run::{MOST_EVENTS, Ran, failed_in, no_end, run_timeline};
-use super::shrink::smallest;
+use super::run::{MOST_EVENTS, Ran, no_end, run_timeline};
+use super::shrink::{are_alike, smallest};
 use super::timeline::{Plan, Timeline};
+
+/// A program that hangs is ended only after seconds, so a sweep stops after a few seeds that took this long to crash.
+const HANG: Duration = Duration::from_secs(7);
+const MOST_HANGS: usize = 6;
 
 /// Which seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +59,7 @@ impl Finding {
 pub struct SweepReport {
     /// What schedules were drawn from; its seed is the first one.
     pub plan: Plan,
-    /// Seeds that were run: fewer than were asked for after Ctrl-C, or when time was up.
+    /// Seeds that were run: fewer than were asked for after Ctrl-C, when time was up, or when a program hangs again and again.
     pub seeds: u64,
     /// Wall-clock time, without that of shrinking.
     pub elapsed_s: f64,
@@ -87,6 +91,15 @@ impl Survey {
     pub fn why_undecided() -> String {
         format!("cut off after {MOST_EVENTS} events, by a message storm or too much work")
     }
+
+    /// The indices of the findings that are the first to begin with their promise.
+    #[doc(hidden)]
+    pub fn first_of_each_promise(&self) -> Vec<usize> {
+        let mut seen = BTreeSet::new();
+        let promise =
+            |index: usize| self.report.findings[index].violations.first().map(|first| first.promise);
+        (0..self.report.findings.len()).filter(|&index| seen.insert(promise(index))).collect()
+    }
 }
 
 /// What threads add up.
@@ -97,6 +110,8 @@ struct Tally {
     acknowledged: u64,
     findings: Vec<Finding>,
     undecided: Vec<u64>,
+    /// Seeds that crashed only after a long time.
+    hangs: usize,
     /// The lowest seed that could not be run.
     error: Option<(u64, ExploreError)>,
 }
@@ -123,14 +138,8 @@ pub fn survey(
     sweep: &Sweep,
     progress: impl Fn() + Sync,
 ) -> Result<Survey, ExploreError> {
-    check_size(&protocol.descriptor(), sweep.plan.replicas)?;
-    survey_of(
-        protocol,
-        settings,
-        sweep,
-        &|seed| Timeline::of(protocol, settings, &sweep.plan, seed),
-        &progress,
-    )
+    let name = protocol.descriptor().name;
+    Search { name, protocol, settings, plan: sweep.plan, series: Series::Plain }.survey(sweep, &progress)
 }
 
 /// A [`survey`] of varied schedules: each seed also draws the size of the cluster unless `replicas` gives it, tunables that the
@@ -143,115 +152,176 @@ pub fn survey_varied(
     replicas: Option<usize>,
     progress: impl Fn() + Sync,
 ) -> Result<Survey, ExploreError> {
-    replicas.map_or(Ok(()), |replicas| check_size(&protocol.descriptor(), replicas))?;
-    let draw = |seed| Timeline::varied(protocol, settings, (replicas, sweep.plan.fifo), seed);
-    survey_of(protocol, settings, sweep, &draw, &progress)
+    let (name, series) = (protocol.descriptor().name, Series::Varied(replicas));
+    Search { name, protocol, settings, plan: sweep.plan, series }.survey(sweep, &progress)
 }
 
-/// The schedule of a seed.
-type Draw<'a> = &'a (dyn Fn(u64) -> Timeline + Sync);
+/// The schedules of one protocol, by their seeds.
+#[derive(Clone, Copy)]
+pub struct Search<'a> {
+    /// The name by which the suite knows the protocol.
+    pub name: &'a str,
+    /// The protocol.
+    pub protocol: &'a dyn Protocol,
+    /// The settings that are given.
+    pub settings: &'a Settings,
+    /// What schedules are drawn from; its seed is the first one.
+    pub plan: Plan,
+    /// Which schedules the seeds stand for.
+    pub series: Series,
+}
 
-fn survey_of(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    sweep: &Sweep,
-    draw: Draw<'_>,
-    progress: &(dyn Fn() + Sync),
-) -> Result<Survey, ExploreError> {
-    let begin = Instant::now();
-    let (next, tally, limit) = (AtomicU64::new(0), Mutex::new(Tally::default()), time_limit());
-    let work = || {
-        loop {
-            let index = next.fetch_add(1, Relaxed);
-            if index >= sweep.seeds {
-                return;
-            }
-            let seed = sweep.plan.seed.wrapping_add(index);
-            let schedule = draw(seed);
-            let Ok(ran) = stoppable(limit, || run_timeline(protocol, settings, &schedule, None)) else {
-                next.store(sweep.seeds, Relaxed);
-                return;
-            };
-            let mut tally = locked(&tally);
-            match ran {
-                Ok(Ran { outcome, is_cut_off }) => {
-                    tally.seeds += 1;
-                    tally.events += outcome.events;
-                    tally.acknowledged += outcome.acknowledged;
-                    if !outcome.violations.is_empty() {
-                        let violations = outcome.violations;
-                        tally.findings.push(Finding { seed, violations, shrunk: None });
-                    } else if is_cut_off {
-                        tally.undecided.push(seed);
-                    }
+/// A series of seeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Series {
+    /// Those of [`survey`].
+    Plain,
+    /// Those of [`survey_varied`], with the size of the cluster if it is given.
+    Varied(Option<usize>),
+}
+
+/// How much shrinking one schedule may take.
+#[derive(Clone, Copy, Debug)]
+pub struct Effort {
+    /// Runs.
+    pub runs: usize,
+    /// Wall-clock time, after which no run begins.
+    pub time: Duration,
+}
+
+impl Search<'_> {
+    /// Runs so many seeds, and shrinks nothing. After Ctrl-C it returns what was found until then.
+    pub fn run(&self, seeds: u64, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
+        let size = if let Series::Varied(size) = self.series { size } else { Some(self.plan.replicas) };
+        size.map_or(Ok(()), |size| check_size(&self.protocol.descriptor(), size))?;
+        let begin = Instant::now();
+        let (next, tally, limit) = (AtomicU64::new(0), Mutex::new(Tally::default()), time_limit());
+        let work = || {
+            for index in
+                std::iter::repeat_with(|| next.fetch_add(1, Relaxed)).take_while(|&index| index < seeds)
+            {
+                let (seed, started) = (self.plan.seed.wrapping_add(index), Instant::now());
+                let Ok(ran) = stoppable(limit, || self.run_one(&self.draw(seed))) else {
+                    return next.store(seeds, Relaxed);
+                };
+                if !locked(&tally).add((index, seed), ran, started.elapsed()) {
+                    next.store(seeds, Relaxed);
                 }
-                Err(error) => {
-                    // A lower seed may still be under way elsewhere, and its error is the one to report.
-                    next.store(sweep.seeds, Relaxed);
-                    if tally.error.as_ref().is_none_or(|(lowest, _)| index < *lowest) {
-                        tally.error = Some((index, error));
-                    }
-                }
+                progress();
             }
-            drop(tally);
-            progress();
-        }
-    };
-    let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
-    std::thread::scope(|scope| {
-        (1..threads).for_each(|_| drop(scope.spawn(work)));
-        work();
-    });
-    let Tally { seeds, events, acknowledged, mut findings, mut undecided, error } =
-        tally.into_inner().unwrap_or_else(PoisonError::into_inner);
-    if let Some((_, error)) = error {
-        return Err(error);
+        };
+        let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
+        std::thread::scope(|scope| {
+            (1..threads).for_each(|_| drop(scope.spawn(work)));
+            work();
+        });
+        tally.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
     }
-    let elapsed_s = begin.elapsed().as_secs_f64();
-    findings.sort_by_key(|finding| finding.seed);
-    undecided.sort_unstable();
-    let events_per_s = if elapsed_s > 0.0 { events as f64 / elapsed_s } else { 0.0 };
-    let plan = sweep.plan;
-    let report = SweepReport { plan, seeds, elapsed_s, events, events_per_s, acknowledged, findings };
-    let mut survey = Survey { report, undecided, shrunk_varied: BTreeMap::new() };
-    // What there was no time to make smaller is a finding all the same.
-    stoppable(None, || shrink_first_of_each(protocol, settings, sweep, draw, &mut survey))
-        .unwrap_or(Ok(()))?;
-    Ok(survey)
-}
 
-fn shrink_first_of_each(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    sweep: &Sweep,
-    draw: Draw<'_>,
-    survey: &mut Survey,
-) -> Result<(), ExploreError> {
-    let mut shrunk = Vec::new();
-    for finding in &mut survey.report.findings {
-        let Some(promise) = finding.violations.first().map(|violation| violation.promise) else { continue };
-        if shrunk.contains(&promise) {
-            continue;
-        }
-        shrunk.push(promise);
-        let schedule = draw(finding.seed);
-        // What goes differently each time can't be made smaller: each attempt would fail or pass by chance.
-        if let Some(what) = first_difference(protocol, settings, &schedule)? {
-            // Such a program may read state that an earlier schedule left in its process.
-            if is_program(protocol) {
-                return Err(failed_in(&schedule, what));
-            }
+    /// The schedule of a seed, as it was drawn.
+    pub fn case(&self, seed: u64) -> Case {
+        self.case_of(self.draw(seed))
+    }
+
+    /// Makes the schedule of a finding smaller while it keeps its first violation, and enters the result into the survey.
+    /// `progress` is called with the size so far. None where the schedule goes differently each time: the finding then says so.
+    pub fn shrink(
+        &self,
+        (survey, index): (&mut Survey, usize),
+        effort: Effort,
+        progress: impl Fn(usize),
+    ) -> Result<Option<Case>, ExploreError> {
+        let finding = &mut survey.report.findings[index];
+        let (schedule, started) = (self.draw(finding.seed), Instant::now());
+        // Each attempt would fail or pass by chance.
+        if let Some(what) = first_difference(self.protocol, self.settings, &schedule)? {
             finding.violations.push(Violation { promise: Promise::Health, what });
-            continue;
+            return Ok(None);
         }
-        let run = |timeline: &Timeline| run_timeline(protocol, settings, timeline, None);
-        let fails = |candidate: &Timeline| run(candidate).is_ok_and(|ran| ran.outcome.breaks(promise));
-        let (timeline, _) = smallest(schedule, sweep.shrink_budget, fails);
-        let violations = run(&timeline)?.outcome.violations;
+        let is_kept = |ran: Ran| {
+            let firsts = ran.outcome.violations.first().zip(finding.violations.first());
+            firsts.is_some_and(|(now, found)| are_alike(now, found))
+        };
+        let fails = |candidate: &Timeline| {
+            let fails = started.elapsed() < effort.time && self.run_one(candidate).is_ok_and(is_kept);
+            fails.then(|| progress(candidate.size())).is_some()
+        };
+        let (timeline, _) = smallest(schedule, effort.runs, fails);
+        let violations = self.run_one(&timeline)?.outcome.violations;
         match timeline.variation {
             None => finding.shrunk = Some((Schedule::from(&timeline), violations)),
             Some(_) => drop(survey.shrunk_varied.insert(finding.seed, (timeline.to_string(), violations))),
         }
+        Ok(Some(self.case_of(timeline)))
     }
-    Ok(())
+
+    fn survey(&self, sweep: &Sweep, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
+        let mut survey = self.run(sweep.seeds, progress)?;
+        let effort = Effort { runs: sweep.shrink_budget, time: Duration::MAX };
+        let shrink_all = || {
+            let firsts = survey.first_of_each_promise();
+            firsts
+                .into_iter()
+                .try_for_each(|index| self.shrink((&mut survey, index), effort, |_| ()).map(drop))
+        };
+        // What there was no time to make smaller is a finding all the same.
+        stoppable(None, shrink_all).unwrap_or(Ok(()))?;
+        Ok(survey)
+    }
+
+    fn draw(&self, seed: u64) -> Timeline {
+        match self.series {
+            Series::Plain => Timeline::of(self.protocol, self.settings, &self.plan, seed),
+            Series::Varied(size) => {
+                Timeline::varied(self.protocol, self.settings, (size, self.plan.fifo), seed)
+            }
+        }
+    }
+
+    fn run_one(&self, schedule: &Timeline) -> Result<Ran, ExploreError> {
+        run_timeline(self.protocol, self.settings, schedule, None)
+    }
+
+    fn case_of(&self, timeline: Timeline) -> Case {
+        Case::of(self.name, &self.protocol.descriptor(), self.settings, timeline)
+    }
+}
+
+impl Tally {
+    /// Takes the seed with this index in, and returns whether more seeds are to be run.
+    fn add(&mut self, (index, seed): (u64, u64), ran: Result<Ran, ExploreError>, took: Duration) -> bool {
+        let Ran { outcome, is_cut_off } = match ran {
+            Ok(ran) => ran,
+            Err(error) => {
+                // A lower seed may still be under way elsewhere, and its error is the one to report.
+                if self.error.as_ref().is_none_or(|(lowest, _)| index < *lowest) {
+                    self.error = Some((index, error));
+                }
+                return false;
+            }
+        };
+        self.seeds += 1;
+        self.events += outcome.events;
+        self.acknowledged += outcome.acknowledged;
+        self.hangs += usize::from(outcome.breaks(Promise::Health) && outcome.events == 0 && took > HANG);
+        if !outcome.violations.is_empty() {
+            self.findings.push(Finding { seed, violations: outcome.violations, shrunk: None });
+        } else if is_cut_off {
+            self.undecided.push(seed);
+        }
+        self.hangs < MOST_HANGS
+    }
+
+    fn into_survey(self, plan: Plan, elapsed: Duration) -> Result<Survey, ExploreError> {
+        let Tally { seeds, events, acknowledged, mut findings, mut undecided, error, .. } = self;
+        if let Some((_, error)) = error {
+            return Err(error);
+        }
+        findings.sort_by_key(|finding| finding.seed);
+        undecided.sort_unstable();
+        let elapsed_s = elapsed.as_secs_f64();
+        let events_per_s = if elapsed_s > 0.0 { events as f64 / elapsed_s } else { 0.0 };
+        let report = SweepReport { plan, seeds, elapsed_s, events, events_per_s, acknowledged, findings };
+        Ok(Survey { report, undecided, shrunk_varied: BTreeMap::new() })
+    }
 }

@@ -19,6 +19,9 @@ pub(super) const TIMING: Timing = Timing {
     election_max: Duration::from_millis(300),
 };
 
+/// [`Variation::doubts_answers`] in words.
+pub(super) const DOUBTS_ANSWERS: &str = "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that have it last";
+
 /// What a schedule is drawn from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Plan {
@@ -151,11 +154,7 @@ impl fmt::Display for Timeline {
         if let Some(Variation { settings, doubts_answers }) = &self.variation {
             settings.iter().try_for_each(|(name, value)| writeln!(f, "setting {name}={value}"))?;
             if *doubts_answers {
-                writeln!(
-                    f,
-                    "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that \
-                     have it last"
-                )?;
+                writeln!(f, "{DOUBTS_ANSWERS}")?;
             }
         }
         self.strikes.iter().try_for_each(|strike| writeln!(f, "strike {strike}"))?;

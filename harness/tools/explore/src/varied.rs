@@ -16,6 +16,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::event::Event;
 use super::operator::Task;
+use super::panics;
 use super::strike::{Blow, Moment, Strike};
 use super::timeline::{Plan, TIMING, Timeline, Variation};
 
@@ -76,7 +77,9 @@ impl Timeline {
         }
         timeline.variation = Some(Variation { settings: drawn, doubts_answers });
         // A library may refuse values that its descriptor allows.
-        if protocol.simulate(&timeline.spec(&timeline.settings(&descriptor, settings))).is_err() {
+        let spec = timeline.spec(&timeline.settings(&descriptor, settings));
+        // A panic is for the run to report.
+        if panics::catch(|| protocol.simulate(&spec).is_err()).unwrap_or(false) {
             timeline.variation = Some(Variation { settings: BTreeMap::new(), doubts_answers });
         }
         timeline

@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 /// Version of the schema of [`GateReport`].
 pub const GATE_SCHEMA_VERSION: u32 = 1;
 
+/// In the reason of a finding, the lines after this are the steps that led to it.
+pub(crate) const STORY: &str = "\n\nWhat happened:\n";
+
 /// A judged change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {

@@ -13,7 +13,7 @@ use super::disk::{Disk, Flushes};
 use super::events::Events;
 use super::links::Links;
 use super::node::{Item, Node};
-use super::{Answered, Costs, Sent, Simulation, SimulationSpec};
+use super::{Answered, Costs, Sent, Simulation, SimulationSpec, Step, Witness};
 use crate::action::{Action, ActionError};
 use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
@@ -95,6 +95,7 @@ pub struct SimulatedCluster<R: Replica> {
     pub(super) trace: Option<Trace>,
     /// How the replicas started, for a trace that is asked for when they have.
     pub(super) starts: Trace,
+    pub(super) witness: Option<Witness>,
 }
 
 impl<R: Replica> SimulatedCluster<R> {
@@ -153,6 +154,7 @@ impl<R: Replica> SimulatedCluster<R> {
             requests: Vec::new(),
             trace: None,
             starts: Trace::default(),
+            witness: Witness::present(),
         };
         cluster.trace = Some(cluster.starts.clone());
         for id in ReplicaId::all(spec.replicas) {
@@ -163,6 +165,10 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 
     pub(super) fn boot(&mut self, id: ReplicaId) -> Result<(), LaunchError> {
+        if let Some(witness) = &self.witness {
+            witness.begin_round(Time(self.now), id);
+            witness.see(Step::Started);
+        }
         let replicas = self.nodes.len();
         let records = match &self.nodes[id.index()].disk {
             Some(disk) => disk.recover().map_err(|error| LaunchError::Library(error.to_string()))?,

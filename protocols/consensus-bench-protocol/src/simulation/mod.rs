@@ -11,7 +11,8 @@
 //! Simulation`](Simulation).
 //!
 //! A library that owns its runtime implements [`Simulation`] itself, from the pieces that
-//! [`SimulatedCluster`] is made of: [`Events`], [`Links`], [`Clients`], [`Disk`].
+//! [`SimulatedCluster`] is made of: [`Events`], [`Links`], [`Clients`], [`Disk`]. It tells its steps to the
+//! [`Witness`], if one is present.
 
 mod asking;
 mod client;
@@ -23,6 +24,7 @@ mod links;
 mod node;
 mod round;
 mod sent;
+mod witness;
 
 use std::time::Duration;
 
@@ -35,6 +37,7 @@ pub use events::Events;
 pub use links::Links;
 pub use node::skewed;
 pub use sent::Sent;
+pub use witness::{Passed, Seen, Step, Witness};
 
 use crate::action::{Action, ActionError};
 use crate::applied::AppliedLog;

@@ -5,14 +5,14 @@ use super::cluster::trace::trace_item;
 use super::cluster::{Event, SimulatedCluster};
 use super::disk::Flushed;
 use super::node::{Item, Node};
-use super::{Answered, Costs};
+use super::{Answered, Costs, Passed, Step, Witness};
 use crate::client_rule::ClientRule;
 use crate::held::Held;
 use crate::network::FRAME_HEADER_BYTES;
 use crate::operation::Mix;
 use crate::replica::{
     AfterFailedFlush, Delivery, EffectQueues, Input, Rejection, Replica, ReplicaId, SyncToken, Time,
-    TimerChange,
+    TimerChange, View,
 };
 use crate::wire::{Message, Wire};
 
@@ -41,9 +41,15 @@ impl<R: Replica> SimulatedCluster<R> {
         };
         let mut work = self.costs.wake_up_ns;
         counters.wake_ups += 1;
+        if let Some(witness) = &self.witness {
+            witness.begin_round(Time(self.now), id);
+        }
         for item in inbox.drain(..inbox.len().min(WAKE_UP_ITEMS)) {
             if let Some(trace) = &self.trace {
                 trace_item(trace, self.now, id, &item);
+            }
+            if let Some(witness) = &self.witness {
+                witness_item(witness, &item);
             }
             let input = match item {
                 Item::Request(pending) => {
@@ -189,6 +195,10 @@ impl<R: Replica> SimulatedCluster<R> {
         if self.trace.is_some() {
             self.trace_effects(id);
         }
+        if let Some(witness) = &self.witness {
+            let EffectQueues { view, deliveries, sync, .. } = &self.nodes[id.index()].effects;
+            witness_decisions(witness, *view, deliveries, *sync);
+        }
         let at = at + self.charge_cryptography(id);
         let Node { held, effects, .. } = &mut self.nodes[id.index()];
         held.extend(effects.held.drain(..), effects.sync);
@@ -249,6 +259,9 @@ impl<R: Replica> SimulatedCluster<R> {
             work += self.costs.message_ns + self.costs.byte_ns * bytes as f64;
             at = start + work as u64;
             let fate = self.links.pass(from, to, at, bytes);
+            if let Some(witness) = &self.witness {
+                witness.see_sent(to, &message, &fate);
+            }
             let connection = self.links.connection(from, to);
             let bytes = bytes as u32;
             if let Some(due) = fate.again {
@@ -398,5 +411,40 @@ impl<R: Replica> SimulatedCluster<R> {
 fn release<M: Clone, Record>(held: &mut Held<M>, effects: &mut EffectQueues<M, Record>) {
     while let Some((to, message)) = held.next_durable() {
         effects.send(to, message);
+    }
+}
+
+#[cold]
+#[inline(never)]
+fn witness_item<M: Message>(witness: &Witness, item: &Item<M>) {
+    let given = |words: &dyn Fn() -> String| witness.see_detail(&|| Step::Given(words()));
+    match item {
+        Item::Synced(token) => witness.see_detail(&|| Step::Flushed(*token)),
+        Item::Message(from, message, _) => witness.see_detail(&|| Step::Received(Passed::of(*from, message))),
+        Item::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
+        Item::Timer(_) => witness.see_detail(&|| Step::Timer),
+        Item::Link(peer, true) => given(&|| format!("hears that its link to {peer} is up")),
+        Item::Link(peer, false) => given(&|| format!("hears that its link to {peer} is down")),
+        Item::Change(change) => given(&|| format!("is asked for {change:?}")),
+        Item::FlushFailed(_) | Item::Corrupt(_) | Item::Tune(..) | Item::LingerOver => {}
+    }
+}
+
+#[cold]
+#[inline(never)]
+fn witness_decisions(
+    witness: &Witness,
+    view: Option<(View, Option<ReplicaId>)>,
+    deliveries: &[Delivery],
+    sync: Option<SyncToken>,
+) {
+    let applied = deliveries.iter().map(|delivery| match delivery {
+        Delivery::Command(slot, command) => Step::Applied(*slot, command.clone()),
+        Delivery::Snapshot(_) => Step::Installed,
+    });
+    let entered = view.map(|(view, leader)| Step::Entered(view, leader));
+    entered.into_iter().chain(applied).for_each(|step| witness.see(step));
+    if let Some(token) = sync {
+        witness.see_detail(&|| Step::Flushes(token));
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::task::Waker;
 
-use protocol_core::simulation::{Disk, Pending, skewed};
+use protocol_core::simulation::{Disk, Passed, Pending, Step, Witness, skewed};
 use protocol_core::{Application, Change, CounterCell, ReplicaId, ReplicaStatus, SyncToken};
 
 use super::environment::VirtualTime;
@@ -25,6 +25,22 @@ pub(super) enum Item {
     Change(Change),
     /// A flush is over, and whether the disk carried it out.
     Synced(SyncToken, bool),
+}
+
+impl Item {
+    /// Tells a witness that the replica handles it.
+    pub(super) fn show_to(&self, witness: &Witness) {
+        match self {
+            Item::Synced(token, true) => witness.see_detail(&|| Step::Flushed(*token)),
+            Item::Synced(_, false) => witness.see_detail(&|| Step::Given("hears that a flush failed".into())),
+            Item::Message(from, message, _) => {
+                witness.see_detail(&|| Step::Received(Passed::of(*from, message)))
+            }
+            Item::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
+            Item::Timer(_) => witness.see_detail(&|| Step::Timer),
+            Item::Change(change) => witness.see_detail(&|| Step::Given(format!("is asked for {change:?}"))),
+        }
+    }
 }
 
 /// Told when a write is durable.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
+use protocol_core::simulation::Step;
 use protocol_core::{ReplicaId, Slot, Time};
 
 use super::runtime::VirtualRuntime;
@@ -34,6 +35,10 @@ impl Environment for VirtualTime {
 
     fn applied_one() -> Option<Time> {
         Some(Here::current().apply_one())
+    }
+
+    fn show(step: impl FnOnce() -> Step) {
+        Here::current().show(step);
     }
 }
 

@@ -11,8 +11,8 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Config, Instant};
-use protocol_core::simulation::{Disk, Pending};
-use protocol_core::{LaunchError, ReplicaId};
+use protocol_core::simulation::{Disk, Pending, Step};
+use protocol_core::{LaunchError, ReplicaId, View};
 use tokio::sync::mpsc;
 
 use super::body::Item;
@@ -55,6 +55,7 @@ impl Life {
     /// Starts a replica from what its disk holds, or without one in memory. Takes no time.
     pub(super) async fn start(id: ReplicaId, origin: &Origin) -> Result<Life, LaunchError> {
         let here = Here::of(&origin.world, id);
+        origin.world.state().see(id, || Step::Started);
         let log = log_of(&here, &origin.world)?;
         let new = log.is_pristine();
         let application = origin.reads.application();
@@ -148,10 +149,12 @@ impl Life {
             Some(Ok(())) => {}
             Some(Err(_)) => return false,
         }
-        let (leads, leader) = {
+        let (leads, leader, term) = {
             let metrics = self.metrics.borrow_watched();
-            (metrics.state.is_leader(), metrics.current_leader)
+            (metrics.state.is_leader(), metrics.current_leader, metrics.vote.leader_id.term)
         };
+        let leader = leader.map(|leader| ReplicaId(leader as u32));
+        world.state().see(self.here.id, || Step::Entered(View(term), leader));
         if leads == self.leads {
             return true;
         }
@@ -164,7 +167,7 @@ impl Life {
             state.events.push(at, Event::LookAfter(id, self.here.life));
         } else {
             // This replica may never learn the outcome of what it proposed; the next leader decides it.
-            state.hand_back_all(id, leader.map(|leader| ReplicaId(leader as u32)));
+            state.hand_back_all(id, leader);
         }
         true
     }

@@ -9,7 +9,9 @@ use std::task::Waker;
 use futures::future::BoxFuture;
 use openraft::AsyncRuntime;
 use openraft_rt_sim::SimRuntime;
-use protocol_core::simulation::{Clients, Disk, Events, Flushed, Flushes, Links, Pending, Sent, waking_ns};
+use protocol_core::simulation::{
+    Clients, Disk, Events, Flushed, Flushes, Links, Pending, Sent, Step, Witness, waking_ns,
+};
 use protocol_core::{
     Answered, ClientRule, Costs, DiskFault, DiskFaultError, FRAME_HEADER_BYTES, Message, ReplicaId,
     SharedCores, SimulationSpec, Slot, StorageSpec, SubmitError, SyncToken, Time, Wire, locked,
@@ -72,6 +74,7 @@ impl World {
             costs: spec.costs,
             cores: spec.cores.map(Cores::new),
             flush_times: Flushes::new(spec),
+            witness: Witness::present(),
         };
         Arc::new(World { polls: AtomicU64::new(0), state: Mutex::new(state) })
     }
@@ -100,6 +103,7 @@ pub(super) struct State {
     /// None when each replica has its own core.
     cores: Option<Cores>,
     flush_times: Flushes,
+    witness: Option<Witness>,
 }
 
 /// Cores that replicas share, first come, first served.
@@ -131,6 +135,18 @@ impl State {
         &mut self.bodies[id.index()]
     }
 
+    /// The witness, ready for steps of this replica. The tasks of several replicas may run in turn.
+    pub(super) fn witness_of(&self, id: ReplicaId) -> Option<&Witness> {
+        self.witness.as_ref().inspect(|witness| witness.begin_round(Time(self.now), id))
+    }
+
+    /// Tells the witness of a decision, if one is present.
+    pub(super) fn see(&self, id: ReplicaId, step: impl FnOnce() -> Step) {
+        if let Some(witness) = self.witness_of(id) {
+            witness.see(step());
+        }
+    }
+
     fn next_number(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
@@ -158,6 +174,9 @@ impl State {
         self.sent.count(&message);
         let at = self.work(from, self.costs.message_ns + self.costs.byte_ns * bytes as f64);
         let fate = self.links.pass(from, to, at, bytes);
+        if let Some(witness) = self.witness_of(from) {
+            witness.see_sent(to, &message, &fate);
+        }
         let (bytes, connection) = (bytes as u32, self.links.connection(from, to));
         if let Some(due) = fate.again {
             self.events.push(due, Event::Message { from, to, message: message.clone(), bytes, connection });
@@ -209,6 +228,9 @@ impl State {
         let work = resume_ns as f64 + costs.wake_up_ns + round.iter().map(work).sum::<f64>();
         self.work(id, work);
         self.wake_up(id);
+        if let Some(witness) = self.witness_of(id) {
+            round.iter().for_each(|item| item.show_to(witness));
+        }
         round
     }
 
@@ -397,6 +419,14 @@ impl Here {
         Time(state.work(self.id, delivery_ns))
     }
 
+    /// Tells the witness of a decision, unless this life is over.
+    pub(super) fn show(&self, step: impl FnOnce() -> Step) {
+        let mut state = self.state();
+        if state.body(self.id).life == self.life {
+            state.see(self.id, step);
+        }
+    }
+
     /// Writes to the disk, and returns the bytes written. A life that is over writes nothing.
     pub(super) fn with_disk(&self, write: impl FnOnce(&mut Disk<Record>) -> usize) -> usize {
         let mut state = self.state();
@@ -421,6 +451,9 @@ impl Here {
         if begins {
             let at = body.busy_until.max(now) + state.flush_times.next_ns();
             state.events.push(at, Event::Flushed(self.id, self.life));
+        }
+        if let Some(witness) = state.witness_of(self.id) {
+            witness.see_detail(&|| Step::Flushes(token));
         }
     }
 

@@ -22,13 +22,13 @@ use protocol_core::{LaunchError, Order};
 use thiserror::Error;
 
 use self::conformance::Touched;
+use super::as_typed;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::is_same_program;
 use super::run::check_policy;
 use super::source::{self, Repository, SourceError};
 use super::tiers::Gate;
-use super::typed::as_typed;
 use crate::policy::Policy;
 use crate::report::{Side, Tier};
 

@@ -1,23 +1,27 @@
 //! Tier 0: seeded schedules of faults for every protocol: plain ones with and without a Byzantine replica, and varied ones. The
 //! same seeds every time, so a change that violates a guarantee under one of them is always reported.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::child::{PartError, ask};
-use consensus_bench_explore::{self as explore, ExploreError, Plan, Survey, Sweep, survey, survey_varied};
+use consensus_bench_explore::{
+    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, survey, survey_varied,
+};
 use consensus_bench_run::run::{stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
 use super::error::GateError;
+use super::schedule_files::{explained, finding_of, replay_committed};
 use super::tiers::{Gate, not_run, ran};
 use crate::part::{Part, Schedules};
 use crate::policy::SafetyPolicy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
-/// Runs that shrinking a schedule may take: the command that replays it shrinks it further.
+/// Only the first finding of a protocol is shrunk, when it is explained.
 const SHRINK_BUDGET: usize = 0;
 /// Schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a violation.
 const AT_ONCE: u64 = 100;
@@ -48,10 +52,22 @@ impl Gate<'_> {
             return Ok(not_run(Tier::Safety, reason.into(), false));
         }
         let limit = self.time.end_of(Tier::Safety);
-        // Schedules that were cut off are counted below, and Ctrl-C is seen where the tiers are run.
-        let (judged, findings, notes) = stoppable(Some(limit), || judge_safety(self.suite, policy, progress))
-            .unwrap_or(Ok(Default::default()))?;
-        Ok(report_of(judged, findings, notes))
+        let folder = self.store.home.join(FINDINGS);
+        let judge = || {
+            let is_asked_for = |name: &str| self.asks_for(name);
+            let replayed = match replay_committed(self.suite, self.store, is_asked_for, policy.effect) {
+                Ok(replayed) => replayed,
+                Err(reason) => {
+                    let status = TierStatus::Failed { reason, of_baseline: false };
+                    return Ok(TierReport { status, ..ran(Tier::Safety) });
+                }
+            };
+            let (judged, findings, notes) = judge_seeds(self.suite, policy, Some(&folder), progress)?;
+            let findings = [replayed.findings, findings].concat();
+            Ok(report_of(replayed.judged + judged, findings, [replayed.notes, notes].concat()))
+        };
+        // Schedules that were cut off are counted in the report, and Ctrl-C is seen where the tiers are run.
+        stoppable(Some(limit), judge).unwrap_or_else(|_| Ok(ran(Tier::Safety)))
     }
 }
 
@@ -146,29 +162,42 @@ impl Batch {
 
     /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
     pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
-        let broken = explored.findings.iter().map(|found| {
-            // The others follow from the first, and the command prints them all.
-            let first = found.violations.first().map(|first| {
-                format!("{}: {}", first.promise.name(), first.what.split("; ").next().unwrap_or_default())
-            });
-            (found.seed, FindingVerdict::Unsafe, first.unwrap_or_default())
-        });
-        let open = |&seed: &u64| {
-            (seed, FindingVerdict::Inconclusive, format!("no verdict: {}", Survey::why_undecided()))
-        };
         let (kind, flag) = match (self.is_varied, self.byzantine) {
             (true, _) => ("varied_", " --varied".into()),
             (false, 0) => ("", String::new()),
             (false, byzantine) => ("", format!(" --byzantine {byzantine}")),
         };
-        let finding = |(seed, verdict, why)| Finding {
-            verdict,
+        let row = |seed| format!("safety/{protocol}/{kind}seed={seed}");
+        let command = |seed| format!("explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}");
+        let broken = explored.findings.iter().filter_map(|found| {
+            Some(finding_of(&row(found.seed), found.violations.first()?, &command(found.seed), effect))
+        });
+        let open = |&seed: &u64| Finding {
+            verdict: FindingVerdict::Inconclusive,
             reason: Some(format!(
-                "{why}; `cargo consensus-bench explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}`"
+                "no verdict: {}; `cargo consensus-bench {}`",
+                Survey::why_undecided(),
+                command(seed)
             )),
-            ..Finding::about(&format!("safety/{protocol}/{kind}seed={seed}"), effect)
+            ..Finding::about(&row(seed), effect)
         };
-        broken.chain(explored.undecided.iter().map(open)).map(finding).collect()
+        broken.chain(explored.undecided.iter().map(open)).collect()
+    }
+
+    /// The finding of a seed with its story, and its files in a folder.
+    fn explained(self, finding: Finding, registration: &Registration, seed: u64, folder: &Path) -> Finding {
+        let (name, protocol) = (&registration.name, &*registration.protocol);
+        let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
+            return finding;
+        };
+        let plan = Plan { seed, liars: self.byzantine, ..plan_of(registration) };
+        let series = if self.is_varied { Series::Varied(None) } else { Series::Plain };
+        explained(
+            finding,
+            &Search { name, protocol, settings: &settings, plan, series },
+            registration,
+            folder,
+        )
     }
 }
 
@@ -178,10 +207,22 @@ pub fn judge_safety(
     policy: &SafetyPolicy,
     progress: impl Fn(&str),
 ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
+    judge_seeds(suite, policy, None, progress)
+}
+
+/// The same, and the first finding of each protocol is explained if there is a folder for its files.
+fn judge_seeds(
+    suite: &Suite,
+    policy: &SafetyPolicy,
+    folder: Option<&Path>,
+    progress: impl Fn(&str),
+) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
     let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
     let mut batches = Vec::new();
     for registration in suite.all() {
-        if let Err(error @ LaunchError::NotSimulated { .. }) = registration.simulates() {
+        // A panic at the launch is a finding of the first schedule.
+        let simulates = catch_unwind(AssertUnwindSafe(|| registration.simulates()));
+        if let Ok(Err(error @ LaunchError::NotSimulated { .. })) = simulates {
             notes.push(format!("{}: not explored: {error}", registration.name));
             continue;
         }
@@ -201,7 +242,12 @@ pub fn judge_safety(
         let explored =
             stoppable(share_of_time(batches.len() - index), run).unwrap_or(Ok(Explored::default()))?;
         judged += explored.schedules as usize;
-        findings.extend(batch.findings(name, &explored, policy.effect));
+        let mut found = batch.findings(name, &explored, policy.effect).into_iter();
+        if let Some((first, folder)) = explored.findings.first().zip(folder) {
+            progress(&format!("safety/{name}: shrinking seed {}", first.seed));
+            findings.extend(found.next().map(|one| batch.explained(one, registration, first.seed, folder)));
+        }
+        findings.extend(found);
         if !explored.findings.is_empty() {
             broken.push(name);
         } else if explored.undecided.is_empty() && explored.schedules < batch.count {

@@ -95,7 +95,7 @@ impl Cause<'_> {
 pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
     let scenario = finding.row.split('/').next().unwrap_or_default();
     let remark = wording::remark(finding);
-    if finding.metric.is_empty() {
+    if finding.metric.is_empty() || tier == Tier::Safety {
         // A run lists every violation, and the first says enough.
         let is_list = finding.verdict == FindingVerdict::Unsafe && tier != Tier::Safety;
         let said = remark.split("; ").next().filter(|_| is_list).unwrap_or(&remark);

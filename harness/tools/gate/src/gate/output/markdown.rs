@@ -58,6 +58,9 @@ fn within(report: &GateReport, longest: usize, most_rows: usize) -> String {
     page.line(&format!("{}\n", text(&wording::sides(report))));
     // A name may begin with what Markdown takes for its own.
     page.list("", causes(report).iter().map(|cause| format!("Finding: {}", text(cause))));
+    for (name, lines) in wording::stories(report) {
+        page.line(&format!("What happened in {}:\n\n{}", text(&name), fenced("text", &lines.join("\n"))));
+    }
     tiers(&mut page, report);
     page.list("", report.notes.iter().map(|note| format!("Note: {}", text(note))));
     let is_folded = report.tiers.iter().any(|tier| !tier.findings.is_empty()) && page.line(FOLD);
@@ -217,15 +220,20 @@ fn inconclusive(page: &mut Page, report: &GateReport) {
     page.list("Inconclusive", items);
 }
 
-/// The command, between fences longer than any in it.
+/// The command that reproduces the report.
 fn again(report: &GateReport) -> String {
     let command = wording::command(report);
     if command.len() > LONGEST_COMMAND {
         return "The command to reproduce this is too long for a comment; the JSON report has it.\n".into();
     }
-    let longest = command.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    format!("To reproduce:\n\n{}", fenced("sh", &command))
+}
+
+/// Text between fences longer than any in it.
+fn fenced(language: &str, text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
-    format!("To reproduce:\n\n{fence}sh\n{command}\n{fence}\n")
+    format!("{fence}{language}\n{text}\n{fence}\n")
 }
 
 fn identifier(name: &str) -> Cell {

@@ -19,6 +19,7 @@ pub(super) fn summary(report: &GateReport) -> String {
         (!causes.is_empty())
             .then(|| Vec::from_iter(causes.iter().map(|cause| paragraph(cause, ""))).join("\n")),
     );
+    parts.extend(stories(report));
     parts.push(tiers(report));
     let controls = report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::control));
     parts.extend(
@@ -40,12 +41,17 @@ pub(super) fn text(report: &GateReport) -> String {
         let control = tier.control.as_ref().map(wording::control);
         parts.extend(control.map(|control| paragraph(&format!("{}: {control}", tier.tier), "")));
     }
+    parts.extend(stories(report));
     parts.extend(inconclusive(report));
     let notes = report.notes.iter().map(|note| paragraph(&wording::clean(note), ""));
     parts.extend(notes);
     // Unwrapped, so that it can be copied.
     parts.push(format!("To reproduce:\n  {}", wording::command(report)));
     parts.join("\n\n")
+}
+
+fn stories(report: &GateReport) -> impl Iterator<Item = String> {
+    wording::stories(report).map(|(name, lines)| format!("What happened in {name}:\n{}", lines.join("\n")))
 }
 
 /// A line for each tier, and why those that did not run did not.

@@ -1,10 +1,11 @@
 //! Findings in words and numbers, the same in every format.
 
 use consensus_bench_data::output::printable;
+use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
-    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, Shift, Side, Tier, TierReport,
+    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, STORY, Shift, Side, Tier, TierReport,
     TierStatus,
 };
 
@@ -55,8 +56,20 @@ fn verdict_in_words(report: &GateReport) -> String {
         GateVerdict::BaselineMissing if !names.is_empty() && !findings(report).any(keeps_out) => {
             format!("no verdict on {}", names.join(", "))
         }
+        GateVerdict::Unsafe if !findings(report).any(is_safety_violation) => "crash or stall".into(),
         verdict => verdict.headline().into(),
     }
+}
+
+/// A crash and a stall have their promise as their metric.
+fn is_safety_violation(finding: &Finding) -> bool {
+    finding.verdict == FindingVerdict::Unsafe && crash_or_stall(finding).is_none()
+}
+
+fn crash_or_stall(finding: &Finding) -> Option<&'static str> {
+    let kinds = [(Promise::Health, "crashed"), (Promise::Liveness, "stalled")];
+    let kind = kinds.into_iter().find(|(promise, _)| finding.metric == promise.name());
+    kind.filter(|_| finding.verdict == FindingVerdict::Unsafe).map(|(_, word)| word)
 }
 
 fn findings(report: &GateReport) -> impl Iterator<Item = &Finding> {
@@ -170,7 +183,7 @@ pub(super) fn name(finding: &Finding) -> String {
 
 /// The verdict of one finding.
 pub(super) fn verdict(finding: &Finding) -> String {
-    let name = finding.verdict.name();
+    let name = crash_or_stall(finding).unwrap_or(finding.verdict.name());
     if is_warning(finding) { format!("{name} (warning)") } else { name.into() }
 }
 
@@ -237,8 +250,16 @@ pub(super) fn share(value: f64) -> String {
 /// What else is to be said about a finding; empty when nothing is.
 pub(super) fn remark(finding: &Finding) -> String {
     let owner = finding.owner.as_ref().map(|owner| format!("owner: {owner}"));
-    let parts: Vec<String> = finding.reason.iter().cloned().chain(owner).collect();
-    clean(&parts.join("; "))
+    let reason = finding.reason.as_ref().and_then(|reason| reason.split(STORY).next()).map(String::from);
+    clean(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
+}
+
+/// The findings that have a story, each with its name and its lines.
+pub(super) fn stories(report: &GateReport) -> impl Iterator<Item = (String, Vec<String>)> {
+    findings(report).filter_map(|finding| {
+        let (_, story) = finding.reason.as_ref()?.split_once(STORY)?;
+        Some((name(finding), story.lines().map(printable).collect()))
+    })
 }
 
 /// A finding as one sentence.

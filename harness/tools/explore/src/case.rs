@@ -1,0 +1,150 @@
+//! A schedule with its protocol and its settings: what a file of a finding holds, and what becomes of it when it runs.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use consensus_bench_data::files::{FileError, write_atomically};
+use consensus_bench_data::output::printable;
+use consensus_bench_data::text;
+use consensus_bench_run::suite::Registration;
+use protocol_core::{Descriptor, Fault, LaunchError, Settings, check_size};
+
+use super::event::Event;
+use super::history::{Linked, linked};
+use super::outcome::{ExploreError, Violation};
+use super::page::page;
+use super::run::run_watched;
+use super::story::Story;
+use super::timeline::Timeline;
+use super::watch::{MOST_ENTRIES, Watch};
+
+/// The extension of the files of schedules.
+pub const EXTENSION: &str = "schedule";
+/// The folder of the home in which findings are written.
+pub const FINDINGS: &str = "findings";
+/// The largest file that is read: a million lines.
+const LARGEST_BYTES: u64 = 32 << 20;
+
+/// One run of one protocol, complete.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Case {
+    /// The name of the protocol that it was found on.
+    pub protocol: String,
+    /// The settings that were given, and those that were drawn.
+    pub(super) settings: BTreeMap<String, f64>,
+    pub(super) timeline: Timeline,
+}
+
+/// What came of a case.
+pub struct Explained {
+    /// The first violation of each promise; none is a pass, unless the run was cut off.
+    pub violations: Vec<Violation>,
+    /// Whether it reached the limit of events.
+    pub is_cut_off: bool,
+    history: Vec<Linked>,
+    story: Option<Story>,
+}
+
+/// The files that explain a violation.
+pub struct Written {
+    /// The page with the diagram.
+    pub diagram: PathBuf,
+    /// Every step, as text.
+    pub trace: PathBuf,
+}
+
+impl Case {
+    pub(super) fn of(name: &str, protocol: &Descriptor, given: &Settings, mut timeline: Timeline) -> Case {
+        let settings = timeline.settings(protocol, given).values().clone();
+        timeline.variation.iter_mut().for_each(|variation| variation.settings.clear());
+        Case { protocol: name.into(), settings, timeline }
+    }
+
+    /// Reads a file. An error is one line that names it.
+    pub fn read(path: &Path) -> Result<Case, String> {
+        let read = || match path.metadata().is_ok_and(|file| file.len() > LARGEST_BYTES) {
+            true => Err(format!("it is larger than the limit of {} MiB", LARGEST_BYTES >> 20)),
+            false => Case::parse(&text::read(path).map_err(|error| error.to_string())?),
+        };
+        read().map_err(|why| printable(&format!("{}: {why}", path.display())))
+    }
+
+    /// Where its file is written, given the folder of findings.
+    pub fn path_in(&self, folder: &Path) -> PathBuf {
+        let name = self.protocol.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+        let kind = if self.timeline.variation.is_some() { "varied-seed" } else { "seed" };
+        folder.join(format!("{name}-{kind}-{}.{EXTENSION}", self.timeline.seed))
+    }
+
+    /// Writes its file, under a comment that says what it breaks.
+    pub fn write(&self, path: &Path, violations: &[Violation]) -> Result<(), FileError> {
+        let comment = violations.iter().take(1).map(|violation| format!("# {violation}\n"));
+        write_in_new_folder(path, &String::from_iter(comment.chain([self.text()])))
+    }
+
+    /// How many faults and commands it has.
+    pub fn counts(&self) -> (usize, usize) {
+        (self.timeline.events.len() + self.timeline.strikes.len(), self.timeline.commands_us.len())
+    }
+
+    /// Runs it once. The protocol's own settings replace those of the case.
+    pub fn run(&self, on: &Registration) -> Result<Explained, ExploreError> {
+        let descriptor = on.protocol.descriptor();
+        check_size(&descriptor, self.timeline.replicas)?;
+        let settings = self.settings.clone().into_iter().chain(on.settings.clone()).collect();
+        let settings = Settings::checked(settings, &descriptor)?;
+        self.check_byzantine((descriptor.tolerates)(self.timeline.replicas, &settings))?;
+        let mut watch = Watch::with_history();
+        let ran = run_watched(&*on.protocol, &settings, &self.timeline, None, &mut watch)?;
+        let history = linked(watch.history.unwrap_or_default());
+        let story =
+            ran.outcome.violations.first().map(|first| Story::of(&history, first.promise, &watch.blame));
+        Ok(Explained { violations: ran.outcome.violations, is_cut_off: ran.is_cut_off, history, story })
+    }
+
+    fn check_byzantine(&self, tolerated: usize) -> Result<(), LaunchError> {
+        let byzantine = self.timeline.events.iter().filter_map(|timed| match timed.event {
+            Event::Fault(Fault::Corrupt(replica, _)) => Some(replica),
+            _ => None,
+        });
+        match std::collections::BTreeSet::from_iter(byzantine).len() {
+            count if count > tolerated => Err(LaunchError::Settings(format!(
+                "the schedule makes {count} replicas Byzantine, but this cluster tolerates {tolerated}"
+            ))),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Explained {
+    /// The steps that led to the first violation, a line each; none after a pass.
+    pub fn story(&self) -> Vec<String> {
+        self.story.as_ref().map(|story| story.lines(&self.history)).unwrap_or_default()
+    }
+
+    /// Writes the diagram and the trace of the first violation, under this name with their own extensions. None after a pass.
+    pub fn write(&self, case: &Case, beside: &Path) -> Result<Option<Written>, FileError> {
+        let Some((story, violation)) = self.story.as_ref().zip(self.violations.first()) else {
+            return Ok(None);
+        };
+        let title = format!("{}: {violation}", case.protocol);
+        let written =
+            Written { diagram: beside.with_extension("html"), trace: beside.with_extension("trace") };
+        let page = page(&title, case.timeline.replicas, &self.history, story, &case.text());
+        write_in_new_folder(&written.diagram, &page)?;
+        let steps = self.history.iter().map(|entry| format!("{} {}\n", entry.head(), entry.words()));
+        let cut = (self.history.len() >= MOST_ENTRIES)
+            .then(|| format!("the trace ends after {MOST_ENTRIES} steps\n"));
+        write_atomically(
+            &written.trace,
+            String::from_iter(steps.chain(cut).chain([title + "\n"])).as_bytes(),
+        )?;
+        Ok(Some(written))
+    }
+}
+
+fn write_in_new_folder(path: &Path, text: &str) -> Result<(), FileError> {
+    // The write says what is wrong with a folder that can't be made.
+    path.parent().map(std::fs::create_dir_all);
+    write_atomically(path, text.as_bytes())
+}

@@ -1,0 +1,143 @@
+//! What `explore` does with a finding: it writes it, shrinks it, tells its story, and runs its file again.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{Format, step_line, store};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED};
+use consensus_bench_data::output::{as_typed, printable, say, with_own_command};
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_run::run::stoppable;
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_table::quantity::counted;
+use serde::Serialize;
+
+use super::exit_code_of;
+use crate::{Case, Effort, Explained, FINDINGS, Search, Survey, Violation};
+
+const EFFORT: Effort = Effort { runs: 1_500, time: Duration::from_secs(30) };
+
+/// What explains a finding.
+#[derive(Serialize)]
+pub(super) struct Files {
+    schedule: PathBuf,
+    diagram: Option<PathBuf>,
+    trace: Option<PathBuf>,
+    story: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Replayed<'a> {
+    protocol: &'a str,
+    violations: Vec<Violation>,
+    /// Whether it was cut off at the limit of events.
+    undecided: bool,
+    #[serde(flatten)]
+    files: Files,
+}
+
+/// Explains the first finding of each kind. All are written before the first is shrunk, so that Ctrl-C loses none.
+pub(super) fn explain(
+    search: &Search<'_>,
+    registration: &Registration,
+    survey: &mut Survey,
+    tell: &dyn Fn(&str),
+) -> Result<BTreeMap<u64, Files>, Failure> {
+    let (firsts, mut all) = (survey.first_of_each_promise(), BTreeMap::new());
+    for finding in firsts.iter().map(|&index| &survey.report.findings[index]) {
+        let Ok(case) = stoppable(None, || search.case(finding.seed)) else { continue };
+        let schedule = case.path_in(&store().home.join(FINDINGS));
+        case.write(&schedule, &finding.violations)?;
+        all.insert(finding.seed, Files { schedule, diagram: None, trace: None, story: Vec::new() });
+    }
+    for index in firsts {
+        let seed = survey.report.findings[index].seed;
+        let Some(files) = all.get_mut(&seed) else { continue };
+        let line = step_line();
+        let progress =
+            |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
+        let work = || {
+            let Some(case) = search.shrink((&mut *survey, index), EFFORT, progress)? else { return Ok(None) };
+            case.run(registration).map(|explained| Some((case, explained)))
+        };
+        let shrunk = stoppable(None, work).unwrap_or(Ok(None));
+        line.finish_and_clear();
+        match shrunk.map_err(|error| Failure::of(search.name, error))? {
+            Some((case, explained)) => {
+                case.write(&files.schedule, &explained.violations)?;
+                *files = Files::of(&case, &explained, &files.schedule)?;
+                let (faults, commands) = case.counts();
+                tell(&format!(
+                    "\nseed {seed}, shrunk to {} and {}:",
+                    counted(faults, "fault"),
+                    counted(commands, "command")
+                ));
+                tell(&files.in_words(&explained));
+            }
+            None => {
+                let last = survey.report.findings[index].violations.last();
+                tell(&format!(
+                    "\nseed {seed}, not shrunk: {}",
+                    last.map(Violation::to_string).unwrap_or_default()
+                ));
+            }
+        }
+        let (name, path) = (search.name, as_typed(&files.schedule.to_string_lossy()));
+        tell(&with_own_command(format!(
+            "replay: cargo consensus-bench explore --protocol {name} --replay {path}"
+        )));
+    }
+    Ok(all)
+}
+
+/// Runs a file once on its own protocol, or on those that are named.
+pub(super) fn replay(
+    suite: &Suite,
+    path: &Path,
+    protocols: &[String],
+    settings: &BTreeMap<String, f64>,
+    format: Format,
+) -> Result<u8, Failure> {
+    let case = Case::read(path).map_err(Failure::usage)?;
+    let own = [case.protocol.clone()];
+    let suite = suite.select(if protocols.is_empty() { &own } else { protocols })?.with_settings(settings)?;
+    let mut all = Vec::new();
+    for registration in suite.all() {
+        let name = &registration.name;
+        let Ok(explained) = stoppable(None, || case.run(registration)) else { return Ok(EXIT_INTERRUPTED) };
+        let explained = explained.map_err(|error| Failure::of(name, error))?;
+        let files = Files::of(&Case { protocol: name.clone(), ..case.clone() }, &explained, path)?;
+        match (format, explained.violations.is_empty(), explained.is_cut_off) {
+            (Format::Json, ..) => {}
+            (_, true, false) => say!("{name}: no violations"),
+            (_, true, true) => say!("{name}: no verdict: {}", Survey::why_undecided()),
+            (_, false, _) => say!("{name}:\n{}", files.in_words(&explained)),
+        }
+        let undecided = explained.is_cut_off && explained.violations.is_empty();
+        all.push(Replayed { protocol: name, violations: explained.violations, undecided, files });
+    }
+    if format == Format::Json {
+        say!("{}", serde_json::to_string_pretty(&all)?);
+    }
+    let undecided = all.iter().any(|one| one.undecided).then_some(EXIT_UNCHECKED);
+    Ok(exit_code_of(all.iter().flat_map(|one| &one.violations)).or(undecided).unwrap_or(EXIT_OK))
+}
+
+impl Files {
+    /// Writes the diagram and the trace among the findings, wherever the schedule is.
+    fn of(case: &Case, explained: &Explained, schedule: &Path) -> Result<Files, Failure> {
+        let written = explained.write(case, &case.path_in(&store().home.join(FINDINGS)))?;
+        let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
+        Ok(Files { schedule: schedule.into(), diagram, trace, story: explained.story() })
+    }
+
+    fn in_words(&self, explained: &Explained) -> String {
+        let violation = explained.violations.iter().take(1).map(|violation| format!("  {violation}"));
+        let paths = [("diagram", &self.diagram), ("trace", &self.trace)].into_iter();
+        let paths = paths
+            .filter_map(|(what, path)| Some(printable(&format!("{what}: {}", path.as_ref()?.display()))));
+        Vec::from_iter(violation.chain(self.story.iter().cloned()).chain(paths)).join("\n")
+    }
+}

@@ -1,0 +1,385 @@
+//! A case as text that people read and edit: a sentence on each line. `docs/reference/schedules.md` specifies it.
+//!
+//! A sentence is recognised by what is left of it without its numbers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use consensus_bench_data::behaviour;
+use consensus_bench_data::output::quoted;
+use protocol_core::{Fault, ReplicaId};
+
+use super::case::Case;
+use super::event::{Disk, Event, Timed};
+use super::operator::Task;
+use super::strike::{Blow, Moment, Strike};
+use super::timeline::{Conditions, DOUBTS_ANSWERS, Timeline, Variation};
+
+const FORMAT: u64 = 1;
+const VARIED: &str = "clients are beside the replicas";
+const MOST_REPLICAS: f64 = 1_000.0;
+/// A day, as for `--horizon-ms`.
+const LATEST_MS: f64 = 86_400_000.0;
+/// Where strikes wait, the cluster is looked at once in each delay.
+const SHORTEST_DELAY_MS: f64 = 0.1;
+const LARGEST_SKEW_PPM: f64 = 500_000.0;
+const SEE: &str = "docs/reference/schedules.md lists the sentences";
+
+impl Case {
+    pub(super) fn text(&self) -> String {
+        let Timeline { seed, replicas, fsync_us, horizon_us, .. } = self.timeline;
+        let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.timeline.conditions;
+        let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
+        let mut lines = vec![format!("format {FORMAT}"), format!("protocol {}", self.protocol)];
+        lines.extend(self.settings.iter().map(|(name, value)| format!("setting {name}={value}")));
+        lines.extend([
+            format!("seed {seed}"),
+            format!("replicas {replicas}"),
+            format!("links take {} and up to {} more", ms(delay_us), ms(jitter_us)),
+            format!("links lose {} % and repeat {} %", 100.0 * loss, 100.0 * duplication),
+            (if fifo { "links keep their order" } else { "links reorder" }).into(),
+            format!("flushes take {}", ms(fsync_us)),
+        ]);
+        let skews = self.timeline.clock_skew_ppm.iter().enumerate().filter(|(_, ppm)| **ppm != 0);
+        lines.extend(skews.map(|(replica, ppm)| format!("the clock of {replica} is off by {ppm} ppm")));
+        if let Some(variation) = &self.timeline.variation {
+            lines.push(VARIED.into());
+            lines.extend(variation.doubts_answers.then(|| DOUBTS_ANSWERS.into()));
+        }
+        lines.push(String::new());
+        lines.extend(self.timeline.strikes.iter().map(|strike| format!("strike {strike}")));
+        let commands = self.timeline.commands_us.iter().enumerate();
+        let commands = commands.map(|(id, &at_us)| (at_us, format!("command # {id}")));
+        let events = self.timeline.events.iter().map(|timed| (timed.at_us, format!("{:#}", timed.event)));
+        let mut timed = Vec::from_iter(commands.chain(events).chain([(horizon_us, "all faults end".into())]));
+        timed.sort_by_key(|(at_us, _)| *at_us);
+        lines.extend(timed.into_iter().map(|(at_us, what)| format!("{:>13}  {what}", ms(at_us))));
+        lines.join("\n") + "\n"
+    }
+
+    /// An error names its line.
+    pub(super) fn parse(text: &str) -> Result<Case, String> {
+        let mut reader = Reader::new();
+        for (number, line) in (1..).zip(text.lines()) {
+            let words =
+                Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace()).join(" ");
+            if !words.is_empty() {
+                reader
+                    .take(&words)
+                    .map_err(|why| format!("line {number} ({}): {why}", quoted(line.trim())))?;
+            }
+        }
+        reader.finish()
+    }
+}
+
+/// A text with `#` in the place of each number, and the numbers.
+pub(super) fn without_numbers(text: &str) -> (String, Vec<f64>) {
+    let (mut shape, mut numbers, mut rest) = (String::new(), Vec::new(), text);
+    while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
+        let length = rest[start..].find(|letter: char| !letter.is_ascii_digit() && letter != '.');
+        let (end, start) = (
+            length.map_or(rest.len(), |length| start + length),
+            start - usize::from(rest[..start].ends_with('-')),
+        );
+        shape.extend([&rest[..start], "#"]);
+        numbers.push(rest[start..end].parse().unwrap_or(f64::NAN));
+        rest = &rest[end..];
+    }
+    (shape + rest, numbers)
+}
+
+struct Reader {
+    case: Case,
+    /// What may be said only once, and was.
+    said: Vec<String>,
+}
+
+impl Reader {
+    const NEEDED: [&str; 4] = ["format #", "protocol", "replicas #", "# ms all faults end"];
+
+    fn new() -> Reader {
+        let timeline = Timeline {
+            seed: 0,
+            replicas: 0,
+            conditions: Conditions { delay_us: 1_000, jitter_us: 0, loss: 0.0, duplication: 0.0, fifo: true },
+            fsync_us: 1_000,
+            clock_skew_ppm: Vec::new(),
+            commands_us: Vec::new(),
+            events: Vec::new(),
+            horizon_us: 0,
+            strikes: Vec::new(),
+            variation: None,
+        };
+        Reader {
+            case: Case { protocol: String::new(), settings: BTreeMap::new(), timeline },
+            said: Vec::new(),
+        }
+    }
+
+    fn once(&mut self, what: &str) -> Result<(), String> {
+        if self.said.iter().any(|said| said == what) {
+            return Err("an earlier line says this too: remove one of them".into());
+        }
+        self.said.push(what.into());
+        Ok(())
+    }
+
+    fn take(&mut self, line: &str) -> Result<(), String> {
+        if self.said.is_empty() && !line.starts_with("format ") {
+            return Err(format!(
+                "a schedule begins with `format {FORMAT}`; `explore` writes one for each finding"
+            ));
+        }
+        match line.split_once(' ').unwrap_or((line, "")) {
+            ("protocol", name) => {
+                self.case.protocol = name.into();
+                self.once("protocol")
+            }
+            ("setting", setting) => {
+                let value = setting
+                    .split_once('=')
+                    .and_then(|(name, value)| Some((name.trim(), value.trim().parse().ok()?)));
+                let (name, value) = value.ok_or("write a setting as in `setting heartbeat_ms=30`")?;
+                self.case.settings.insert(name.into(), value);
+                self.once(name)
+            }
+            ("seed", seed) => {
+                self.case.timeline.seed = seed.parse().map_err(|_| "a seed is a whole number from 0 on")?;
+                self.once("seed")
+            }
+            ("strike", strike) => {
+                let strike = strike_of(strike)?;
+                self.case.timeline.strikes.push(strike);
+                self.variation();
+                Ok(())
+            }
+            _ => self.take_sentence(line),
+        }
+    }
+
+    fn variation(&mut self) -> &mut Variation {
+        let plain = || Variation { settings: BTreeMap::new(), doubts_answers: false };
+        self.case.timeline.variation.get_or_insert_with(plain)
+    }
+
+    fn take_sentence(&mut self, line: &str) -> Result<(), String> {
+        let (shape, numbers) = without_numbers(line);
+        let timeline = &mut self.case.timeline;
+        match (shape.as_str(), &numbers[..]) {
+            ("format #", &[version]) if version == FORMAT as f64 => {}
+            ("format #", _) => return Err(format!("this program reads format {FORMAT}: update it")),
+            ("replicas #", &[count]) => {
+                timeline.replicas = whole(count, 1.0, MOST_REPLICAS)? as usize;
+                timeline.clock_skew_ppm = vec![0; timeline.replicas];
+            }
+            ("links take # ms and up to # ms more", &[delay, jitter]) => {
+                timeline.conditions.delay_us = micros(within(delay, SHORTEST_DELAY_MS, LATEST_MS)?)?;
+                timeline.conditions.jitter_us = micros(jitter)?;
+            }
+            ("links lose # % and repeat # %", &[loss, repeats]) => {
+                (timeline.conditions.loss, timeline.conditions.duplication) = (share(loss)?, share(repeats)?);
+            }
+            ("links keep their order" | "links reorder", _) => {
+                timeline.conditions.fifo = shape != "links reorder";
+                return self.once("order");
+            }
+            ("flushes take # ms", &[time]) => timeline.fsync_us = micros(time)?,
+            ("the clock of # is off by # ppm", &[id, ppm]) => {
+                let id = replica(id, timeline.replicas)?;
+                timeline.clock_skew_ppm[id.index()] = whole(ppm, -LARGEST_SKEW_PPM, LARGEST_SKEW_PPM)? as i64;
+                return self.once(&format!("clock {id}"));
+            }
+            (VARIED, _) => drop(self.variation()),
+            (DOUBTS_ANSWERS, _) => self.variation().doubts_answers = true,
+            ("# ms all faults end", &[at]) => timeline.horizon_us = micros(at)?,
+            ("# ms command", &[at]) => {
+                timeline.commands_us.push(micros(at)?);
+                return Ok(());
+            }
+            (timed, [at, numbers @ ..]) if timed.starts_with("# ms ") => {
+                let event = event_of(&timed["# ms ".len()..], numbers, timeline.replicas)?;
+                timeline.events.push(Timed { at_us: micros(*at)?, event });
+                return Ok(());
+            }
+            _ => return Err(format!("this is no sentence of a schedule; {SEE}")),
+        }
+        self.once(&shape)
+    }
+
+    fn finish(mut self) -> Result<Case, String> {
+        if let Some(missing) =
+            Reader::NEEDED.iter().find(|needed| !self.said.iter().any(|said| said == *needed))
+        {
+            return Err(format!("it lacks the line `{}`; {SEE}", missing.replace('#', "N")));
+        }
+        let timeline = &mut self.case.timeline;
+        timeline.commands_us.sort_unstable();
+        timeline.events.sort_by_key(|timed| timed.at_us);
+        let last_us =
+            timeline.events.last().map(|timed| timed.at_us).max(timeline.commands_us.last().copied());
+        match last_us.filter(|&last_us| last_us > timeline.horizon_us) {
+            Some(last_us) => Err(format!(
+                "its step at {} ms comes after `all faults end`: move one of them",
+                last_us as f64 / 1e3
+            )),
+            None => Ok(self.case),
+        }
+    }
+}
+
+fn event_of(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, String> {
+    let id = |number| replica(number, replicas);
+    let link = |from, to| match (id(from)?, id(to)?) {
+        (from, to) if from == to => Err("a link is between two different replicas".to_string()),
+        link => Ok(link),
+    };
+    let task = Task::ALL.into_iter().find(|task| shape == format!("{task} #"));
+    Ok(match (shape, numbers, task) {
+        (_, &[one], Some(task)) => Event::Operator(task, id(one)?),
+        ("crash #", &[one], _) => Event::Fault(Fault::Crash(id(one)?)),
+        ("restart #", &[one], _) => Event::Fault(Fault::Restart(id(one)?)),
+        ("pause #", &[one], _) => Event::Fault(Fault::Pause(id(one)?)),
+        ("resume #", &[one], _) => Event::Fault(Fault::Resume(id(one)?)),
+        ("heal all links and disks", ..) => Event::Fault(Fault::Heal),
+        ("cut # to #", &[from, to], _) => {
+            link(from, to).map(|(from, to)| Event::Fault(Fault::Cut { from, to }))?
+        }
+        ("degrade # to #: # ms later, # % lost", &[from, to, later, loss], _) => {
+            let ((from, to), extra_delay) = (link(from, to)?, Duration::from_micros(micros(later)?));
+            Event::Fault(Fault::Degrade { from, to, extra_delay, loss: share(loss)? })
+        }
+        ("the disk of # stalls", &[one], _) => Event::Disk(id(one)?, Disk::Stalled),
+        ("the disk of # recovers", &[one], _) => Event::Disk(id(one)?, Disk::Healthy),
+        ("the next flush of # fails", &[one], _) => Event::Disk(id(one)?, Disk::FailingOnce),
+        ("all flushes of # fail", &[one], _) => Event::Disk(id(one)?, Disk::Failing),
+        ("flushes of # take # ms more", &[one, more], _) => {
+            Event::Disk(id(one)?, Disk::Slow(Duration::from_micros(micros(more)?)))
+        }
+        (make, &[one], _) if make.starts_with("make # ") => {
+            let behaviour = behaviour::named(&make["make # ".len()..]).map_err(|error| error.to_string())?;
+            Event::Fault(Fault::Corrupt(id(one)?, behaviour))
+        }
+        _ => return Err(format!("this is no step of a schedule; {SEE}")),
+    })
+}
+
+/// The strike whose own words these are.
+fn strike_of(words: &str) -> Result<Strike, String> {
+    let (shape, numbers) = without_numbers(words);
+    let simple = [Blow::Isolate, Blow::Crash, Blow::Reboot, Blow::RebootAll, Blow::Pause];
+    let places = match numbers.get(1).filter(|_| shape.contains("r + #")) {
+        Some(&places) => whole(places, 0.0, MOST_REPLICAS)? as u32,
+        None => 0,
+    };
+    let wait_us = micros(numbers.first().copied().unwrap_or_default())?;
+    let lasts_us =
+        numbers.last().filter(|_| shape.ends_with(" for # ms")).map(|&time| micros(time)).transpose()?;
+    let blows = simple
+        .into_iter()
+        .chain([Blow::IsolateWith(places)])
+        .chain(Task::ALL.map(|task| Blow::Operator(task, places)));
+    let mut all = blows.flat_map(|blow| Moment::ALL.map(|moment| Strike { wait_us, moment, blow, lasts_us }));
+    all.find(|strike| without_numbers(&strike.to_string()).0 == shape)
+        .ok_or(format!("this is no strike; {SEE}"))
+}
+
+fn within(number: f64, least: f64, most: f64) -> Result<f64, String> {
+    (least..=most)
+        .contains(&number)
+        .then_some(number)
+        .ok_or_else(|| format!("write a number from {least} to {most}"))
+}
+
+fn whole(number: f64, least: f64, most: f64) -> Result<f64, String> {
+    let whole = within(number, least, most).ok().filter(|number| number.fract() == 0.0);
+    whole.ok_or_else(|| format!("write a whole number from {least} to {most}"))
+}
+
+fn micros(ms: f64) -> Result<u64, String> {
+    Ok((1e3 * within(ms, 0.0, LATEST_MS)?).round() as u64)
+}
+
+fn share(percent: f64) -> Result<f64, String> {
+    Ok(within(percent, 0.0, 100.0)? / 100.0)
+}
+
+fn replica(number: f64, replicas: usize) -> Result<ReplicaId, String> {
+    if replicas == 0 {
+        return Err("write `replicas N` above the first line that names a replica".into());
+    }
+    let last = replicas - 1;
+    let id = whole(number, 0.0, last as f64)
+        .map_err(|_| format!("there is no replica {number}, only 0 to {last}"))?;
+    Ok(ReplicaId(id as u32))
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_core::Behaviour;
+
+    use super::*;
+    use crate::Plan;
+
+    const SHORT: &str = "format 1\nprotocol p\nreplicas 3\n5 ms crash 2\n1 ms command\n9 ms all faults end\n";
+
+    fn drawn(seed: u64) -> Case {
+        let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
+        let mut timeline = Timeline::draw(&plan);
+        timeline.events.extend(
+            Task::ALL.map(|task| Timed { at_us: 5_000_000, event: Event::Operator(task, ReplicaId(2)) }),
+        );
+        let lasting = [Blow::Isolate, Blow::IsolateWith(3), Blow::Crash, Blow::Pause];
+        let at_once = [Blow::Reboot, Blow::RebootAll, Blow::Operator(Task::Remove, 4)];
+        let (moment, lasts_us) = (Moment::ALL[seed as usize % 5], seed.checked_sub(10));
+        timeline.strikes.extend(lasting.map(|blow| Strike { wait_us: seed, moment, blow, lasts_us }));
+        timeline.strikes.extend(at_once.map(|blow| Strike { wait_us: 0, moment, blow, lasts_us: None }));
+        timeline.variation =
+            Some(Variation { settings: BTreeMap::new(), doubts_answers: seed.is_multiple_of(2) });
+        Case { protocol: "raft-rs".into(), settings: [("max_size_bytes".into(), 0.25)].into(), timeline }
+    }
+
+    #[test]
+    fn every_schedule_is_read_as_it_was_written() {
+        // A percentage is a share only to its last bit.
+        let rounded = |case: &Case| format!("{case:.12?}");
+        for case in (0..40).chain([u64::MAX / 1_000_000_000]).map(drawn) {
+            assert_eq!(rounded(&Case::parse(&case.text()).unwrap()), rounded(&case));
+        }
+    }
+
+    #[test]
+    fn a_file_as_people_type_it_is_read() {
+        let case = Case::parse(SHORT).unwrap();
+        assert_eq!((case.counts(), case.timeline.horizon_us), ((1, 1), 9_000));
+        let untidy = SHORT.replace(' ', " \t\u{a0}").replace('\n', "  # why\r\n\r\n");
+        assert_eq!(Case::parse(&untidy).unwrap(), case);
+    }
+
+    #[test]
+    fn a_slip_is_named_with_its_line() {
+        for (right, wrong, said) in [
+            ("crash 2", "crash 3", "line 4 (\"5 ms crash 3\"): there is no replica 3, only 0 to 2"),
+            ("crash 2", "crash 1.5", "there is no replica 1.5"),
+            ("crash 2", "crush 2", "this is no step"),
+            ("crash 2", "cut 1 to 1", "two different replicas"),
+            ("crash 2", "make 1 evil", "there is no behaviour `evil`"),
+            ("5 ms", "-5 ms", "write a number from 0"),
+            ("5 ms", "5 s", "this is no sentence"),
+            ("5 ms", "50 ms", "its step at 50 ms comes after `all faults end`"),
+            ("format 1", "format 2", "this program reads format 1"),
+            ("format 1", "{}", "a schedule begins with `format 1`"),
+            (
+                "replicas 3",
+                "replicas 3\nreplicas 5",
+                "line 4 (\"replicas 5\"): an earlier line says this too",
+            ),
+            ("replicas 3", "replicas 3\nstrike after 1 ms, when in doubt", "this is no strike"),
+            ("replicas 3", "", "write `replicas N` above"),
+            ("protocol p", "", "it lacks the line `protocol`"),
+        ] {
+            let error = Case::parse(&SHORT.replace(right, wrong)).unwrap_err();
+            assert!(error.contains(said), "{wrong}: {error}");
+        }
+    }
+}

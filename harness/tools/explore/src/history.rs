@@ -1,0 +1,216 @@
+//! All that happened in a run, and for each step the one that caused it.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_data::output::printable;
+use protocol_core::simulation::{Passed, Step};
+use protocol_core::{Answered, Fault, MessageKind, Operation, ReplicaId, Time, View};
+
+use super::event::Event;
+
+/// Something that happened, with its time.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Entry {
+    pub(super) at: Time,
+    pub(super) what: Happened,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Happened {
+    Step(ReplicaId, Step),
+    /// What the schedule does at one instant.
+    Events(Vec<Event>),
+    /// The schedule loses the messages that are on their way to or from a replica.
+    Silenced(ReplicaId),
+    /// A command is acknowledged.
+    Answer(Answered, Operation),
+}
+
+/// An entry with what the entries around it say about it.
+#[derive(Debug)]
+pub(super) struct Linked {
+    pub(super) at: Time,
+    pub(super) what: Happened,
+    /// Whose step it is; none for the schedule's.
+    pub(super) replica: Option<ReplicaId>,
+    /// The term that this replica had reported last.
+    pub(super) term: Option<View>,
+    /// The index of its cause: the sending of a receipt, the request of a flush, and else the input of the round.
+    pub(super) cause: Option<usize>,
+    /// Whether it sends a message that its receiver did not handle, though it was due.
+    pub(super) is_lost: bool,
+}
+
+/// What is remembered of the entries so far, by their indices.
+#[derive(Default)]
+struct Linker {
+    all: Vec<Linked>,
+    terms: BTreeMap<ReplicaId, View>,
+    /// The most telling input of each replica's latest round.
+    inputs: BTreeMap<ReplicaId, usize>,
+    /// By sender, receiver and digest.
+    sendings: BTreeMap<(ReplicaId, ReplicaId, u64), Vec<usize>>,
+    flushes: BTreeMap<(ReplicaId, u64), usize>,
+    /// By command, the latest step that handled or applied it.
+    handled: BTreeMap<u64, usize>,
+}
+
+/// The entries in the order of time, each with its cause.
+pub(super) fn linked(mut entries: Vec<Entry>) -> Vec<Linked> {
+    // Answers are noted when they reach their clients.
+    entries.sort_by_key(|entry| entry.at);
+    let (mut linker, end) = (Linker::default(), entries.last().map_or(Time(0), |last| last.at));
+    for Entry { at, what } in entries {
+        let (replica, cause) = match &what {
+            Happened::Step(replica, step) => (Some(*replica), linker.cause_of(at, *replica, step)),
+            Happened::Answer(answer, _) => {
+                let replica = linker.handled.get(&answer.id.0).and_then(|&index| linker.all[index].replica);
+                (replica, replica.and_then(|replica| linker.inputs.get(&replica).copied()))
+            }
+            Happened::Events(_) | Happened::Silenced(_) => (None, None),
+        };
+        let term = replica.and_then(|replica| linker.terms.get(&replica).copied());
+        let is_lost =
+            matches!(what, Happened::Step(_, Step::Sent(_, due)) if due.is_none_or(|due| due < end));
+        linker.all.push(Linked { at, what, replica, term, cause, is_lost });
+    }
+    linker.all
+}
+
+impl Linker {
+    fn cause_of(&mut self, at: Time, replica: ReplicaId, step: &Step) -> Option<usize> {
+        let (index, input) = (self.all.len(), self.inputs.get(&replica).copied());
+        match step {
+            Step::Started => drop(self.terms.remove(&replica)),
+            Step::Entered(term, _) => drop(self.terms.insert(replica, *term)),
+            Step::Sent(sent, _) => {
+                self.sendings.entry((replica, sent.peer, sent.digest)).or_default().push(index)
+            }
+            Step::Flushes(token) => drop(self.flushes.insert((replica, token.0), index)),
+            Step::Requested(id) => drop(self.handled.insert(id.0, index)),
+            Step::Applied(_, command) => drop(self.handled.insert(command.id().0, index)),
+            _ => {}
+        }
+        if !is_input(step) {
+            return input;
+        }
+        if !(is_routine(step) && input.is_some_and(|input| input + 1 == index && self.all[input].at == at)) {
+            self.inputs.insert(replica, index);
+        }
+        match step {
+            Step::Received(received) => self.sending_of(at, replica, received),
+            Step::Flushed(token) => self.flushes.get(&(replica, token.0)).copied(),
+            _ => None,
+        }
+    }
+
+    /// Equal messages can't be told apart, so a receipt takes the latest one that is due and was not received yet.
+    fn sending_of(&mut self, at: Time, receiver: ReplicaId, received: &Passed) -> Option<usize> {
+        const LOOKED_AT: usize = 1_000;
+        let equal = self.sendings.get(&(received.peer, receiver, received.digest))?;
+        let is_due = |&index: &usize| matches!(self.all[index].what, Happened::Step(_, Step::Sent(_, Some(due))) if due <= at);
+        let mut due = equal.iter().rev().take(LOOKED_AT).copied().filter(is_due);
+        let index = due.clone().find(|&index| self.all[index].is_lost).or_else(|| due.next())?;
+        self.all[index].is_lost = false;
+        Some(index)
+    }
+}
+
+/// Whether a replica is given it, and does not do it.
+pub(super) fn is_input(step: &Step) -> bool {
+    use Step::{Flushed, Given, Received, Requested, Started, Timer};
+    matches!(step, Started | Received(_) | Requested(_) | Flushed(_) | Timer | Given(_))
+}
+
+/// Whether it also happens in a cluster that has nothing to do.
+pub(super) fn is_routine(step: &Step) -> bool {
+    match step {
+        Step::Sent(message, _) | Step::Received(message) => message.kind == MessageKind::Heartbeat,
+        step => *step == Step::Timer,
+    }
+}
+
+impl Linked {
+    pub(super) fn step(&self) -> Option<&Step> {
+        if let Happened::Step(_, step) = &self.what { Some(step) } else { None }
+    }
+
+    /// Whether its replica says that it leads.
+    pub(super) fn is_claim_to_lead(&self) -> bool {
+        matches!(self.step(), Some(Step::Entered(_, leader)) if *leader == self.replica)
+    }
+
+    /// Its time and its replica, in columns.
+    pub(super) fn head(&self) -> String {
+        let who = match (self.replica, self.term) {
+            (Some(replica), Some(View(term))) => format!("replica {replica}, term {term}"),
+            (Some(replica), None) => format!("replica {replica}"),
+            (None, _) => "schedule".into(),
+        };
+        format!("{:>10.3} ms  {who:<19}", self.at.0 as f64 / 1e6)
+    }
+
+    /// What happened, on one line.
+    pub(super) fn words(&self) -> String {
+        printable(&match &self.what {
+            Happened::Step(_, step) => self.words_of(step),
+            Happened::Events(events) => events_in_words(events),
+            Happened::Silenced(replica) => format!("lose the messages on their way to and from {replica}"),
+            Happened::Answer(Answered { id, output, .. }, operation) => {
+                match (operation, output.checked_sub(1)) {
+                    (Operation::Append, _) => format!("acknowledges command {}", id.0),
+                    (Operation::Write { key }, _) => {
+                        format!("acknowledges command {}, a write of key {key}", id.0)
+                    }
+                    (Operation::Read { key }, found) => {
+                        let found =
+                            found.map_or("nothing".into(), |write| format!("the value of command {write}"));
+                        format!("answers command {}, a read of key {key}, with {found}", id.0)
+                    }
+                }
+            }
+        })
+    }
+
+    fn words_of(&self, step: &Step) -> String {
+        match step {
+            Step::Started => "starts".into(),
+            Step::Entered(..) if self.is_claim_to_lead() => "leads".into(),
+            Step::Entered(_, Some(leader)) => format!("follows {leader}"),
+            Step::Entered(_, None) => "knows no leader".into(),
+            Step::Applied(slot, command) => format!("applies command {} in slot {}", command.id().0, slot.0),
+            Step::Installed => "installs a snapshot".into(),
+            Step::Flushes(token) => format!("begins flush {}", token.0),
+            Step::Flushed(token) => format!("completes flush {}", token.0),
+            Step::Sent(sent, _) if self.is_lost => format!("sends {} in vain: {}", sent.peer, sent.words),
+            Step::Sent(sent, _) => format!("sends {}: {}", sent.peer, sent.words),
+            Step::Received(received) => format!("receives from {}: {}", received.peer, received.words),
+            Step::Requested(id) => format!("gets command {} from a client", id.0),
+            Step::Timer => "wakes for a timer".into(),
+            Step::Given(words) => words.clone(),
+            Step::Logged(line) => format!("logs: {line}"),
+            other => format!("{other:?}"),
+        }
+    }
+}
+
+/// A partition is many cuts, which get one word.
+fn events_in_words(events: &[Event]) -> String {
+    let mut words = String::new();
+    let mut follows_a_cut = false;
+    for event in events {
+        let cut = if let Event::Fault(Fault::Cut { from, to }) = event {
+            Some(format!("{from}→{to}"))
+        } else {
+            None
+        };
+        let apart = if words.is_empty() { "" } else { ", " };
+        words += &match &cut {
+            Some(link) if follows_a_cut => format!(" {link}"),
+            Some(link) => format!("{apart}cut {link}"),
+            None => format!("{apart}{event}"),
+        };
+        follows_a_cut = cut.is_some();
+    }
+    words
+}

@@ -1,0 +1,216 @@
+//! A history as a space-time diagram: a line for each replica, a row for each step, and an arrow for each message. The page needs
+//! nothing else, and has no script: a row links to its details.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use protocol_core::simulation::Step;
+use protocol_core::{Fault, ReplicaId};
+
+use super::event::Event;
+use super::history::{Happened, Linked, is_routine};
+use super::story::{Story, short_words};
+
+/// The rows beside those of the story: the latest ones.
+const MOST_ROWS: usize = 400;
+const ROW: usize = 20;
+const TOP: usize = 34;
+/// Where the first replica's line is, and how far the lines are apart.
+const LEFT: usize = 130;
+const LANE: usize = 64;
+const WORDS_WIDTH: usize = 960;
+
+/// What a replica is at some time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Runs,
+    Leads,
+    Paused,
+    Down,
+}
+
+/// The page of a violation, with the text of its schedule.
+pub(super) fn page(
+    title: &str,
+    replicas: usize,
+    history: &[Linked],
+    story: &Story,
+    schedule: &str,
+) -> String {
+    let diagram = Diagram::of(replicas, history, story);
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) }
+                style { (PreEscaped(include_str!("page.css"))) }
+            }
+            body {
+                main {
+                    h1 { (title) }
+                    h2 { "What happened" }
+                    p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }
+                    pre.story tabindex="0" {
+                        @for (index, line) in story.told.iter().zip(story.lines(history)) {
+                            a href={ "#s" (index) } { (line) } "\n"
+                        }
+                    }
+                    h2 { "Diagram" }
+                    p {
+                        "Time runs downwards, a row for each step. A thick line is a leader, a dashed one a replica that is down, \
+                         and a dotted one a paused replica. × is a message that was not received, and red is the causal path. "
+                        (diagram.rows.len()) " of " (history.len()) " steps are drawn; the file of the trace has all."
+                    }
+                    div.diagram tabindex="0" { (diagram.picture()) }
+                    @for &index in &diagram.rows { (diagram.details(index)) }
+                    h2 { "Schedule" }
+                    pre tabindex="0" { (schedule) }
+                }
+            }
+        }
+    };
+    page.into_string()
+}
+
+struct Diagram<'a> {
+    replicas: usize,
+    history: &'a [Linked],
+    story: &'a Story,
+    /// The indices of the steps that have a row, ascending.
+    rows: Vec<usize>,
+}
+
+impl<'a> Diagram<'a> {
+    fn of(replicas: usize, history: &'a [Linked], story: &'a Story) -> Self {
+        let is_drawn = |&index: &usize| match history[index].step() {
+            Some(step) if is_routine(step) => false,
+            Some(Step::Sent(..)) => history[index].is_lost,
+            Some(Step::Flushes(_) | Step::Flushed(_) | Step::Logged(_)) => false,
+            _ => true,
+        };
+        let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(MOST_ROWS));
+        rows.extend(&story.told);
+        rows.extend(
+            story.path.iter().filter(|&&index| !matches!(history[index].step(), Some(Step::Sent(..)))),
+        );
+        Diagram { replicas, history, story, rows: rows.into_iter().collect() }
+    }
+
+    /// A step without a row is drawn at the row before it.
+    fn y(&self, index: usize) -> usize {
+        TOP + ROW * self.rows.partition_point(|&row| row <= index)
+    }
+
+    fn picture(&self) -> Markup {
+        let (width, height) = (self.words_x() + WORDS_WIDTH, TOP + ROW * (self.rows.len() + 1));
+        html! {
+            svg width=(width) height=(height) role="group" aria-label="Space-time diagram" {
+                @for &index in &self.rows { (self.row(index, width)) }
+                @for replica in ReplicaId::all(self.replicas) {
+                    text x=(x(replica)) y=(TOP - 14) text-anchor="middle" { (replica) }
+                    (self.lane(replica, height))
+                }
+                text x="0" y=(TOP - 14) { "ms" }
+                @for &index in &self.rows { (self.marks(index)) }
+            }
+        }
+    }
+
+    fn words_x(&self) -> usize {
+        LEFT + LANE * self.replicas
+    }
+
+    fn row(&self, index: usize, width: usize) -> Markup {
+        let (entry, y) = (&self.history[index], self.y(index));
+        let term = entry.term.map(|term| format!(", term {}", term.0)).unwrap_or_default();
+        let who = entry.replica.map(|replica| format!("{replica}{term}: ")).unwrap_or_default();
+        html! {
+            a.row.fault[entry.replica.is_none()].path[self.story.path.contains(&index)]
+                .culprit[self.story.culprits.contains(&index)] id={ "s" (index) } href={ "#s" (index) } {
+                rect x="0" y=(y - ROW / 2) width=(width) height=(ROW) {}
+                text x="0" y=(y + 4) { (format!("{:.3}", entry.at.0 as f64 / 1e6)) }
+                text x=(self.words_x()) y=(y + 4) { (who) (short_words(entry)) }
+            }
+        }
+    }
+
+    /// The dot of a step, and the arrow of its message.
+    fn marks(&self, index: usize) -> Markup {
+        let (entry, y) = (&self.history[index], self.y(index));
+        let Some(here) = entry.replica.map(x) else { return html! {} };
+        html! {
+            g.marks.path[self.story.path.contains(&index)] {
+                @match entry.step() {
+                    Some(Step::Received(received)) => {
+                        line.message x1=(x(received.peer)) y1=(self.y(entry.cause.unwrap_or(index))) x2=(here) y2=(y) {}
+                    }
+                    Some(Step::Sent(sent, _)) => {
+                        @let end = (here + 3 * x(sent.peer)) / 4;
+                        line.message.lost x1=(here) y1=(y) x2=(end) y2=(y) {}
+                        text x=(end) y=(y + 4) text-anchor="middle" { "×" }
+                    }
+                    _ => {}
+                }
+                circle cx=(here) cy=(y) r="3.5" {}
+            }
+        }
+    }
+
+    fn lane(&self, replica: ReplicaId, height: usize) -> Markup {
+        let (mut state, mut before_pause) = (State::Runs, State::Runs);
+        let mut changes = BTreeMap::from([(TOP - 8, state)]);
+        for (index, entry) in self.history.iter().enumerate() {
+            let before = state;
+            match &entry.what {
+                Happened::Step(id, Step::Started | Step::Entered(..)) if *id == replica => {
+                    state = if entry.is_claim_to_lead() { State::Leads } else { State::Runs };
+                }
+                Happened::Events(events) => events.iter().for_each(|event| match *event {
+                    Event::Fault(Fault::Crash(id)) if id == replica => state = State::Down,
+                    Event::Fault(Fault::Pause(id)) if id == replica => {
+                        (before_pause, state) = (state, State::Paused)
+                    }
+                    Event::Fault(Fault::Resume(id)) if id == replica => state = before_pause,
+                    _ => {}
+                }),
+                _ => {}
+            }
+            if state != before {
+                changes.insert(self.y(index), state);
+            }
+        }
+        let ends = changes.keys().skip(1).copied().chain([height]);
+        html! {
+            @for ((from, state), to) in changes.iter().zip(ends) {
+                line.lane.leads[*state == State::Leads].paused[*state == State::Paused].down[*state == State::Down]
+                    x1=(x(replica)) y1=(from) x2=(x(replica)) y2=(to) {}
+            }
+        }
+    }
+
+    /// The whole step, its cause, and what it led to.
+    fn details(&self, index: usize) -> Markup {
+        const MOST_EFFECTS: usize = 12;
+        const LOOKED_AT: usize = 200;
+        let line = |entry: &Linked| format!("{} {}", entry.head(), entry.words());
+        let entry = &self.history[index];
+        let effects = self.history[index..].iter().take(LOOKED_AT).filter(|later| later.cause == Some(index));
+        let effects = Vec::from_iter(effects.take(MOST_EFFECTS).map(line));
+        html! {
+            // The row is the target of the link, so that the page stays where it is.
+            style { (PreEscaped(format!("body:has(#s{index}:target) #d{index}{{display:block}}"))) }
+            section.details id={ "d" (index) } {
+                a.close href="#closed" { "close" }
+                pre { b { (line(entry)) } }
+                @if let Some(cause) = entry.cause { "caused by" pre { (line(&self.history[cause])) } }
+                @if !effects.is_empty() { "led to" pre { (effects.join("\n")) } }
+            }
+        }
+    }
+}
+
+fn x(replica: ReplicaId) -> usize {
+    LEFT + LANE * replica.index()
+}

@@ -1,0 +1,161 @@
+//! The few steps of a history that explain its violation: the steps that show it, what caused them (Lamport's happens-before,
+//! followed backwards), and the faults, leaders and answers that came before.
+
+use std::collections::BTreeSet;
+
+use protocol_core::ReplicaId;
+use protocol_core::simulation::Step;
+
+use super::history::{Happened, Linked, is_input, is_routine};
+use super::outcome::Promise;
+use super::watch::Blame;
+
+/// The steps of a story, at most. With its heading it then fits on one screen of 40 lines.
+const MOST_STEPS: usize = 36;
+/// How far the causes of a step are told.
+const MOST_CAUSES: usize = 6;
+const MOST_FAULTS: usize = 12;
+/// The most leaders, answers or repeating messages that are told.
+const MOST_OF_A_KIND: usize = 8;
+/// The characters of a step that fit on a line.
+const LONGEST_WORDS: usize = 110;
+
+/// Indices into a history.
+pub(super) struct Story {
+    /// The steps that show the violation.
+    pub(super) culprits: Vec<usize>,
+    /// Those with their causes, sendings and flushes included.
+    pub(super) path: BTreeSet<usize>,
+    /// What is told.
+    pub(super) told: BTreeSet<usize>,
+}
+
+impl Story {
+    pub(super) fn of(history: &[Linked], promise: Promise, blame: &Blame) -> Story {
+        let culprits = culprits(history, promise, blame);
+        let told_causes = |&index: &usize| {
+            let is_told = |cause: &usize| {
+                !matches!(history[*cause].step(), Some(Step::Sent(..) | Step::Flushes(_) | Step::Flushed(_)))
+            };
+            causes(history, index).filter(is_told).take(MOST_CAUSES)
+        };
+        // In a stall nothing new happens, and the latest steps have only their like as causes.
+        let followed = culprits.iter().take(if promise == Promise::Liveness { 0 } else { 2 });
+        let mut path = BTreeSet::from_iter(culprits.iter().copied());
+        for culprit in followed.clone() {
+            let oldest = told_causes(culprit).last().unwrap_or(*culprit);
+            path.extend(causes(history, *culprit).take_while(|&cause| cause >= oldest));
+        }
+        let faults = latest(history, |one| one.replica.is_none() && !is_answer(one));
+        let leaders = first_claims(history);
+        let votes = leaders.iter().flat_map(|claim| told_causes(claim).take(2));
+        let by_importance = (culprits.iter().copied())
+            .chain(followed.flat_map(told_causes))
+            .chain(faults.clone().take(MOST_FAULTS))
+            .chain(leaders.iter().copied())
+            .chain(latest(history, is_answer).take(MOST_OF_A_KIND))
+            .chain(faults)
+            .chain(votes);
+        let mut told = BTreeSet::new();
+        for index in by_importance {
+            if told.len() < MOST_STEPS {
+                told.insert(index);
+            }
+        }
+        Story { culprits, path, told }
+    }
+
+    /// A line for each step. `>` marks those that show the violation, and `·` their causes.
+    pub(super) fn lines(&self, history: &[Linked]) -> Vec<String> {
+        let line = |index: &usize| {
+            let mark = match (self.culprits.contains(index), self.path.contains(index)) {
+                (true, _) => '>',
+                (false, true) => '·',
+                (false, false) => ' ',
+            };
+            format!("{mark} {} {}", history[*index].head(), short_words(&history[*index]))
+        };
+        self.told.iter().map(line).collect()
+    }
+}
+
+/// The words of a step, as far as they fit on a line.
+pub(super) fn short_words(entry: &Linked) -> String {
+    let mut words = entry.words();
+    if let Some((end, _)) = words.char_indices().nth(LONGEST_WORDS) {
+        words.replace_range(end.., "…");
+    }
+    words
+}
+
+/// The latest one first.
+fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
+    let last_input = |of: Option<ReplicaId>| {
+        let is_it =
+            |one: &Linked| one.step().is_some_and(is_input) && of.is_none_or(|id| one.replica == Some(id));
+        latest(history, is_it).take(1).collect()
+    };
+    match (blame, promise) {
+        (Blame::Steps(steps), _) => {
+            let place = |seen: &protocol_core::simulation::Seen| {
+                let is_it = |one: &Linked| {
+                    (one.at, one.replica, one.step()) == (seen.at, Some(seen.replica), Some(&seen.step))
+                };
+                history.iter().rposition(is_it)
+            };
+            steps.iter().rev().filter_map(place).collect()
+        }
+        (Blame::Replica(replica), _) => last_input(Some(*replica)),
+        (Blame::Nobody, Promise::Health) => last_input(None),
+        (Blame::Nobody, Promise::Liveness) => stall(history),
+        (Blame::Nobody, _) => answers_under_faults(history),
+    }
+}
+
+/// Where each replica stands, and the kinds of messages that still go round.
+fn stall(history: &[Linked]) -> Vec<usize> {
+    let (mut standing, mut repeating) = (BTreeSet::new(), BTreeSet::new());
+    let views = latest(history, |one| matches!(one.step(), Some(Step::Entered(..))));
+    let mut found =
+        Vec::from_iter(views.filter(|&index| standing.insert(history[index].replica)).take(MOST_OF_A_KIND));
+    let recent = history.iter().enumerate().rev().take(history.len() / 10);
+    let mut receipts = Vec::from_iter(recent.filter_map(|(index, one)| {
+        let step @ Step::Received(received) = one.step()? else { return None };
+        let kind = received.words.split([' ', '(']).next();
+        repeating.insert((one.replica, received.peer, kind)).then_some((is_routine(step), index))
+    }));
+    receipts.sort_by_key(|(is_routine, _)| *is_routine);
+    found.extend(receipts.into_iter().map(|(_, index)| index).take(MOST_OF_A_KIND));
+    found
+}
+
+/// The last answers before the schedule ended all faults. In a shrunk schedule, each of its commands is needed.
+fn answers_under_faults(history: &[Linked]) -> Vec<usize> {
+    let end =
+        history.iter().rposition(|one| matches!(one.what, Happened::Events(_))).unwrap_or(history.len());
+    latest(&history[..end], is_answer).take(MOST_OF_A_KIND).collect()
+}
+
+/// The latest changes of the leader.
+fn first_claims(history: &[Linked]) -> Vec<usize> {
+    let mut claims = Vec::from_iter((0..history.len()).filter(|&index| history[index].is_claim_to_lead()));
+    // Where proposers take turns within one view, the first turn stands for all.
+    claims.dedup_by_key(|index| history[*index].term);
+    claims.into_iter().rev().take(MOST_OF_A_KIND).collect()
+}
+
+fn is_answer(entry: &Linked) -> bool {
+    matches!(entry.what, Happened::Answer(..))
+}
+
+fn latest(
+    history: &[Linked],
+    is_it: impl Fn(&Linked) -> bool + Clone,
+) -> impl Iterator<Item = usize> + Clone {
+    (0..history.len()).rev().filter(move |&index| is_it(&history[index]))
+}
+
+/// The cause of a step, the cause of that, and so on.
+fn causes(history: &[Linked], index: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(history[index].cause, |&cause| history[cause].cause)
+}

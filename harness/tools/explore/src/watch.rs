@@ -1,0 +1,96 @@
+//! What is known of a run while it goes on: its violations, and on request all that led to the first one. It outlasts a panic of
+//! the protocol.
+
+use protocol_core::simulation::{Seen, Witness};
+use protocol_core::{ReplicaId, Time};
+
+use super::event::Event;
+use super::history::{Entry, Happened};
+use super::invariants::{Broken, Invariants};
+use super::outcome::{Promise, Violation};
+
+/// A history ends after this many entries, which take some tens of megabytes.
+pub(super) const MOST_ENTRIES: usize = 300_000;
+
+/// Who is to blame for a violation.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) enum Blame {
+    /// It shows only in the state of the whole cluster.
+    #[default]
+    Nobody,
+    /// The last thing that this replica did.
+    Replica(ReplicaId),
+    /// These steps.
+    Steps(Vec<Seen>),
+}
+
+pub(super) struct Watch {
+    pub(super) witness: Witness,
+    /// None until the cluster's load is known.
+    pub(super) invariants: Option<Invariants>,
+    /// The first of each promise.
+    pub(super) violations: Vec<Violation>,
+    /// For the first violation.
+    pub(super) blame: Blame,
+    /// Everything up to the first violation; none where nobody asked for it.
+    pub(super) history: Option<Vec<Entry>>,
+}
+
+impl Watch {
+    pub(super) fn for_violations() -> Watch {
+        let (witness, blame) = (Witness::of_decisions(), Blame::Nobody);
+        Watch { witness, invariants: None, violations: Vec::new(), blame, history: None }
+    }
+
+    pub(super) fn with_history() -> Watch {
+        Watch { witness: Witness::of_all(), history: Some(Vec::new()), ..Watch::for_violations() }
+    }
+
+    /// Checks the steps that replicas took since the last call.
+    pub(super) fn catch_up(&mut self) {
+        for seen in self.witness.take() {
+            let broken = self.invariants.as_mut().and_then(|invariants| invariants.check(&seen).err());
+            self.note(seen.at, || Happened::Step(seen.replica, seen.step));
+            if let Some(Broken { violation, culprits }) = broken {
+                self.blame(violation.promise, violation.what, Blame::Steps(culprits));
+            }
+        }
+    }
+
+    /// Enters something into the history, if one is kept.
+    pub(super) fn note(&mut self, at: Time, what: impl FnOnce() -> Happened) {
+        let is_open = |history: &&mut Vec<Entry>| self.violations.is_empty() && history.len() < MOST_ENTRIES;
+        if let Some(history) = self.history.as_mut().filter(is_open) {
+            history.push(Entry { at, what: what() });
+        }
+    }
+
+    /// Events of one instant share an entry.
+    pub(super) fn note_event(&mut self, at: Time, event: Event) {
+        match self.history.as_mut().and_then(|history| history.last_mut()) {
+            Some(Entry { at: then, what: Happened::Events(events) })
+                if *then == at && self.violations.is_empty() =>
+            {
+                events.push(event);
+            }
+            _ => self.note(at, || Happened::Events(vec![event])),
+        }
+    }
+
+    pub(super) fn breaks(&self, promise: Promise) -> bool {
+        self.violations.iter().any(|violation| violation.promise == promise)
+    }
+
+    pub(super) fn break_promise(&mut self, promise: Promise, what: String) {
+        self.blame(promise, what, Blame::Nobody);
+    }
+
+    pub(super) fn blame(&mut self, promise: Promise, what: String, blame: Blame) {
+        if self.violations.is_empty() {
+            self.blame = blame;
+        }
+        if !self.breaks(promise) {
+            self.violations.push(Violation { promise, what });
+        }
+    }
+}
