@@ -3,6 +3,7 @@
 //     node check.mjs CHROMIUM PAGE…
 //
 // Prints a line for each fault and exits with 1 if there is one.
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
 import puppeteer from "puppeteer-core";
@@ -139,6 +140,21 @@ async function printed(browser, path) {
   await page.close();
 }
 
+// The page of a finding: a click on a step of the story shows its row and its details.
+async function followed(browser, path) {
+  const page = await open(browser, path, { scripts: false });
+  const shown = async (selector) => (await Promise.all((await page.$$(selector)).map((one) => one.boundingBox()))).filter((box) => box);
+  if ((await shown(".details")).length) fault(`${path}: details show before a click`);
+  await (await page.$$(".story a")).at(-1).click();
+  const [row] = await shown(".row.culprit:target");
+  if (!row || row.y < 0 || row.y > 900) fault(`${path}: a click on the last step does not show its row`);
+  if ((await shown(".details")).length !== 1) fault(`${path}: a click does not show the details of one step`);
+  for (const part of [".lane.leads", ".row.fault", ".marks.path .message"]) {
+    if (!(await page.$(part))) fault(`${path}: the diagram has no ${part}`);
+  }
+  await page.close();
+}
+
 function CSS_escape(text) {
   return text.replace(/["\\]/g, "\\$&");
 }
@@ -147,8 +163,12 @@ const browser = await puppeteer.launch({ executablePath: chromium, args: ["--no-
 try {
   for (const path of paths) {
     await inEveryLook(browser, path);
-    await used(browser, path);
-    await withoutScripts(browser, path);
+    if (readFileSync(path, "utf8").includes('<pre class="story"')) {
+      await followed(browser, path);
+    } else {
+      await used(browser, path);
+      await withoutScripts(browser, path);
+    }
     await printed(browser, path);
   }
 } finally {

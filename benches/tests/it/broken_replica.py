@@ -20,6 +20,8 @@ class Broken(Backup):
         if event.tag == Tag.REQUEST and sys.argv[2:] in ([], [str(self.host.replicas)]):
             print("about to fail", file=sys.stderr, flush=True)
             self.fail(sys.argv[1])
+            if sys.argv[1] == "truncate":
+                event = event._replace(data=event.data[:8])
         super().step(event)
 
     def fail(self, mistake: str) -> None:

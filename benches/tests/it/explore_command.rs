@@ -20,17 +20,39 @@ fn a_schedule_that_is_cut_off_has_no_verdict() {
 }
 
 #[test]
-fn a_varied_schedule_keeps_what_is_given_and_its_finding_repeats() {
+fn a_panic_is_a_file_that_repeats_it_and_passes_without_its_setting() {
     let place = Place::new();
     let found = place
         .run("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 --set batch_append_flag=1");
     let said = text(&found.stdout);
-    assert_eq!(found.status.code(), Some(6), "{said}");
-    assert!(said.contains("shrunk to:") && !said.contains("setting batch_append_flag"), "{said}");
+    assert_eq!(found.status.code(), Some(1), "{said}");
+    assert!(said.contains("1 CRASHED") && !said.contains("VIOLATED"), "{said}");
     let replay =
         said.lines().find_map(|line| line.strip_prefix("replay: ")?.split_once(" explore ")).unwrap().1;
+    let story =
+        |said: &str| Vec::from_iter(said.lines().filter(|line| line.contains(" ms  ")).map(String::from));
     let again = text(&place.run(&format!("explore {replay}")).stdout);
-    assert_eq!(again.lines().nth(2), said.lines().nth(2), "{again}");
+    assert_eq!(story(&again), story(&said));
+    assert!((3..=36).contains(&story(&said).len()) && said.contains("\n> "), "{said}");
+    let file = |what: &str| said.lines().find_map(|line| line.strip_prefix(what)).unwrap();
+    assert!(std::fs::read_to_string(file("trace: ")).unwrap().contains("logs: became leader at term"));
+    assert!(std::fs::read_to_string(file("diagram: ")).unwrap().contains("setting batch_append_flag=1"));
+    assert_eq!(
+        place.says(&format!("explore {replay} --set batch_append_flag=0")),
+        "raft-rs: no violations\n"
+    );
+}
+
+#[test]
+fn the_manuals_schedule_runs_on_every_protocol_and_a_slip_in_it_is_named() {
+    let page = include_str!("../../../docs/reference/schedules.md");
+    let schedule = page.split("```").nth(1).unwrap().trim_start_matches("text");
+    let place = Place::with("a.schedule", schedule.replace("replicas 3", "replicas 4"));
+    let said = place.says("explore --replay a.schedule --protocol raft-rs,openraft,pbft,abd");
+    assert_eq!(said.matches("no violations").count(), 4, "{said}");
+    let place = Place::with("a.schedule", schedule.replace("crash 2", "crash 3"));
+    let error = place.refuses("explore --replay a.schedule", 2);
+    assert!(error.contains("a.schedule: line 7") && error.contains("there is no replica 3"), "{error}");
 }
 
 #[cfg(target_os = "linux")]

@@ -191,18 +191,37 @@ fn a_program_that_hangs_is_killed_with_what_it_started() {
 }
 
 #[test]
-fn a_program_that_fails_later_is_an_error_in_both_clocks_and_no_violation() {
+fn a_program_that_fails_later_is_a_failure_in_both_clocks_and_no_violation() {
     if !has_python() {
         return;
     }
     let place = broken("exit 5");
-    for command in ["explore --replicas 5", "run --scenario cost", "run --scenario low_load --replicas 5"] {
+    for command in [
+        "explore --replicas 5 --seeds 3 --commands 4",
+        "run --scenario cost",
+        "run --scenario low_load --replicas 5",
+    ] {
         let output = place.run(&format!("{command} --protocol {MANIFEST}"));
         let said = text(&output.stdout) + &text(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{command}: {said}");
         assert!(said.contains("the program of example ended (exit status: 7)"), "{command}: {said}");
         assert!(!said.to_lowercase().contains("violat") && !said.contains("panicked"), "{command}: {said}");
     }
+}
+
+#[test]
+fn replicas_that_all_drop_the_payloads_violate_validity() {
+    if !has_python() {
+        return;
+    }
+    let found = broken("truncate").run(&format!("explore --protocol {MANIFEST} --seeds 1 --commands 4"));
+    let said = text(&found.stdout);
+    assert_eq!(found.status.code(), Some(6), "{said}");
+    assert!(said.contains("a payload that its client did not send: 0 bytes, where 8 were sent"), "{said}");
+    assert!(
+        said.contains("receives from 0: Accept of ") || said.contains("receives from 1: Accepted of "),
+        "{said}"
+    );
 }
 
 #[test]

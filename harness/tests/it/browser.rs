@@ -33,6 +33,18 @@ fn needed() -> Result<(PathBuf, PathBuf), String> {
     Ok((found.ok_or("Chromium is not in PATH")?, check))
 }
 
+fn found_or_told() -> Option<(PathBuf, PathBuf)> {
+    // Not through `eprintln`, which the test runner keeps to itself when a test passes.
+    needed().map_err(|why| writeln!(std::io::stderr(), "the page was not opened in a browser: {why}")).ok()
+}
+
+/// What is wrong with a page; nothing where no browser is installed.
+pub fn faults_of(page: &str) -> String {
+    let ran = found_or_told().map(|(chromium, folder)| check(page, [&chromium, &folder]));
+    ran.map(|ran| String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned())
+        .unwrap_or_default()
+}
+
 fn check(page: &str, [chromium, check]: [&Path; 2]) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("report.html");
@@ -59,14 +71,7 @@ fn profiled_run(home: &Path, hashing: u64) -> Material {
 
 #[test]
 fn the_page_works_in_a_browser_and_a_spoiled_one_is_found_out() {
-    let (chromium, folder) = match needed() {
-        Ok(found) => found,
-        Err(why) => {
-            // Not through `eprintln`, which the test runner keeps to itself when a test passes.
-            writeln!(std::io::stderr(), "the page was not opened in a browser: {why}").ok();
-            return;
-        }
-    };
+    let Some((chromium, folder)) = found_or_told() else { return };
     let (home, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (a, b) = (profiled_run(home.path(), 100), profiled_run(other.path(), 300));
     let recorded = |side: &Material| Recorded { name: side.name.clone(), runs: side.runs.clone() };

@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
+use std::sync::Arc;
+use std::time::Duration;
 
 use consensus_bench::explore::{Plan, Schedule, Sweep, run, shrink, survey_varied, sweep};
+use consensus_bench::suite::Suite;
+use consensus_bench_explore::{Effort, Search, Series};
 use protocol_conformance::conformance::{disks, recovery};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas, Settings,
@@ -76,6 +80,31 @@ fn each_planted_fault_is_found_and_its_schedule_shrinks() {
         let correct = run(&Quarry(Planted::None), &settings, &schedule).unwrap();
         assert_eq!(correct.violations, [], "{fault:?}");
     }
+}
+
+#[test]
+fn a_vote_that_was_forgotten_is_told_as_two_votes_in_one_term() {
+    let suite = Suite::of([Arc::new(Quarry(Planted::ForgetVote)) as Arc<dyn Protocol>]).unwrap();
+    let (registration, settings) = (&suite.all()[0], Settings::default());
+    let (name, protocol) = (&registration.name, &*registration.protocol);
+    let search = Search { name, protocol, settings: &settings, plan: plan(746), series: Series::Plain };
+    let mut survey = search.run(1, &|| ()).unwrap();
+    let case =
+        search.shrink((&mut survey, 0), Effort { runs: 60, time: Duration::MAX }, |_| ()).unwrap().unwrap();
+    let explained = case.run(registration).unwrap();
+    let story = explained.story();
+    assert!(explained.violations[0].what.contains(" both lead term "), "{:?}", explained.violations);
+    let marked = |mark: char, words: &str| {
+        story.iter().filter(|line| line.starts_with(mark) && line.contains(words)).count()
+    };
+    assert!(
+        marked('>', "leads") == 2 && marked('·', "receives from") >= 4 && marked(' ', "restart") > 0,
+        "{story:#?}"
+    );
+
+    let folder = tempfile::tempdir().unwrap();
+    let written = explained.write(&case, &case.path_in(folder.path())).unwrap().unwrap();
+    assert_eq!(crate::browser::faults_of(&std::fs::read_to_string(written.diagram).unwrap()), "");
 }
 
 /// Plain schedules of three replicas never find figure 8 of the Raft paper, and need luck to crash between an answer and its flush.

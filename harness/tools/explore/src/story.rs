@@ -13,7 +13,7 @@ use super::watch::Blame;
 /// The steps of a story, at most. With its heading it then fits on one screen of 40 lines.
 const MOST_STEPS: usize = 36;
 /// How far the causes of a step are told.
-const MOST_CAUSES: usize = 6;
+const MOST_CAUSES: usize = 7;
 const MOST_FAULTS: usize = 12;
 /// The most leaders, answers or repeating messages that are told.
 const MOST_OF_A_KIND: usize = 8;
@@ -37,13 +37,15 @@ impl Story {
             let is_told = |cause: &usize| {
                 !matches!(history[*cause].step(), Some(Step::Sent(..) | Step::Flushes(_) | Step::Flushed(_)))
             };
-            causes(history, index).filter(is_told).take(MOST_CAUSES)
+            let with_round = |cause| std::iter::once(cause).chain(earlier_in_round(history, cause));
+            causes(history, index).flat_map(with_round).filter(is_told).take(MOST_CAUSES)
         };
         // In a stall nothing new happens, and the latest steps have only their like as causes.
         let followed = culprits.iter().take(if promise == Promise::Liveness { 0 } else { 2 });
         let mut path = BTreeSet::from_iter(culprits.iter().copied());
         for culprit in followed.clone() {
             let oldest = told_causes(culprit).last().unwrap_or(*culprit);
+            path.extend(told_causes(culprit));
             path.extend(causes(history, *culprit).take_while(|&cause| cause >= oldest));
         }
         let faults = latest(history, |one| one.replica.is_none() && !is_answer(one));
@@ -158,4 +160,14 @@ fn latest(
 /// The cause of a step, the cause of that, and so on.
 fn causes(history: &[Linked], index: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(history[index].cause, |&cause| history[cause].cause)
+}
+
+/// The message that a replica handled just before another input of the same round: what it did next may answer either.
+fn earlier_in_round(history: &[Linked], input: usize) -> Option<usize> {
+    let (earlier, later) = (&history[input.checked_sub(1)?], &history[input]);
+    let is_message =
+        earlier.step().is_some_and(|step| matches!(step, Step::Received(_)) && !is_routine(step));
+    let is_in_round =
+        (earlier.at, earlier.replica) == (later.at, later.replica) && later.step().is_some_and(is_input);
+    (is_message && is_in_round).then(|| input - 1)
 }
