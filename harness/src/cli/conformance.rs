@@ -1,7 +1,8 @@
 //! `consensus-bench conformance`: the checks of a protocol that has a manifest instead of Rust tests.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
+use async_trait::async_trait;
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::named_manifests::{self, NamedManifest};
@@ -9,12 +10,16 @@ use consensus_bench_data::output::{printable, say, with_own_command};
 use consensus_bench_run::manifests::read;
 use consensus_bench_run::suite::Suite;
 use protocol_conformance::conformance::listed::{Verdict, of_crash_tolerant_log};
-use protocol_core::{Protocol, locked};
+use protocol_core::{
+    Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Operation, Protocol, Replicas,
+    Settings, Timing, Tunable, locked,
+};
 use protocol_live::acknowledgement::observe;
 use protocol_live::direct::COMMANDS;
 use protocol_program::Program;
 
 use super::failure::Failure;
+use super::settings;
 
 /// Most checks wait for their clusters, so more of them run at once than there are cores.
 const AT_ONCE: usize = 4;
@@ -26,6 +31,9 @@ pub(super) struct Conformance {
     /// Runs only the checks whose names contain this text
     #[arg(long, value_name = "TEXT")]
     check: Option<String>,
+    /// Sets a tunable of a replica program in all checks; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE")]
+    settings: Vec<String>,
 }
 
 impl Conformance {
@@ -39,6 +47,9 @@ impl Conformance {
         let protocol = &*suite.get(&named.name)?.protocol;
         match (Program::behind(protocol), &self.check) {
             (Some(program), _) => self.check_program(program, &named),
+            (None, _) if !self.settings.is_empty() => {
+                Err(Failure::usage("a server is checked with its defaults: leave out `--set`"))
+            }
             (None, None) => check_server(protocol),
             (None, Some(_)) => Err(Failure::usage("a server has only one check: leave out `--check`")),
         }
@@ -46,6 +57,7 @@ impl Conformance {
 
     fn check_program(&self, program: &Program, named: &NamedManifest) -> Result<u8, Failure> {
         let located = read(&named.path).map_err(Failure::usage)?;
+        let with_settings = WithSettings::parse(program, &self.settings)?;
         let quiet = located.manifest.quiet_tunables();
         let mut checks = of_crash_tolerant_log(program.description().abilities.leader_steps_down, &quiet);
         checks.retain(|check| self.check.as_ref().is_none_or(|text| check.name.contains(text)));
@@ -56,7 +68,7 @@ impl Conformance {
         let next = || locked(&left).next().filter(|_| program.failure().is_none());
         let work = || {
             while let Some(check) = next() {
-                let verdict = check.run(program);
+                let verdict = check.run(&with_settings);
                 match &verdict {
                     // The error below says why.
                     _ if program.failure().is_some() => {}
@@ -80,9 +92,71 @@ impl Conformance {
         let skipped = ended.len() - passed - failed.len();
         say!("{}: {passed} passed, {} failed, {skipped} skipped", named.name, failed.len());
         let Some((first, _)) = failed.first() else { return Ok(EXIT_OK) };
-        let again = format!("cargo consensus-bench conformance {} --check {first}", named.typed);
+        let set =
+            with_settings.values.iter().map(|(tunable, value)| format!(" --set {}={value}", tunable.name));
+        let set = Vec::from_iter(set).concat();
+        let again = format!("cargo consensus-bench conformance {} --check {first}{set}", named.typed);
         say!("To repeat one: {}", with_own_command(again));
         Ok(EXIT_REGRESSION)
+    }
+}
+
+/// A program with the values of `--set`, wherever a check sets no other.
+struct WithSettings<'a> {
+    program: &'a Program,
+    values: Vec<(&'static Tunable, f64)>,
+}
+
+impl<'a> WithSettings<'a> {
+    fn parse(program: &'a Program, flags: &[String]) -> Result<Self, Failure> {
+        let descriptor = program.descriptor();
+        let given = Settings::checked(settings::parse(flags)?, &descriptor)
+            .map_err(|refused| Failure::usage(refused.to_string()))?;
+        let values = Vec::from_iter(
+            descriptor.settings().filter_map(|tunable| Some((tunable, *given.values().get(tunable.name)?))),
+        );
+        if let Some((tunable, _)) = values.iter().find(|(tunable, _)| is_chosen_by_checks(tunable)) {
+            return Err(Failure::usage(format!(
+                "the checks choose `{}` themselves; `--set` takes the program's own tunables",
+                tunable.name
+            )));
+        }
+        Ok(WithSettings { program, values })
+    }
+
+    fn fill(&self, of_check: &Settings) -> Settings {
+        self.values.iter().fold(of_check.clone(), |filled, &(tunable, value)| filled.or(tunable, value))
+    }
+}
+
+/// What checks expect follows from their own times and commands.
+fn is_chosen_by_checks(tunable: &Tunable) -> bool {
+    let of_workload = [Operation::READ_PERCENT_OF_LOG, Operation::KEYS, Operation::SKEW, Operation::SIZES];
+    Timing::default().in_force_ms(tunable).is_some() || of_workload.iter().any(|one| one.name == tunable.name)
+}
+
+#[async_trait]
+impl Protocol for WithSettings<'_> {
+    fn descriptor(&self) -> Descriptor {
+        self.program.descriptor()
+    }
+
+    fn timing(&self, scenario: Timing, of_check: &Settings) -> Timing {
+        self.program.timing(scenario, of_check)
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        self.program.supports(change)
+    }
+
+    fn replicas(&self, mut spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        spec.settings = self.fill(&spec.settings);
+        self.program.replicas(spec)
+    }
+
+    async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
+        let filled = self.fill(&spec.settings);
+        self.program.launch(LaunchSpec { settings: filled, ..spec }).await
     }
 }
 

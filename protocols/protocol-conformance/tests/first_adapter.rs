@@ -35,7 +35,11 @@ fn only_checks_in_virtual_time_are_left_out_without_it() {
 #[ignore = "it fails, and the next test looks at what it says"]
 fn a_check_that_fails() {
     let protocol = WithSlip(Slip::PromisesTooMuch);
-    failure::run(&protocol, "a_check_that_fails", tolerance::the_tolerated_crashes_stop_no_one);
+    failure::run(
+        &protocol,
+        "the_tolerated_crashes_stop_no_one",
+        tolerance::the_tolerated_crashes_stop_no_one,
+    );
 }
 
 #[test]
@@ -48,12 +52,13 @@ fn a_failed_check_says_why_where_and_how_to_repeat_it_in_one_paragraph() {
         told.lines().filter(|line| !line.is_empty() && !line.contains("not tried")).collect();
     assert_eq!(lines.len(), 3, "{told}");
     assert!(
-        lines[0].starts_with("primary-backup: command 10 got no answer: replica 0 leads")
+        lines[0].starts_with("primary-backup: With as many replicas crashed as the descriptor tolerates")
+            && lines[0].contains(". Seen: command 10 got no answer: replica 0 leads")
             && lines[0].contains("is down"),
         "{told}"
     );
     assert!(lines[1].contains("3 replicas in virtual time, seed 1"), "{told}");
-    assert_eq!(lines[2], "To repeat it: cargo test a_check_that_fails");
+    assert_eq!(lines[2], "To repeat it: cargo test the_tolerated_crashes_stop_no_one");
 }
 
 /// Three are the fewest of most protocols. One that bears a fault only with more is given more.

@@ -140,7 +140,10 @@ impl Bench {
     /// Submits this many commands and waits until all are committed.
     pub async fn commit(&self, count: u64) -> Vec<(Duration, Committed)> {
         let outcomes = self.outcomes(self.submit(count)).await;
-        outcomes.into_iter().map(|(took, outcome)| (took, outcome.unwrap())).collect()
+        outcomes
+            .into_iter()
+            .map(|(took, outcome)| (took, outcome.expect("a command was not committed")))
+            .collect()
     }
 
     /// The commands acknowledged so far.
@@ -229,11 +232,8 @@ impl Bench {
                 [] as [String; 0],
                 "rules violated by the deliveries of replica {id}"
             );
-            assert_eq!(
-                log.ids().difference(&submitted).next(),
-                None,
-                "replica {id} delivered a command that no client sent"
-            );
+            let invented = log.ids().difference(&submitted).next();
+            assert!(invented.is_none(), "replica {id} delivered a command that no client sent: {invented:?}");
             let distinct = log.ids().len() + log.duplicates();
             assert_eq!(
                 log.delivered(),

@@ -63,7 +63,7 @@ pub fn the_leader_moves(protocol: &dyn Protocol) {
     for (next, command) in ReplicaId::all(replicas).zip(10..) {
         simulation.change(leader(&*simulation), Change::Leader(next)).unwrap();
         run_for(&mut *simulation, ASK_AGAIN);
-        assert_eq!(leader(&*simulation), next);
+        assert_eq!(leader(&*simulation), next, "the leader, {ASK_AGAIN:?} after a hand-over");
         one_by_one(&mut *simulation, command..command + 1);
     }
     agree(protocol, &mut *simulation, replicas, 10 + replicas as u64);
@@ -85,5 +85,5 @@ pub fn a_replica_behind_a_compaction_gets_the_whole_state(protocol: &dyn Protoco
     }
     restart(simulation, [behind]);
     agree(protocol, simulation, replicas, 20);
-    assert_eq!(simulation.standing(behind).state_bytes, state_bytes);
+    assert_eq!(simulation.standing(behind).state_bytes, state_bytes, "bytes of state at replica {behind}");
 }

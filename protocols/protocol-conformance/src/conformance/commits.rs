@@ -36,10 +36,13 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
     let committed = bench.commit(COMMANDS).await;
     bench.agree(size(protocol)).await;
     let slots: BTreeSet<_> = committed.iter().map(|(_, one)| one.slot).collect();
-    assert_eq!(slots.len() as u64, COMMANDS, "two commands were acknowledged with the same log position");
+    assert_eq!(slots.len() as u64, COMMANDS, "distinct slots of the acknowledged commands");
     let after = bench.cluster.observe();
     assert!(after.replicas.iter().all(|replica| replica.misbehaviour.is_empty()), "{}", brief(&after));
-    assert_eq!(after.resubmissions, before.resubmissions, "commands were resent, although nothing failed");
+    assert_eq!(
+        after.resubmissions, before.resubmissions,
+        "commands sent again so far, although nothing failed"
+    );
     let (spent, payload) = (after.total() - before.total(), COMMANDS * PAYLOAD_BYTES);
     assert_eq!(
         spent.proposed_commands, COMMANDS,
@@ -119,12 +122,16 @@ pub fn answers_tell_what_every_replica_applied(protocol: &dyn Protocol) {
     let mut simulation = protocol.simulate(&spec).unwrap();
     let expected = Application::new(protocol.descriptor().order);
     for answer in one_by_one(&mut *simulation, 0..40) {
-        expected.log().apply(answer.outcome.unwrap(), &command(answer.id.0));
+        expected.log().apply(answer.outcome.expect("a command was not committed"), &command(answer.id.0));
     }
     settle(&mut *simulation, 40);
     let logs = simulation.audit();
-    assert_eq!(logs.len(), spec.replicas);
+    assert_eq!(logs.len(), spec.replicas, "live replicas");
     for (id, log) in &logs {
-        assert_eq!(log.agrees_with(&expected.log()), Ok(true), "replica {id}");
+        assert_eq!(
+            log.agrees_with(&expected.log()),
+            Ok(true),
+            "whether replica {id} applied what clients were told"
+        );
     }
 }

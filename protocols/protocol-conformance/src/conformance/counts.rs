@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use protocol_core::{FRAME_HEADER_BYTES, MessageKind, Protocol, SimulationSpec};
+use protocol_core::{FRAME_HEADER_BYTES, MessageKind, Protocol, Simulation, SimulationSpec};
 
-use super::virtual_time::{PAYLOAD_BYTES, closed_loop, quiet, run_for};
+use super::virtual_time::{PAYLOAD_BYTES, closed_loop, quiet, run_for, submit};
 use super::{bears_faults, size};
 
 const COMMANDS: u64 = 50;
 const SETTLED: Duration = Duration::from_secs(1);
+/// By now a cluster has answered that does not wait for an election time-out.
+const STARTED: Duration = Duration::from_secs(10);
+/// Longest election time-outs in which a first leader is waited for.
+const ELECTIONS: u32 = 3;
 
 /// One command at a time, and nothing else that costs anything: what was sent arrives, all replicas log what
 /// they apply, and nothing is cheaper than the descriptor's floors.
@@ -17,7 +21,7 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
         let one_way = Duration::from_millis(10);
         let mut spec = quiet(SimulationSpec::uniform(replicas, one_way, 1));
         (spec.durable, spec.costs.fsync_ns) = (true, 1.0);
-        let mut simulation = protocol.simulate(&spec).unwrap();
+        let mut simulation = launch(protocol, &spec);
         closed_loop(&mut *simulation, 0..10);
         run_for(&mut *simulation, SETTLED);
         let before = simulation.observe();
@@ -71,4 +75,25 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
             );
         }
     }
+}
+
+/// A cluster that takes commands. Replicas that campaign only after a time-out, which is hours in a quiet cluster, get that
+/// time before the first command, whose client would ask millions of times meanwhile.
+fn launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Box<dyn Simulation> {
+    let waits = !answers_from_the_start(protocol, spec);
+    let mut simulation = protocol.simulate(spec).unwrap();
+    let until = simulation.now() + spec.timing.election_max * ELECTIONS;
+    while waits && simulation.observe().leader.is_none() && simulation.now() < until {
+        // Short steps leave the new leader's next heartbeat far beyond what is counted.
+        run_for(&mut *simulation, spec.timing.heartbeat / 10);
+    }
+    simulation
+}
+
+/// Tried with a command, since some clusters have no leader before they get one.
+fn answers_from_the_start(protocol: &dyn Protocol, spec: &SimulationSpec) -> bool {
+    let mut simulation = protocol.simulate(spec).unwrap();
+    submit(&mut *simulation, 0..1);
+    let until = simulation.now() + STARTED;
+    simulation.run_until_answer(until)
 }

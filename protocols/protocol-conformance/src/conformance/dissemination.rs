@@ -73,8 +73,8 @@ fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
 
 fn assert_sound(simulation: &dyn Simulation) {
     for (id, log) in simulation.audit() {
-        assert_eq!(log.violations(), [] as [String; 0], "replica {id}");
-        assert_eq!(log.duplicates(), 0, "replica {id} delivered an update twice");
+        assert_eq!(log.violations(), [] as [String; 0], "rules violated by the deliveries of replica {id}");
+        assert_eq!(log.duplicates(), 0, "updates that replica {id} delivered twice");
     }
 }
 
@@ -84,10 +84,17 @@ pub async fn every_replica_gets_updates(protocol: &dyn Protocol, count: u64, at_
         let spec = LaunchSpec { network, ..LaunchSpec::in_memory(5) };
         let cluster = protocol.launch(spec).await.unwrap();
         let reached = commit(&cluster, 0..count).await;
-        assert!(reached.len() >= at_least, "{} of {count}", reached.len());
+        assert!(
+            reached.len() >= at_least,
+            "{} of {count} updates reached all replicas, and {at_least} must",
+            reached.len()
+        );
         for (id, log) in &cluster.audit() {
-            assert!(reached.iter().all(|&update| log.ids().contains(CommandId(update))), "replica {id}");
-            assert_eq!(log.duplicates(), 0, "replica {id}");
+            assert!(
+                reached.iter().all(|&update| log.ids().contains(CommandId(update))),
+                "replica {id} lacks an acknowledged update"
+            );
+            assert_eq!(log.duplicates(), 0, "updates that replica {id} delivered twice");
         }
         cluster.stop().await;
     }
@@ -97,14 +104,18 @@ pub async fn every_replica_gets_updates(protocol: &dyn Protocol, count: u64, at_
 pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
     let cluster = protocol.launch(LaunchSpec::in_memory(5)).await.unwrap();
     let victim = ReplicaId(2);
-    assert!(!commit(&cluster, 0..20).await.is_empty());
-    assert!(cluster.audit()[2].1.delivered() > 0);
+    assert!(!commit(&cluster, 0..20).await.is_empty(), "none of 20 updates reached all replicas");
+    assert!(cluster.audit()[2].1.delivered() > 0, "replica {victim} delivered nothing before its crash");
     cluster.inject(Fault::Crash(victim)).await.unwrap();
     assert!(!commit(&cluster, 20..40).await.is_empty(), "the other replicas must continue without it");
     cluster.inject(Fault::Restart(victim)).await.unwrap();
     let observation = cluster.observe();
-    assert_eq!((observation.replicas[2].live, observation.replicas[2].restarts), (true, 1));
-    assert_eq!(cluster.audit()[2].1.delivered(), 0);
+    assert_eq!(
+        (observation.replicas[2].live, observation.replicas[2].restarts),
+        (true, 1),
+        "whether replica {victim} is live, and its restarts"
+    );
+    assert_eq!(cluster.audit()[2].1.delivered(), 0, "deliveries of replica {victim} right after its restart");
     cluster.stop().await;
 }
 
@@ -157,8 +168,8 @@ pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }
-    assert_eq!(first, again, "two runs of one seed");
-    assert_ne!(first.0, eventful(protocol, 8, &Trace::default()).0, "answers under another seed");
+    assert!(first == again, "two runs of one seed differ, though their events do not: in answers or counts");
+    assert!(first.0 != eventful(protocol, 8, &Trace::default()).0, "seeds 7 and 8 give the same answers");
 }
 
 fn eventful(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> (Vec<Answered>, Observation, u64) {
@@ -184,16 +195,22 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
         return;
     }
     let mut simulation = launch(protocol, 9, 3);
-    assert!(!times(&updates(&mut *simulation, 0..20, 100)).is_empty());
+    assert!(
+        !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),
+        "none of 20 updates reached all replicas"
+    );
     let victim = ReplicaId(4);
     simulation.inject(Fault::Crash(victim)).unwrap();
     until_fixed(&mut *simulation, 1_000);
     simulation.inject(Fault::Restart(victim)).unwrap();
     let end = until_fixed(&mut *simulation, 2_000);
     let (_, log) = &simulation.audit()[victim.index()];
-    assert!((end - 5..end).all(|id| log.ids().contains(CommandId(id))));
+    assert!(
+        (end - 5..end).all(|id| log.ids().contains(CommandId(id))),
+        "replica {victim} lacks an update that was acknowledged after its restart"
+    );
     assert!(!log.ids().contains(CommandId(0)), "old updates must not be retained");
-    assert_eq!(simulation.observe().replicas[victim.index()].restarts, 1);
+    assert_eq!(simulation.observe().replicas[victim.index()].restarts, 1, "restarts of replica {victim}");
     assert_sound(&*simulation);
 }
 
@@ -203,15 +220,24 @@ pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
         return;
     }
     let mut simulation = launch(protocol, 5, 1);
-    assert!(!times(&updates(&mut *simulation, 0..20, 100)).is_empty());
+    assert!(
+        !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),
+        "none of 20 updates reached all replicas"
+    );
     let alone = ReplicaId(1);
     for peer in ReplicaId::all(5).filter(|&peer| peer != alone) {
         simulation.inject(Fault::Cut { from: alone, to: peer }).unwrap();
         simulation.inject(Fault::Cut { from: peer, to: alone }).unwrap();
     }
     let late = updates(&mut *simulation, [100, 101, 102], 100);
-    assert!(late.iter().all(|answered| answered.outcome == Err(SubmitError::TimedOut)), "{late:?}");
-    assert!(late.iter().all(|answered| answered.answered.0 - answered.submitted.0 == PATIENCE));
+    assert!(
+        late.iter().all(|answered| answered.outcome == Err(SubmitError::TimedOut)),
+        "not all updates timed out: {late:?}"
+    );
+    assert!(
+        late.iter().all(|answered| answered.answered.0 - answered.submitted.0 == PATIENCE),
+        "not all updates ended at their deadline: {late:?}"
+    );
     simulation.inject(Fault::Heal).unwrap();
     until_fixed(&mut *simulation, 200);
     assert_sound(&*simulation);
@@ -243,16 +269,26 @@ pub fn an_origin_that_dies_leaves_one_update_or_none(protocol: &dyn Protocol) {
         return;
     }
     let mut simulation = launch(protocol, 5, 2);
-    assert!(!times(&updates(&mut *simulation, 0..20, 100)).is_empty());
+    assert!(
+        !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),
+        "none of 20 updates reached all replicas"
+    );
     // The replica with the id 22 mod 5 takes the update up, and has sent it when it dies.
     let now = simulation.now().0;
     simulation.submit(Time(now), Command::new(CommandId(22), &[7; 128]), Time(now + PATIENCE));
     simulation.run_until(Time(now + 5 * MILLISECOND));
     simulation.inject(Fault::Crash(ReplicaId(2))).unwrap();
-    assert!(simulation.run_until_answer(Time(now + 2 * PATIENCE)));
+    assert!(simulation.run_until_answer(Time(now + 2 * PATIENCE)), "the update got no answer");
     let answered = simulation.take_answers()[0];
     for (id, log) in simulation.audit() {
-        assert_eq!(log.ids().contains(CommandId(22)), answered.outcome.is_ok(), "replica {id}: {answered:?}");
-        assert!(log.duplicates() <= simulation.observe().resubmissions, "replica {id}");
+        assert_eq!(
+            log.ids().contains(CommandId(22)),
+            answered.outcome.is_ok(),
+            "whether replica {id} has the update that ended as {answered:?}"
+        );
+        assert!(
+            log.duplicates() <= simulation.observe().resubmissions,
+            "replica {id} delivered an update twice that was sent only once"
+        );
     }
 }

@@ -1,10 +1,11 @@
-//! What a failed check says: its cause, with which cluster and seed, and how to repeat it. One paragraph, though the
-//! environment asks for backtraces, whose hundred lines would hide it.
+//! What a failed check says: its demand, what was seen, with which cluster and seed, and how to repeat it. One paragraph,
+//! though the environment asks for backtraces, whose hundred lines would hide it.
 
 use std::any::Any;
 use std::cell::RefCell;
 use std::fmt::Write;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, set_hook, take_hook};
+use std::path::Path;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use protocol_core::{
     Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Observation, Protocol, Replicas,
     Settings, Simulation, SimulationSpec, Timing,
 };
+
+use super::demands;
 
 /// Characters of a cause that are shown.
 const LONGEST_CAUSE: usize = 1_000;
@@ -46,7 +49,7 @@ pub enum Verdict {
     Passed,
     /// It launched no cluster, for this reason.
     Skipped(String),
-    /// The cause, and the cluster.
+    /// The demand, what was seen, and the cluster.
     Failed(String),
 }
 
@@ -61,7 +64,7 @@ pub(super) fn caught(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn
         Err(panic) => {
             let cause =
                 panic.downcast_ref::<LaunchError>().map(ToString::to_string).or(caught).unwrap_or_default();
-            Verdict::Failed(format!("{cause} ({})", cluster.trim_start_matches(", ")))
+            Verdict::Failed(format!("{} ({})", after_demand(check, &cause), cluster.trim_start_matches(", ")))
         }
     }
 }
@@ -117,13 +120,31 @@ impl Drop for Over {
 
 fn cause_of(panic: &PanicHookInfo) -> String {
     let cause = panic.payload_as_str().unwrap_or("a panic without a message");
+    // Only the checks' own assertions are known to have the expected value on the right.
+    let is_own =
+        panic.location().is_some_and(|place| Path::new(place.file()).parent() == Path::new(file!()).parent());
+    let reworded = comparison_in_words(cause).filter(|_| is_own);
+    let cause = reworded.as_deref().unwrap_or(cause);
     let shown = cause.char_indices().nth(LONGEST_CAUSE).map_or(cause, |(end, _)| &cause[..end]);
     let cut = if shown.len() < cause.len() { " …" } else { "" };
     format!("{shown}{cut}")
 }
 
+/// The message of a failed `assert_eq!` without "left" and "right"; none for any other panic.
+fn comparison_in_words(cause: &str) -> Option<String> {
+    let (what, values) =
+        cause.strip_prefix("assertion `left == right` failed: ")?.split_once("\n  left: ")?;
+    let (found, expected) = values.split_once("\n right: ")?;
+    Some(format!("{what}: found {found}, expected {expected}"))
+}
+
+/// In one line, because the gate shows only the first line of a failed test.
+fn after_demand(check: &str, cause: &str) -> String {
+    demands::of(check).map_or_else(|| cause.to_string(), |demand| format!("{demand} Seen: {cause}"))
+}
+
 fn tell(running: &Running, panic: &PanicHookInfo) -> String {
-    let cause = cause_of(panic);
+    let cause = after_demand(&running.check, &cause_of(panic));
     let place =
         panic.location().map(|place| format!(", {}:{}", place.file(), place.line())).unwrap_or_default();
     let Running { protocol, check, cluster, .. } = running;
@@ -216,4 +237,18 @@ pub fn brief(seen: &Observation) -> String {
         write!(text, "; {} commands were sent again", seen.resubmissions).ok();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_comparison_names_what_was_found_and_expected() {
+        let compare = |answers: u64| assert_eq!(answers, 90, "answers");
+        let panic = catch_unwind(|| compare(30)).unwrap_err();
+        let cause = panic.downcast_ref::<String>().unwrap();
+        assert_eq!(comparison_in_words(cause).as_deref(), Some("answers: found 30, expected 90"));
+        assert_eq!(comparison_in_words("command 0 got no answer"), None);
+    }
 }

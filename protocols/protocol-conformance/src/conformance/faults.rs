@@ -37,7 +37,7 @@ pub async fn a_paused_leader_is_replaced_and_rejoins(protocol: &dyn Protocol) {
     bench.submit(50);
     bench.another_leader(leader).await;
     bench.progress("commits without the old leader", 200).await;
-    assert_eq!(delivered(), before, "a paused replica must not apply commands");
+    assert_eq!(delivered(), before, "commands that a replica delivered, by the end of its pause");
     assert!(
         bench.cluster.observe().replicas[leader.index()].live,
         "the replica must not be reported as crashed"
@@ -61,6 +61,8 @@ pub async fn requests_that_became_late_at_a_paused_replica_end(protocol: &dyn Pr
     bench.until("the deadline to pass", |_| Instant::now() > deadline).await;
     bench.inject(Fault::Resume(leader)).await;
     bench.outcomes(late).await;
+    // A new leader may commit the entries of earlier terms only with one of its own.
+    bench.commit(1).await;
     bench.agree(size(protocol)).await;
     bench.stop().await;
 }
@@ -85,7 +87,7 @@ pub async fn a_paused_replica_crashes_and_stops_like_any_other(protocol: &dyn Pr
     bench.inject(Fault::Crash(leader)).await;
     // The crash gave them back to the client.
     for (_, outcome) in bench.outcomes(waiting).await {
-        outcome.unwrap();
+        outcome.expect("a command was not committed");
     }
     bench.inject(Fault::Restart(leader)).await;
     bench.commit(100).await;
@@ -114,11 +116,16 @@ pub async fn pauses_that_make_no_sense_say_so(protocol: &dyn Protocol) {
     ];
     for fault in senseless {
         let refused = bench.cluster.inject(fault).await;
-        assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?}: {refused:?}");
+        assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?} gave {refused:?}");
     }
     bench.inject(Fault::Resume(paused)).await;
     let twice = bench.cluster.inject(Fault::Resume(paused)).await;
-    assert!(matches!(twice, Err(FaultError::NotApplicable { .. })), "{twice:?}");
+    assert!(
+        matches!(twice, Err(FaultError::NotApplicable { .. })),
+        "resuming a replica twice gave {twice:?}"
+    );
+    // The crashed replica may have led, and its successor may commit earlier entries only with one of its own.
+    bench.commit(1).await;
     bench.agree(size(protocol) - 1).await;
     bench.stop().await;
 }
@@ -140,13 +147,13 @@ pub async fn without_a_majority_nothing_is_acknowledged(protocol: &dyn Protocol)
         assert_eq!(
             bench.acknowledged().len(),
             acknowledged,
-            "a command was acknowledged with only one replica of three"
+            "commands acknowledged so far, while only one replica runs"
         );
         for id in ReplicaId::all(size(protocol)).filter(|&id| id != survivor) {
             bench.inject(Fault::Restart(id)).await;
         }
         for (_, outcome) in bench.outcomes(waiting).await {
-            outcome.unwrap();
+            outcome.expect("a command was not committed");
         }
         bench.commit(100).await;
         bench.agree(size(protocol)).await;

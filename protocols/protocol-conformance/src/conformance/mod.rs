@@ -10,6 +10,8 @@
 //! Sizes of clusters, faults that are borne, tunables and floors come from the protocol's descriptor. What it rules
 //! out is not tried, nor what takes virtual time of a protocol without it, and a line on standard error says so.
 //! Protocols that spread updates have a suite of their own, `dissemination.rs`.
+//!
+//! `checks.md` has a row for each check, with the demand that its failure begins with.
 #![allow(
     dead_code,
     missing_docs,
@@ -27,6 +29,7 @@ pub mod blocking;
 pub mod changes;
 pub mod commits;
 pub mod counts;
+mod demands;
 pub mod disks;
 pub mod exactly_once;
 pub mod failure;
@@ -409,7 +412,10 @@ macro_rules! broadcast {
     ($protocol:expr, arriving: $least:literal of $sent:literal) => {
         #[test]
         fn every_replica_gets_updates() {
-            $crate::conformance::block_on($crate::dissemination::every_replica_gets_updates(&$protocol, $sent, $least));
+            $crate::conformance::failure::run(&$protocol, "every_replica_gets_updates", |protocol| {
+                let check = $crate::dissemination::every_replica_gets_updates(protocol, $sent, $least);
+                $crate::conformance::block_on(check);
+            });
         }
 
         $crate::broadcast! {
@@ -426,13 +432,17 @@ macro_rules! broadcast {
         $(
             #[test]
             fn $check() {
-                $crate::conformance::block_on($crate::dissemination::$check(&$protocol));
+                $crate::conformance::failure::run(&$protocol, stringify!($check), |protocol| {
+                    $crate::conformance::block_on($crate::dissemination::$check(protocol));
+                });
             }
         )+
         $(
             #[test]
             fn $virtual_check() {
-                $crate::dissemination::$virtual_check(&$protocol);
+                $crate::conformance::failure::run(&$protocol, stringify!($virtual_check), |protocol| {
+                    $crate::dissemination::$virtual_check(protocol);
+                });
             }
         )+
     };

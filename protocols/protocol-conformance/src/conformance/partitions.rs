@@ -31,8 +31,8 @@ async fn cut_off_the_leader(protocol: &dyn Protocol, steps_down: bool) {
     } else {
         bench.progress("commits without the old leader", 200).await;
     }
-    assert!(!keeps_its_leader(protocol) || bench.leader().await != leader);
-    assert_eq!(delivered(), before, "the old leader is isolated");
+    assert!(!keeps_its_leader(protocol) || bench.leader().await != leader, "replica {leader} still leads");
+    assert_eq!(delivered(), before, "commands that the leader delivered, by the end of its isolation");
     heal_and_agree(bench, size(protocol)).await;
 }
 
@@ -44,7 +44,7 @@ pub async fn a_leader_that_no_one_hears_is_replaced(protocol: &dyn Protocol) {
         bench.inject(Fault::Cut { from: leader, to: peer }).await;
     }
     bench.progress("commits without the old leader", 200).await;
-    assert!(!keeps_its_leader(protocol) || bench.leader().await != leader);
+    assert!(!keeps_its_leader(protocol) || bench.leader().await != leader, "replica {leader} still leads");
     heal_and_agree(bench, size(protocol)).await;
 }
 
@@ -67,7 +67,10 @@ pub async fn a_busy_leader_that_hears_no_one(protocol: &dyn Protocol, gives_way:
     let leader = deafen_the_leader(&bench, size(protocol)).await;
     if gives_way {
         bench.progress("commits without the old leader", 200).await;
-        assert!(!keeps_its_leader(protocol) || bench.leader().await != leader);
+        assert!(
+            !keeps_its_leader(protocol) || bench.leader().await != leader,
+            "replica {leader} still leads"
+        );
     } else {
         let before = bench.cluster.observe().resubmissions;
         bench.submit(50);

@@ -35,8 +35,11 @@ async fn commit(bench: &Bench, replicas: usize) -> Vec<Committed> {
 pub async fn without_a_disk_nothing_is_flushed(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     let committed = commit(&bench, size(protocol)).await;
-    assert!(committed.iter().all(|one| one.phases.fsync_ns == 0));
-    assert!(committed.iter().all(|one| one.phases.consensus_ns() > 0));
+    assert!(committed.iter().all(|one| one.phases.fsync_ns == 0), "a commit reports a flush without a disk");
+    assert!(
+        committed.iter().all(|one| one.phases.consensus_ns() > 0),
+        "a commit reports no time for consensus"
+    );
     bench.stop().await;
 }
 
@@ -62,7 +65,10 @@ pub async fn the_smallest_cluster_has_phases_too(protocol: &dyn Protocol) {
         Bench::launch_on_disk(protocol, LaunchSpec::in_memory(smallest)).await,
     ] {
         let committed = commit(&bench, smallest).await;
-        assert!(committed.iter().all(|one| one.phases.consensus_ns() > 0));
+        assert!(
+            committed.iter().all(|one| one.phases.consensus_ns() > 0),
+            "a commit reports no time for consensus"
+        );
         bench.stop().await;
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol_core::{Fault, Observation, Protocol, ReplicaId, Simulation, SimulationSpec, View};
 
-use super::virtual_time::{MILLISECOND, all_answered, closed_loop, crash, restart, run_for, submit};
+use super::virtual_time::{MILLISECOND, all_answered, closed_loop, crash, restart, run_for, settle, submit};
 use super::{agree, size};
 
 const SEEDS: u64 = 12;
@@ -46,6 +46,12 @@ pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
         }
         simulation.inject(Fault::Heal).unwrap();
         all_answered(&mut *simulation, 3..sent);
+        settle(&mut *simulation, sent);
+        if simulation.audit().iter().any(|(_, log)| log.ids().len() < sent) {
+            // A leader that was elected after the last answer may commit earlier entries only with one of its own.
+            closed_loop(&mut *simulation, sent..sent + 1);
+            sent += 1;
+        }
         agree(protocol, &mut *simulation, replicas, sent);
     }
 }

@@ -8,13 +8,17 @@ use protocol_core::{
     Answered, Fault, Mix, Operation, Protocol, ReplicaId, Settings, Simulation, SimulationSpec, Tunable,
 };
 
-use super::virtual_time::{NEVER, command, one_by_one, run_for};
+use super::failure::brief;
+use super::virtual_time::{NEVER, command, one_by_one, run_for, submit};
 use super::{not_tried, size};
 
 /// By now a replica that was cut off knows that it leads no longer.
 const SUCCEEDED: Duration = Duration::from_secs(10);
 /// By now another replica leads, if any ever does.
 const REPLACED: Duration = Duration::from_secs(300);
+/// By now a read is answered that waits for no write, and by now one that does.
+const READ_ALONE: Duration = Duration::from_secs(10);
+const READ_AFTER_WRITE: Duration = Duration::from_secs(300);
 /// Between two looks at who leads.
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -62,13 +66,43 @@ impl Readable {
         one_by_one(&mut *self.simulation, id..id + 1)[0].output
     }
 
+    /// Reads before anything is written. A leader may hold reads back until it has committed an entry in its term, so a read
+    /// that waits is joined by a write, and may then see it.
+    fn read_first(&mut self) {
+        let read = self.next(true);
+        submit(&mut *self.simulation, read..read + 1);
+        let until = self.simulation.now() + READ_ALONE;
+        let mut sent = vec![read];
+        if !self.simulation.run_until_answer(until) {
+            let write = self.next(false);
+            submit(&mut *self.simulation, write..write + 1);
+            sent.push(write);
+        }
+        let until = self.simulation.now() + READ_AFTER_WRITE;
+        let mut answers = self.simulation.take_answers();
+        while answers.len() < sent.len() {
+            let answered = self.simulation.run_until_answer(until);
+            assert!(answered, "the first read or write got no answer: {}", brief(&self.simulation.observe()));
+            answers.extend(self.simulation.take_answers());
+        }
+        answers.sort_by_key(|answer| answer.id);
+        let good = answers.iter().map(|answer| answer.outcome.is_ok().then_some(answer.id.0));
+        assert!(good.eq(sent.iter().copied().map(Some)), "answers to commands {sent:?}: {answers:?}");
+        let found = answers[0].output;
+        let was_written = sent[1..].iter().any(|&write| found == write + 1);
+        assert!(found == 0 || was_written, "the first read returned {found}, which no one wrote");
+    }
+
     /// Has a client ask the replica that led, for as long as that takes it to know better; what it was answered.
     fn read_from(&mut self, replica: ReplicaId) -> Vec<Answered> {
         let until = self.simulation.now() + SUCCEEDED;
         while self.simulation.now() < until {
             let id = self.next(true);
             let now = self.simulation.now();
-            assert!(self.simulation.submit_to(replica, now, command(id), NEVER));
+            assert!(
+                self.simulation.submit_to(replica, now, command(id), NEVER),
+                "no read can be sent to replica {replica}"
+            );
             run_for(&mut *self.simulation, LOOK_INTERVAL);
         }
         self.simulation.take_answers()
@@ -82,13 +116,13 @@ pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
             not_tried(protocol, "a_read_sees_the_last_write", "its tunables do not offer this read mode");
             continue;
         };
-        assert_eq!(cluster.read(), 0, "nothing was written yet");
+        cluster.read_first();
         for _ in 0..20 {
             let written = cluster.write();
             assert_eq!(
                 [cluster.read(), cluster.read()],
                 [written + 1; 2],
-                "after command {written} had written"
+                "values of two reads after command {written} had written"
             );
         }
     }
@@ -103,7 +137,7 @@ pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
             "it does not support reads",
         );
     };
-    assert_eq!(old, 0, "stale reads");
+    assert_eq!(old, 0, "reads that the old leader answered with an overwritten value");
 }
 
 /// Cuts a leader off, has the next one take a write, and counts the reads that the old one answers without it. None where

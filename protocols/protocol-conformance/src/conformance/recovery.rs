@@ -15,11 +15,14 @@ pub async fn a_crashed_leader_is_replaced_and_comes_back_from_its_log(protocol: 
     let under_way = bench.submit(200);
     bench.inject(Fault::Crash(leader)).await;
     for (_, outcome) in bench.outcomes(under_way).await {
-        outcome.unwrap();
+        outcome.expect("a command was not committed");
     }
     bench.commit(300).await;
-    assert!(!keeps_its_leader(protocol) || bench.leader().await != leader);
-    assert!(!bench.cluster.observe().replicas[leader.index()].live);
+    assert!(!keeps_its_leader(protocol) || bench.leader().await != leader, "replica {leader} still leads");
+    assert!(
+        !bench.cluster.observe().replicas[leader.index()].live,
+        "the crashed replica {leader} is reported as live"
+    );
     bench.agree(size(protocol) - 1).await;
     bench.inject(Fault::Restart(leader)).await;
     bench.commit(100).await;
@@ -63,7 +66,7 @@ pub async fn a_follower_beyond_the_kept_log_gets_a_snapshot(
     bench.commit(1).await;
     bench.agree(size(protocol)).await;
     let transfer = bench.cluster.observe().total().of(MessageKind::StateTransfer);
-    assert!(transfer.messages > 0);
+    assert!(transfer.messages > 0, "no message was counted as a transfer of state");
     bench.stop().await;
 }
 

@@ -16,18 +16,21 @@ async fn faults(protocol: &dyn Protocol) {
     bench.commit(1).await;
     bench.inject(Fault::Crash(ReplicaId(1))).await;
     let restart = bench.cluster.inject(Fault::Restart(ReplicaId(1))).await;
-    assert!(matches!(restart, Err(FaultError::Unsupported { .. })), "{restart:?}");
+    assert!(
+        matches!(restart, Err(FaultError::Unsupported { .. })),
+        "a restart without a log gave {restart:?}"
+    );
     let stranger = ReplicaId(size(protocol) as u32);
     for fault in
         [Fault::Crash(ReplicaId(1)), Fault::Crash(stranger), Fault::Cut { from: ReplicaId(0), to: stranger }]
     {
         let refused = bench.cluster.inject(fault).await;
-        assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?}: {refused:?}");
+        assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?} gave {refused:?}");
     }
     for behaviour in Behaviour::LIES {
         if !protocol.descriptor().particulars.behaviours.contains(&behaviour) {
             let refused = bench.cluster.inject(Fault::Corrupt(ReplicaId(0), behaviour)).await;
-            assert!(matches!(refused, Err(FaultError::Unsupported { .. })), "{behaviour:?}: {refused:?}");
+            assert!(matches!(refused, Err(FaultError::Unsupported { .. })), "{behaviour:?} gave {refused:?}");
         }
     }
     bench.stop().await;
@@ -36,7 +39,10 @@ async fn faults(protocol: &dyn Protocol) {
 async fn restarts_of_what_runs(protocol: &dyn Protocol) {
     let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     let running = bench.cluster.inject(Fault::Restart(ReplicaId(0))).await;
-    assert!(matches!(running, Err(FaultError::NotApplicable { .. })), "{running:?}");
+    assert!(
+        matches!(running, Err(FaultError::NotApplicable { .. })),
+        "a restart of a running replica gave {running:?}"
+    );
     bench.stop().await;
 }
 
@@ -46,10 +52,13 @@ fn settings(protocol: &dyn Protocol) {
     let set = |name: &str, value| Settings::checked([(name.to_string(), value)].into(), &descriptor);
     let unknown = set("no_such_setting", 1.0).unwrap_err().to_string();
     for tunable in descriptor.tunables {
-        assert!(unknown.contains(tunable.name), "{unknown}");
+        assert!(unknown.contains(tunable.name), "the refusal does not list `{}`: {unknown}", tunable.name);
         for outside in [tunable.range.0 - 1.0, tunable.range.1 + 1.0, f64::NAN] {
             let refused = set(tunable.name, outside).unwrap_err();
-            assert!(matches!(refused, LaunchError::SettingOutOfRange { .. }), "{refused}");
+            assert!(
+                matches!(refused, LaunchError::SettingOutOfRange { .. }),
+                "{outside} was refused, but not as out of range: {refused}"
+            );
         }
     }
 }

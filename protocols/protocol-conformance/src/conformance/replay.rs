@@ -70,11 +70,11 @@ pub fn replicas_agree_after_a_crash_a_pause_and_a_cut(protocol: &dyn Protocol) {
     // Where clients ask the leader alone, these wait at one that stands still while the others elect another.
     submit(&mut *simulation, 100..110);
     run_for(&mut *simulation, Duration::from_secs(5));
-    assert_eq!(stands(&*simulation), delivered, "a paused replica must not apply commands");
+    assert_eq!(stands(&*simulation), delivered, "commands that a replica delivered, by the end of its pause");
     if keeps_its_leader(protocol) {
         assert_eq!(simulation.take_answers().len(), 0, "responses from a paused leader");
         closed_loop(&mut *simulation, 110..200);
-        assert_ne!(leader(&*simulation), first);
+        assert!(leader(&*simulation) != first, "the paused replica {first} still leads");
         simulation.inject(Fault::Resume(first)).unwrap();
         all_answered(&mut *simulation, 100..110);
     } else {

@@ -17,15 +17,21 @@ pub fn clusters_of_every_size_commit_or_are_refused(protocol: &dyn Protocol) {
         let simulated = protocol.simulate(&SimulationSpec::uniform(replicas, Duration::from_millis(2), 1));
         match simulated {
             Ok(mut simulation) => {
-                assert!(descriptor.fits(replicas), "{replicas} replicas were launched");
+                assert!(
+                    descriptor.fits(replicas),
+                    "{replicas} replicas were launched, which the descriptor rules out"
+                );
                 closed_loop(&mut *simulation, 0..20);
                 agree(protocol, &mut *simulation, replicas, 20);
             }
             Err(refused) => {
-                assert!(!descriptor.fits(replicas), "{replicas} replicas: {refused}");
-                assert!(matches!(refused, LaunchError::ClusterSize { .. }), "{refused}");
+                assert!(!descriptor.fits(replicas), "{replicas} replicas were refused: {refused}");
+                assert!(
+                    matches!(refused, LaunchError::ClusterSize { .. }),
+                    "{replicas} replicas were refused, but not for their number: {refused}"
+                );
                 let rule = descriptor.particulars.sizes.map_or("", |sizes| sizes.rule);
-                assert!(refused.to_string().contains(rule), "{refused}");
+                assert!(refused.to_string().contains(rule), "the refusal lacks the rule `{rule}`: {refused}");
             }
         }
     }

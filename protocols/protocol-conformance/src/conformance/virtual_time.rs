@@ -50,7 +50,7 @@ pub fn one_by_one(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answe
         );
         let answers = simulation.take_answers();
         assert!(answers.len() == 1 && answers[0].id == CommandId(id), "answers to command {id}: {answers:?}");
-        assert!(answers[0].outcome.is_ok(), "command {id}: {:?}", answers[0].outcome);
+        assert!(answers[0].outcome.is_ok(), "command {id} was not committed: {:?}", answers[0].outcome);
         answers[0]
     };
     ids.map(one).collect()
@@ -78,7 +78,10 @@ pub fn all_answered(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Ans
             brief(&simulation.observe())
         );
         for answer in simulation.take_answers() {
-            assert!(ids.contains(&answer.id.0) && answer.outcome.is_ok(), "{ids:?}: {answer:?}");
+            assert!(
+                ids.contains(&answer.id.0) && answer.outcome.is_ok(),
+                "expected a commit of one of commands {ids:?}, but got {answer:?}"
+            );
             assert!(answers.insert(answer.id, answer).is_none(), "{:?} was answered twice", answer.id);
         }
     }
@@ -121,13 +124,13 @@ pub fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
         assert_eq!(
             log.ids().len(),
             commands,
-            "commands that replica {id} applied, and those sent: {}",
+            "commands that replica {id} applied ({})",
             brief(&simulation.observe())
         );
         assert_eq!(
             log.agrees_with(&logs[0].1),
             Ok(true),
-            "replica {id} must apply the same commands as the first replica"
+            "whether replica {id} applied the same commands as the first replica"
         );
         assert_eq!(log.violations(), [] as [String; 0], "rules violated by the deliveries of replica {id}");
         assert_eq!(
@@ -146,13 +149,13 @@ pub fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
 pub fn assert_agree_once(simulation: &dyn Simulation, live: usize, commands: u64) {
     assert_agree(simulation, live, commands);
     for (id, log) in simulation.audit() {
-        assert_eq!(log.duplicates(), 0, "replica {id} delivered a command twice");
+        assert_eq!(log.duplicates(), 0, "commands that replica {id} delivered twice");
     }
 }
 
 pub fn assert_no_one_accused(simulation: &dyn Simulation) {
     for replica in simulation.observe().replicas {
-        assert!(replica.misbehaviour.is_empty(), "{:?}", replica.misbehaviour);
+        assert!(replica.misbehaviour.is_empty(), "a replica accuses another: {:?}", replica.misbehaviour);
     }
 }
 

@@ -1,0 +1,58 @@
+//! What each check demands, in words. The tables of `checks.md` are the only source, so that the reference page and a
+//! failure can't differ.
+
+const PAGE: &str = include_str!("checks.md");
+
+/// None for a check that is in no suite, such as an adapter's own.
+pub(super) fn of(check: &str) -> Option<&'static str> {
+    rows().find(|&(name, _)| name == check).map(|(_, demand)| demand)
+}
+
+/// The name and the demand of each check.
+fn rows() -> impl Iterator<Item = (&'static str, &'static str)> {
+    PAGE.lines().filter_map(|line| {
+        let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+        let (_suite, demand) = rest.strip_suffix(" |")?.split_once(" | ")?;
+        Some((name, demand))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Names in the macros that are as long as those of checks.
+    const NO_CHECKS: [&str; 6] = [
+        "busy_leader_gives_way",
+        "crash_tolerant_log",
+        "cut_off_leader",
+        "has_virtual_time",
+        "is_tried_virtually",
+        "leader_steps_down",
+    ];
+
+    /// The macros make tests, which a program can't list, so their text is read. A check's name is a sentence, of three
+    /// words or more.
+    fn checks_of_the_macros() -> BTreeSet<&'static str> {
+        let (_, macros) = include_str!("mod.rs").split_once("macro_rules!").unwrap();
+        let code = macros.lines().filter(|line| !line.trim_start().starts_with("//"));
+        code.flat_map(|line| line.split(|letter: char| !letter.is_alphanumeric() && letter != '_'))
+            .filter(|name| name.split('_').count() >= 3 && !NO_CHECKS.contains(name))
+            .collect()
+    }
+
+    #[test]
+    fn every_check_has_one_row_and_every_row_a_check() {
+        let checks = checks_of_the_macros();
+        for &check in &checks {
+            let found = rows().filter(|&(name, _)| name == check).count();
+            assert_eq!(found, 1, "rows of `{check}` in checks.md");
+        }
+        for (name, demand) in rows() {
+            assert!(checks.contains(name), "checks.md has a row for `{name}`, which no macro runs");
+            assert!(demand.ends_with('.'), "the demand of `{name}` is not a sentence");
+        }
+    }
+}
