@@ -33,30 +33,29 @@ jobs:
             const named = async () => {
               const number = Number(fs.readFileSync('report/pull-request', 'utf8').trim());
               return Number.isInteger(number) && number > 0
-                && (await github.rest.pulls.get({ ...context.repo, pull_number: number })).data;
+                ? [(await github.rest.pulls.get({ ...context.repo, pull_number: number })).data] : [];
             };
             const ofBranch = async () => {
               const head = `${run.head_repository.owner.login}:${run.head_branch}`;
-              const { data } = await github.rest.pulls.list({ ...context.repo, head });
-              return data.find(pull => pull.head.sha === run.head_sha);
+              return (await github.rest.pulls.list({ ...context.repo, head })).data;
             };
-            const pull = await (fs.existsSync('report/pull-request') ? named() : ofBranch());
-            if (!pull || pull.head.sha !== run.head_sha) {
-              core.notice('no comment: the report is not of the pull request that it names');
-              return;
-            }
+            const all = await (fs.existsSync('report/pull-request') ? named() : ofBranch());
+            const pulls = all.filter(pull => pull.head.sha === run.head_sha);
+            if (!pulls.length) core.notice('no comment: the report is not of the pull request that it names');
             const marker = '<!-- consensus-bench gate -->';
             // Of an earlier commit's verdict nothing may be left standing.
             const report = fs.existsSync('report/comment.md')
               ? fs.readFileSync('report/comment.md', 'utf8').slice(0, 65000)
-              : `**The gate came to no report on ${pull.head.sha}.** Its log says why.`;
+              : `**The gate came to no report on ${run.head_sha}.** Its log says why.`;
             // Without the marker the next run would not find this comment.
             const body = report.startsWith(marker) ? report : `${marker}\n${report}`;
-            const comments = await github.paginate(github.rest.issues.listComments,
-              { ...context.repo, issue_number: pull.number });
-            const own = comments.find(comment => comment.user.type === 'Bot' && comment.body.startsWith(marker));
-            if (own) {
-              await github.rest.issues.updateComment({ ...context.repo, comment_id: own.id, body });
-            } else {
-              await github.rest.issues.createComment({ ...context.repo, issue_number: pull.number, body });
+            for (const pull of pulls) {
+              const comments = await github.paginate(github.rest.issues.listComments,
+                { ...context.repo, issue_number: pull.number });
+              const own = comments.find(comment => comment.user.type === 'Bot' && comment.body.startsWith(marker));
+              if (own) {
+                await github.rest.issues.updateComment({ ...context.repo, comment_id: own.id, body });
+              } else {
+                await github.rest.issues.createComment({ ...context.repo, issue_number: pull.number, body });
+              }
             }

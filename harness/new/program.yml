@@ -35,9 +35,11 @@ jobs:
         with:
           path: ~/.local/bin/consensus-bench
           key: ${{ steps.cache.outputs.cache-primary-key }}
+      # The report's commands then name the program as it is called on any machine.
+      - run: echo "$HOME/.local/bin" >> "$GITHUB_PATH"
       - name: Conformance
         working-directory: PLACE
-        run: ~/.local/bin/consensus-bench conformance ./protocol.toml
+        run: consensus-bench conformance ./protocol.toml
       - name: Gate
         working-directory: PLACE
         env:
@@ -50,7 +52,7 @@ jobs:
           # After a forced push no branch has the former commit. Without it the gate judges what needs no base.
           git cat-file -e "$BASE^{commit}" 2>/dev/null || git fetch --no-tags origin "$BASE" ||
             BASE=0000000000000000000000000000000000000000
-          ~/.local/bin/consensus-bench gate --protocol ./protocol.toml --base "$BASE" \
+          consensus-bench gate --protocol ./protocol.toml --base "$BASE" \
             --write "markdown=$REPORT/comment.md" --write "markdown=$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v7
         if: always()

@@ -26,7 +26,10 @@ fn a_panic_is_a_file_that_repeats_it_and_passes_without_its_setting() {
         .run("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 --set batch_append_flag=1");
     let said = text(&found.stdout);
     assert_eq!(found.status.code(), Some(1), "{said}");
-    assert!(said.contains("1 CRASHED") && !said.contains("VIOLATED"), "{said}");
+    assert!(
+        said.contains("1 CRASHED") && said.contains("panicked at raft-0.7.0/") && !said.contains("VIOLATED"),
+        "{said}"
+    );
     let replay =
         said.lines().find_map(|line| line.strip_prefix("replay: ")?.split_once(" explore ")).unwrap().1;
     let story =

@@ -56,7 +56,16 @@ pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]
             }
             // The history knows protocols only by name.
             None if command.starts_with("history") => text.into(),
-            None => String::from_iter(command.split_inclusive([' ', ',']).map(typed)) + after,
+            None => {
+                let words = Vec::from_iter(command.split_inclusive(' '));
+                // Neither the subcommand nor the value of another flag is a protocol.
+                let may_be_one = |before: &str| before == "--protocol " || !before.starts_with("--");
+                let word = |(index, word): (usize, &&str)| match index > 0 && may_be_one(words[index - 1]) {
+                    true => String::from_iter(word.split_inclusive(',').map(typed)),
+                    false => word.to_string(),
+                };
+                String::from_iter(words.iter().enumerate().map(word)) + after
+            }
         }
     };
     let mut parts = hint.split(program);
@@ -77,6 +86,7 @@ mod tests {
             ),
             ("cb run --protocol my:index,mys,my\nmy", "cb run --protocol ./my.toml:index,mys,./my.toml\nmy"),
             ("`cb baseline exact` writes them", "`cb baseline exact --protocol ./my.toml` writes them"),
+            ("cb my --base my --tier a,my --protocol my", "cb my --base my --tier a,my --protocol ./my.toml"),
             ("cb history list --protocol my", "cb history list --protocol my"),
         ] {
             assert_eq!(in_commands(hint, "cb ", &named), expected);

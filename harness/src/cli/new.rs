@@ -216,7 +216,9 @@ fn shown(folder: &Path) -> String {
 
 /// A workflow for a package with this place in its repository.
 fn placed(text: &str, place: &str) -> String {
-    let is_plain = place.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
+    let is_keyword = ["null", "true", "false"].iter().any(|word| place.eq_ignore_ascii_case(word));
+    let is_plain =
+        !is_keyword && place.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
     let filled = |text: &str| text.replace("'PLACE", &format!("'{}", place.replace('\'', "''")));
     let line = |line: &str| match (line.split_once(": ").filter(|_| line.contains("PLACE")), place) {
         (Some((_, "PLACE")), "") => String::new(),

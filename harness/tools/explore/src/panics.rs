@@ -23,7 +23,7 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
         std::panic::set_hook(Box::new(move |panic| {
             let ours = CAUGHT.with_borrow_mut(|caught| match caught {
                 Some(message) => {
-                    *message = panic.to_string().replace('\n', " ");
+                    *message = without_registry(&panic.to_string().replace('\n', " "));
                     true
                 }
                 None => false,
@@ -46,6 +46,19 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     })
 }
 
+/// The latest panic within [`catch`] that somebody else has caught, as a library's runtime does for its tasks.
+pub(super) fn take_latest() -> Option<String> {
+    CAUGHT.with_borrow_mut(|caught| caught.as_mut().map(std::mem::take)).filter(|message| !message.is_empty())
+}
+
+/// A library's file is named by its package, which is the same on every machine.
+fn without_registry(message: &str) -> String {
+    let in_package =
+        |(_, in_registry): (&str, &str)| Some(format!("panicked at {}", in_registry.split_once('/')?.1));
+    let parts = message.split_once("/registry/src/").filter(|(before, _)| !before.contains(": "));
+    parts.and_then(in_package).unwrap_or_else(|| message.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -54,6 +67,8 @@ mod tests {
     fn a_panic_is_caught_with_its_place_and_its_message() {
         let message = catch(|| -> u32 { panic!("no such {}", "entry") }).unwrap_err();
         assert!(message.contains("panics.rs") && message.ends_with("no such entry"), "{message}");
-        assert_eq!(catch(|| 7).unwrap(), 7);
+        assert_eq!(catch(take_latest), Ok(None));
+        let of_a_task = catch(|| catch_unwind(|| panic!("in a task")).err().and(take_latest()));
+        assert!(of_a_task.unwrap().unwrap().ends_with("in a task"));
     }
 }

@@ -419,7 +419,9 @@ impl<'a> Run<'a> {
             }
             (self.down[replica], self.paused[replica]) = (true, false);
             if !self.may_stop[replica] {
-                let why = status.failure.as_deref().unwrap_or("cause unknown");
+                let why = panics::take_latest()
+                    .or_else(|| status.failure.clone())
+                    .unwrap_or("cause unknown".into());
                 let (what, id) =
                     (format!("replica {replica} stopped by itself: {why}"), ReplicaId(replica as u32));
                 self.watch.blame(Promise::Health, what, Blame::Replica(id));

@@ -93,8 +93,7 @@ impl Survey {
     }
 
     /// The indices of the findings that are the first to begin with their promise.
-    #[doc(hidden)]
-    pub fn first_of_each_promise(&self) -> Vec<usize> {
+    pub(crate) fn first_of_each_promise(&self) -> Vec<usize> {
         let mut seen = BTreeSet::new();
         let promise =
             |index: usize| self.report.findings[index].violations.first().map(|first| first.promise);

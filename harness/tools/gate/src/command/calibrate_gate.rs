@@ -29,7 +29,7 @@ use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, step_line};
-use consensus_bench_run::place::is_server;
+use consensus_bench_run::place::{is_program, is_server};
 use protocol_core::Order;
 
 /// The arguments of `calibrate noise`.
@@ -99,7 +99,7 @@ impl CalibrateGate {
         let line = step_line();
         let mut recorded: BTreeMap<String, Vec<Round>> = BTreeMap::new();
         for protocol in &protocols {
-            let (arms, spec) = self.arms(protocol, &policy)?;
+            let (arms, spec) = self.arms(suite.get(protocol)?, &policy)?;
             let rounds = self.record((&arms, &spec), |what| line.set_message(what))?;
             noise.benches.insert(row(protocol), self.study(protocol, &rounds, &policy));
             // Minutes of measuring are kept, whatever becomes of the next protocol.
@@ -175,7 +175,13 @@ impl CalibrateGate {
 
     /// This program three times over and more: as it is, again as its own copy, and slower by every effect.
     /// With the block that all run.
-    fn arms(&self, protocol: &str, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
+    fn arms(&self, of: &Registration, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
+        let (protocol, is_apart) = (of.name.as_str(), is_program(&*of.protocol));
+        if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
+            eprintln!(
+                "{protocol}: only false alarms are counted, because a replica program can't be slowed down from outside"
+            );
+        }
         let program = std::env::current_exe()
             .map_err(|error| Failure::tool(format!("this program's path: {error}")))?;
         let arm = |name: String, burn| Arm { name, program: program.clone(), burn };
@@ -183,7 +189,7 @@ impl CalibrateGate {
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.paired.block_ms)?;
         let spec = BlockSpec { protocol: protocol.into(), clients: CLIENTS, commits, burn: 0 };
         let (cost, per_iteration) = (cpu_per_commit_ns(&base, &spec)?, burn_ns());
-        let slower = self.effects.iter().map(|&effect| {
+        let slower = self.effects.iter().filter(|&&effect| effect == 0.0 || !is_apart).map(|&effect| {
             let iterations = (cost * effect / per_iteration).round() as u64;
             arm(slower(effect), iterations)
         });

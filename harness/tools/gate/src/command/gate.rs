@@ -231,8 +231,14 @@ impl Judging {
     }
 }
 
-/// The command as someone else would type it.
+/// The command as someone else would type it: without `--write`, whose paths are those of this machine.
 fn command() -> String {
-    let arguments: Vec<String> = typed_arguments().iter().map(|argument| as_typed(argument)).collect();
+    let mut is_path = false;
+    let is_kept = |argument: &&String| {
+        let is_dropped = std::mem::replace(&mut is_path, *argument == "--write");
+        !(is_dropped || is_path || argument.starts_with("--write="))
+    };
+    let arguments =
+        Vec::from_iter(typed_arguments().iter().filter(is_kept).map(|argument| as_typed(argument)));
     with_own_command(format!("cargo consensus-bench {}", arguments.join(" ")))
 }

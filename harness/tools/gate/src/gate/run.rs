@@ -61,6 +61,7 @@ pub fn run_gate(
             .push("only comments and documents have changed, so the base has this violation too".into());
     }
     gate.note_rules_without_effect(&tiers);
+    gate.sides.note_folder();
     let base = gate.sides.base();
     Ok(report_of(
         options,

@@ -4,6 +4,9 @@
 
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::caller::folder_of_caller;
+use consensus_bench_data::named_manifests::NamedManifest;
+use consensus_bench_data::output::as_typed;
 use consensus_bench_data::store::Store;
 
 use super::error::GateError;
@@ -122,6 +125,19 @@ impl<'a> Sides<'a> {
         Ok((base.repository.changed_files(&base.commit, &base.head)?, top))
     }
 
+    /// Where the report's commands have to be typed, if that is not the top of the repository.
+    pub(super) fn note_folder(&mut self) {
+        let folder = self.base.as_ref().map(|base| base.repository.place_of(&folder_of_caller()));
+        let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
+        let note = |folder: PathBuf| {
+            format!(
+                "before the commands of this report, type `cd {}`",
+                as_typed(&format!("./{}", folder.display()))
+            )
+        };
+        self.notes.extend(folder.map(note));
+    }
+
     /// Whether the change touches files, and nothing of them that a program is built from.
     pub(super) fn differ_in_comments_alone(&self) -> bool {
         let Some(Base { repository, commit, head, .. }) = &self.base else { return false };
@@ -209,6 +225,13 @@ impl<'a> Sides<'a> {
             std::fs::copy(&program, &copy).map_err(|source| io(&copy, source))?;
             built.push(copy);
         }
+        let is_new = |head: &&NamedManifest| manifests[0].iter().all(|base| base.name != head.name);
+        self.notes.extend(manifests[1].iter().filter(is_new).map(|new| {
+            format!(
+                "the base has no {}, so its times are not compared: rename a manifest in a change of its own",
+                new.typed
+            )
+        }));
         let copy = programs.join("copy");
         std::fs::copy(&built[0], &copy).map_err(|source| io(&copy, source))?;
         let [base, head] = [built[0].clone(), built[1].clone()];

@@ -95,7 +95,10 @@ impl Cause<'_> {
 pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
     let scenario = finding.row.split('/').next().unwrap_or_default();
     let remark = wording::remark(finding);
-    if finding.metric.is_empty() || tier == Tier::Safety {
+    if tier == Tier::Safety && !finding.metric.is_empty() {
+        return remark;
+    }
+    if finding.metric.is_empty() {
         // A run lists every violation, and the first says enough.
         let is_list = finding.verdict == FindingVerdict::Unsafe && tier != Tier::Safety;
         let said = remark.split("; ").next().filter(|_| is_list).unwrap_or(&remark);

@@ -4,8 +4,14 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Whether two versions of a file make the same program. `None` is a file that does not exist.
 pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Option<Vec<u8>>; 2]) -> bool {
+    const NEVER_BUILT: [&str; 5] = [".git", ".editorconfig", ".mailmap", "LICENSE", "COPYING"];
+    let name = file.rsplit('/').next().unwrap_or(file);
+    let is_never_built = NEVER_BUILT.iter().any(|start| name.starts_with(start)) && name != ".gitmodules";
+    if is_never_built || file.starts_with(".github/") {
+        return true;
+    }
     let code: fn(&str) -> Option<Vec<String>> = match file.rsplit_once('.').map(|(_, extension)| extension) {
-        Some("md") => return true,
+        Some("md" | "png" | "jpg" | "svg" | "schedule") => return true,
         Some("rs") => |text| Some(tokens(text.parse().ok()?)),
         Some("c" | "h") => |text| Some(lines_of_code(text, "//", &[])),
         // The comment before this import is C.
@@ -22,9 +28,12 @@ pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Opti
 fn lines_of_code(text: &str, start: &str, quotes: &[&str]) -> Vec<String> {
     const DIRECTIVES: [&str; 4] = ["//go:", "// +build", "#!", "# -*-"];
     let (mut open, mut is_continued) = (vec![false; quotes.len()], false);
+    let mut is_in_comment = false;
     let is_code = |line: &&str| {
         let words = line.trim();
+        // Within a comment of several lines, such a line ends that comment.
         let is_enclosed = start == "//"
+            && !is_in_comment
             && words.starts_with("/*")
             && words.find("*/").is_some_and(|end| end + 2 == words.len());
         let is_comment = words.is_empty() || is_enclosed || words.starts_with(start) && !words.contains("*/");
@@ -32,6 +41,9 @@ fn lines_of_code(text: &str, start: &str, quotes: &[&str]) -> Vec<String> {
             words.ends_with('\\') || DIRECTIVES.iter().any(|directive| words.starts_with(directive));
         let is_code = !is_comment || matters || is_continued || open.contains(&true);
         is_continued = words.ends_with('\\');
+        if is_code && (words.contains("/*") || words.contains("*/")) {
+            is_in_comment = words.rfind("/*") > words.rfind("*/");
+        }
         for (open, quote) in open.iter_mut().zip(quotes).filter(|_| is_code) {
             *open ^= line.matches(quote).count() % 2 == 1;
         }
@@ -71,6 +83,19 @@ fn tokens(stream: TokenStream) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_no_program_is_built_from_is_no_code_and_the_end_of_a_comment_is() {
+        let same = |file| is_same_code(file, || [None, Some(Vec::new())]);
+        assert!(
+            [".gitignore", "a/LICENSE-MIT", ".github/workflows/a.yml", "ci/schedules/a.schedule"].map(same)
+                == [true; 4]
+        );
+        assert!([".gitmodules", "Makefile", ".cargo/config.toml"].map(same) == [false; 3]);
+        let versions =
+            || ["/* off:\nslow();\n// */", "/* off:\n/* on */\nslow();\n// */"].map(|text| Some(text.into()));
+        assert!(!is_same_code("a.c", versions));
+    }
 
     #[test]
     fn lines_of_comments_in_other_languages_are_not_code_unless_they_do_something() {
