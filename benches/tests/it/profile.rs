@@ -75,7 +75,8 @@ fn a_profile_is_made_found_and_compared() {
     assert!(text(&few.stderr).contains("are too few, 100 are needed"), "{}", text(&few.stderr));
     assert_eq!(runs(&place), 0);
 
-    let plain = place.json("profile high_load raft-rs --time 1500ms --format json");
+    let plain: serde_json::Value =
+        serde_json::from_str(&place.profiles("profile high_load raft-rs --format json")).unwrap();
     let shares: f64 =
         plain["kinds"].as_array().unwrap().iter().map(|kind| kind["share"].as_f64().unwrap()).sum();
     assert!((shares - 1.0).abs() < 1e-9);

@@ -28,7 +28,7 @@ fn the_commands_of_the_tutorial_work() {
     for line in lines(&page, true) {
         if let Some(arguments) = line.strip_prefix("cargo consensus-bench ") {
             match arguments.starts_with("profile") {
-                true => place.profiles(arguments),
+                true => drop(place.profiles(arguments)),
                 false => drop(place.says(arguments)),
             }
             ran += 1;
