@@ -23,6 +23,10 @@ const FEWEST_TO_CLEAR: usize = 8;
 /// The least that has to show where any change counts: less would take hours on most machines.
 const SMALLEST_CHANGE: f64 = 0.01;
 
+/// More rounds end once a change would be significant among this many quantities. Looking after every round adds little to the
+/// chance of a false alarm at so strict a bound (Haybittle and Peto).
+const AMONG: f64 = 50.0;
+
 /// The blocks of one round, by side.
 pub(crate) type Round = Vec<Readings>;
 
@@ -103,8 +107,21 @@ impl Rounds {
         needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
 
+    /// Whether it needs no more rounds. The first ones may have varied less than the fresh ones do, so CPU time that is beyond its
+    /// tolerance gets more than were planned, until that is sure.
+    pub(super) fn is_decided(&self, plan: &MatchPlan) -> bool {
+        let is_unsure = |quantity: &Quantity| {
+            let shift = shift_of(&self.evidence(plan, quantity, [OLD, NEW]).pairs, plan.seed);
+            shift.is_some_and(|shift| {
+                shift.relative > quantity.tolerance && shift.p * AMONG > plan.policy.significance
+            })
+        };
+        let has_planned = self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= self.to_confirm(plan));
+        self.is_cleared(plan) || has_planned && !self.holding(plan).filter(|one| is_cpu(one)).any(is_unsure)
+    }
+
     /// Whether the deciding rounds so far exclude every change that would count. Stopping then can't raise a false alarm.
-    pub(super) fn is_cleared(&self, plan: &MatchPlan) -> bool {
+    fn is_cleared(&self, plan: &MatchPlan) -> bool {
         let Some(fresh) = &self.confirmed else {
             return self.screened.len() >= FEWEST_TO_SCREEN && self.look(plan, true) == Look::Clear;
         };
@@ -190,7 +207,7 @@ pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize
     asked.into_iter().zip(judged).map(|((of, quantity), judged)| Decided { of, quantity, judged }).collect()
 }
 
-/// What became of all matches. A quantity in which the old side differs from its copy gets no verdict.
+/// What became of all matches. A quantity in which the old side differs from its copy is inconclusive.
 pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
     let mut played = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
     let controls = decide_all(all, plan, COPY).into_iter().map(|control| control.judged);
@@ -201,10 +218,9 @@ pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
         match judged {
             // The rounds before a side failed, or violated safety, do not make it pass.
             Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
-            Some(_) if control.as_ref().is_some_and(says_changed) => {
-                let metric = quantity.metric;
-                played[index].why_not =
-                    Some(format!("{metric}: A differs from an identical copy of itself, by chance or noise"));
+            Some(judged) if control.as_ref().is_some_and(says_changed) => {
+                let judged = Judged { verdict: FindingVerdict::Inconclusive, ..judged };
+                played[index].metrics.insert(quantity.metric, judged);
             }
             judged => played[index].metrics.extend(judged.map(|judged| (quantity.metric, judged))),
         }
@@ -287,6 +303,23 @@ mod tests {
         assert_eq!([(6, 1.0), (5, 1.0), (6, 1.04), (6, 0.9)].map(is_cleared), [true, false, false, false]);
         let is_cleared = |(count, times)| confirmed(count, times, 0.0).is_cleared(&plan());
         assert_eq!([(8, 1.0), (7, 1.0), (8, 1.04), (8, 0.9)].map(is_cleared), [true, false, false, false]);
+    }
+
+    #[test]
+    fn cpu_time_beyond_its_tolerance_gets_more_rounds_until_that_is_sure() {
+        let after = |slower, faster| {
+            let fresh = [rounds(slower, 1.2, 0.0), rounds(faster, 0.7, 0.0)].concat();
+            Rounds { confirmed: Some(fresh), ..screened(1.2, 0.0) }.is_decided(&plan())
+        };
+        assert_eq!([after(13, 0), after(14, 0), after(12, 2), after(58, 2)], [false, true, false, true]);
+    }
+
+    #[test]
+    fn a_difference_between_copies_leaves_a_quantity_open_and_fails_nothing() {
+        let mut rounds = confirmed(24, 1.2, 0.0);
+        rounds.confirmed.iter_mut().flatten().for_each(|round| round[COPY] = round[NEW].clone());
+        assert_eq!(verdicts(std::slice::from_ref(&rounds)), [Some(FindingVerdict::Inconclusive); 3]);
+        assert_eq!(judge_matches(&[rounds], &plan())[0].why_not, None);
     }
 
     #[test]

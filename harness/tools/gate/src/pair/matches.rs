@@ -41,7 +41,7 @@ struct Playing<'a> {
     recorded: Option<VecDeque<Round>>,
     rounds: Rounds,
     /// Whether it needs no more rounds.
-    is_cleared: bool,
+    is_decided: bool,
 }
 
 /// Plays all matches; `progress` is called with what runs. One that fails takes nothing from the others, and
@@ -130,13 +130,13 @@ impl Sides for Matches<'_, '_> {
 
     fn measure(&mut self, round: interleave::Round, side: usize) -> Result<Option<Readings>, Infallible> {
         let playing = &mut self.playing[round.comparison];
-        Ok(if playing.is_cleared { None } else { playing.block(side) })
+        Ok(if playing.is_decided { None } else { playing.block(side) })
     }
 
     fn record(&mut self, round: interleave::Round, blocks: Round) {
         let playing = &mut self.playing[round.comparison];
         playing.record(round.stage, blocks);
-        playing.is_cleared = playing.rounds.is_cleared(self.plan);
+        playing.is_decided = playing.rounds.is_decided(self.plan);
     }
 }
 
@@ -146,8 +146,9 @@ impl Screening for Matches<'_, '_> {
         comparisons.iter().map(|&index| self.playing[index].rounds.look(self.plan, has_time)).collect()
     }
 
-    fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
-        self.playing[comparison].rounds.to_confirm(self.plan)
+    /// The most that a suspect may get; it ends when it is decided.
+    fn rounds_to_confirm(&self, _: usize, _: usize) -> usize {
+        self.plan.fresh_pairs(true).1
     }
 }
 
@@ -222,7 +223,7 @@ impl<'a> Playing<'a> {
             burn: 0,
             recorded: None,
             rounds: Rounds::of(of.quantities.clone()),
-            is_cleared: false,
+            is_decided: false,
         }
     }
 
