@@ -104,7 +104,7 @@ impl Linker {
         }
     }
 
-    /// Equal messages can't be told apart, so a receipt takes the latest one that is due and was not received yet.
+    /// Equal messages are indistinguishable, so a receipt takes the latest one that is due and was not received yet.
     fn sending_of(&mut self, at: Time, receiver: ReplicaId, received: &Passed) -> Option<usize> {
         const LOOKED_AT: usize = 1_000;
         let equal = self.sendings.get(&(received.peer, receiver, received.digest))?;
