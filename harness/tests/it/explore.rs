@@ -1,6 +1,5 @@
 //! Safety sweeps from outside: what is found, reported, shrunk and refused.
 
-mod bare_majority;
 mod first_adapter;
 mod planted;
 mod search;

@@ -71,7 +71,6 @@ pub(crate) enum Ability {
     Reads,
     LeaderTransfer,
     LeaderStepsDown,
-    Compaction,
 }
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
