@@ -63,8 +63,8 @@ async function open(browser, path, { theme = "light", width = 1280, scripts = tr
 }
 
 async function accessible(page, what) {
-  // The page's policy forbids scripts from elsewhere, this one included.
-  await page.addScriptTag({ path: axe }).catch(() => {});
+  // The policy of a page may forbid every script element, but does not apply to what is evaluated.
+  await page.evaluate(readFileSync(axe, "utf8"));
   if (!(await page.evaluate(() => typeof axe === "object"))) return fault(`${what}: axe-core did not load`);
   const { violations } = await page.evaluate(() => axe.run(document, { iframes: false }));
   for (const { id, help, nodes } of violations) {

@@ -3,6 +3,7 @@ package main
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"log"
 	"math"
@@ -65,13 +66,23 @@ func boot(host *Host) Replica {
 	return r
 }
 
+// Write passes the library's log on to the trace of a finding.
+func (r *replica) Write(line []byte) (int, error) {
+	r.Log(string(line))
+	return len(line), nil
+}
+
 func (r *replica) start() {
+	logs := io.Discard
+	if r.Traced {
+		logs = r
+	}
 	ticks := int(math.Ceil(r.Settings["election_min_ms"] * 1e6 / float64(r.tick)))
 	r.node = must(raft.NewRawNode(&raft.Config{
 		ID: r.ID + 1, Storage: r.storage, HeartbeatTick: ticksPerHeartbeat, ElectionTick: ticks,
 		MaxSizePerMsg: uint64(r.Settings["max_size_per_msg_bytes"]), MaxCommittedSizePerReady: math.MaxUint64,
 		MaxInflightMsgs: int(r.Settings["max_inflight_messages"]), CheckQuorum: true, PreVote: true,
-		Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)},
+		Logger: &raft.DefaultLogger{Logger: log.New(logs, "", 0)},
 	}))
 	r.restore(must(r.storage.Snapshot()))
 	if r.ID == 0 && r.node.BasicStatus().Term == 1 {
@@ -105,7 +116,7 @@ func (r *replica) Step(in Input) {
 	case Transfer:
 		r.node.TransferLeader(in.A + 1)
 	case Snapshot:
-		r.compact(in.Data)
+		r.compact(in.Data, in.A == 1)
 	case Synced:
 		r.apply(*r.pending)
 		r.pending = nil
@@ -187,6 +198,10 @@ func (r *replica) handle(ready raft.Ready) {
 	}
 	for i := range ready.Messages {
 		message := &ready.Messages[i]
+		if r.Traced {
+			r.Describe(fmt.Sprintf("of term %d: index %d of term %d, %d entries, commit %d, reject %t",
+				message.Term, message.Index, message.LogTerm, len(message.Entries), message.Commit, message.Reject))
+		}
 		r.SendAfter(token, message.To-1, uint64(message.Type), must(message.Marshal()))
 		if message.Type == pb.MsgSnap {
 			r.node.ReportSnapshot(message.To, raft.SnapshotFinish)
@@ -220,7 +235,7 @@ func (r *replica) restore(snapshot pb.Snapshot) {
 	}
 }
 
-func (r *replica) compact(state []byte) {
+func (r *replica) compact(state []byte, dropsAll bool) {
 	r.snapshotAt = r.applied
 	// This fails if a newer snapshot has just arrived from the leader.
 	snapshot, err := r.storage.CreateSnapshot(r.applied, &r.members, state)
@@ -233,7 +248,11 @@ func (r *replica) compact(state []byte) {
 		r.Checkpoint()
 		r.Persist(must((&pb.Message{Snapshot: snapshot, Entries: entries, Term: hard.Term, From: hard.Vote, Commit: hard.Commit}).Marshal()))
 	}
-	_ = r.storage.Compact(r.applied - uint64(r.Settings["snapshot_entries"]/10))
+	kept := uint64(r.Settings["snapshot_entries"] / 10)
+	if dropsAll {
+		kept = 0
+	}
+	_ = r.storage.Compact(r.applied - kept)
 }
 
 func main() {

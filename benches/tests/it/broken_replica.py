@@ -33,6 +33,8 @@ class Broken(Backup):
             sys.exit(7)
         elif mistake == "nobody":
             self.host.send(99, ACCEPT, b"")
+        elif mistake == "restore":
+            self.host.restore(b"junk")
         elif mistake == "random":
             self.host.set_timer(0, random.getrandbits(50))
         elif mistake == "hang":

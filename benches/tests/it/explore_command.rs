@@ -58,6 +58,35 @@ fn the_manuals_schedule_runs_on_every_protocol_and_a_slip_in_it_is_named() {
     assert!(error.contains("a.schedule: line 7") && error.contains("there is no replica 3"), "{error}");
 }
 
+#[test]
+fn wide_schedules_pass_and_a_pass_says_what_it_left_out() {
+    let place = Place::new();
+    let said = place.says("explore --protocol raft-rs --wide --seeds 100");
+    assert!(said.contains("no violations") && !said.contains("not covered"), "{said}");
+    let said = place.says("explore --protocol omnipaxos --seeds 1");
+    for gap in [
+        "not covered: other sizes",
+        "a bare majority (--wide)",
+        "memory (--wide, seed 99)",
+        "changes of members",
+    ] {
+        assert!(said.contains(gap), "{gap}: {said}");
+    }
+}
+
+#[test]
+fn a_log_that_is_never_shortened_leaks() {
+    let place = Place::new();
+    let found =
+        place.run("explore --protocol raft-rs --wide --first-seed 99 --seeds 1 --set kept_entries=1000000");
+    let said = text(&found.stdout);
+    assert_eq!(found.status.code(), Some(1), "{said}");
+    assert!(said.contains("1 LEAKED MEMORY") && said.contains("bytes for each command"), "{said}");
+    let replay =
+        said.lines().find_map(|line| line.strip_prefix("replay: ")?.split_once(" explore ")).unwrap().1;
+    assert_eq!(place.says(&format!("explore {replay} --set kept_entries=1000")), "raft-rs: no violations\n");
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn an_interrupt_keeps_what_was_found() {

@@ -214,14 +214,34 @@ fn replicas_that_all_drop_the_payloads_violate_validity() {
     if !has_python() {
         return;
     }
-    let found = broken("truncate").run(&format!("explore --protocol {MANIFEST} --seeds 1 --commands 4"));
+    let place = broken("truncate");
+    let found = place.run(&format!("explore --protocol {MANIFEST} --seeds 1 --commands 4"));
     let said = text(&found.stdout);
     assert_eq!(found.status.code(), Some(6), "{said}");
     assert!(said.contains("a payload that its client did not send: 0 bytes, where 8 were sent"), "{said}");
-    assert!(
-        said.contains("receives from 0: Accept of ") || said.contains("receives from 1: Accepted of "),
-        "{said}"
-    );
+    let trace = std::fs::read_to_string(said.lines().find_map(|line| line.strip_prefix("trace: ")).unwrap());
+    assert!(trace.unwrap().contains("sends 1: Accept of command 0 for slot "), "{said}");
+    for scenario in ["cost", "low_load"] {
+        let found = place.run(&format!("run --protocol {MANIFEST} --scenario {scenario} --preset quick"));
+        let said = text(&found.stdout) + &text(&found.stderr);
+        assert_eq!(found.status.code(), Some(6), "{said}");
+        assert!(said.contains("a payload that its client did not send: 0 bytes"), "{said}");
+    }
+}
+
+#[test]
+fn a_snapshot_that_can_not_be_read_fails_in_both_clocks_and_under_schedules() {
+    if !has_python() {
+        return;
+    }
+    let place = broken("restore");
+    for command in
+        ["run --scenario cost", "run --scenario low_load --preset quick", "explore --seeds 1 --commands 4"]
+    {
+        let output = place.run(&format!("{command} --protocol {MANIFEST}"));
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert!(output.status.code() == Some(1) && said.contains("snapshot"), "{command}: {said}");
+    }
 }
 
 #[test]
@@ -297,7 +317,7 @@ fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
     let place = library("etcd-raft");
     let output = place.run(&format!("conformance {MANIFEST}"));
     assert!(
-        text(&output.stdout).ends_with(" 0 failed, 2 skipped\n"),
+        text(&output.stdout).ends_with(" 0 failed, 1 skipped\n"),
         "{}{}",
         text(&output.stdout),
         text(&output.stderr)

@@ -3,7 +3,9 @@
 //! A command's id decides whether it reads or writes, which key, and how large it is (see [`Operation`]). Generators,
 //! replicas, the clients of servers and the safety check therefore agree on a command without communicating.
 
-use protocol_core::{Command, CommandId, CommandSource, Descriptor, Operation, Settings};
+use protocol_core::{
+    AppliedLog, Command, CommandId, CommandSource, Descriptor, FaultModel, Operation, Settings,
+};
 
 use crate::safety::Registers;
 
@@ -15,6 +17,10 @@ const FILLER: u8 = 0x5A;
 pub struct Workload {
     payload: Vec<u8>,
     sizes: Sizes,
+    /// The sizes that replicas apply, which differ from those that are sent where the protocol cuts payloads itself.
+    applied_sizes: Sizes,
+    /// Whether clients may append a proof to their commands.
+    may_be_sealed: bool,
     registers: Option<Registers>,
 }
 
@@ -39,14 +45,25 @@ impl Workload {
     /// The commands that these settings ask of a protocol.
     pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> Workload {
         // The clients of servers cut payloads by the same rule, also for programs that submit commands themselves.
-        let varies = settings.get(&Operation::SIZES) != 0.0 && !protocol.lists(&Operation::SIZES);
-        let sizes = if varies { Sizes::Varied } else { Sizes::Equal };
-        Workload { sizes, registers: Registers::of(protocol, settings), ..Workload::plain(payload_bytes) }
+        let applied_sizes = if settings.get(&Operation::SIZES) != 0.0 { Sizes::Varied } else { Sizes::Equal };
+        Workload {
+            sizes: if protocol.lists(&Operation::SIZES) { Sizes::Equal } else { applied_sizes },
+            applied_sizes,
+            may_be_sealed: protocol.fault_model == FaultModel::Byzantine,
+            registers: Registers::of(protocol, settings),
+            ..Workload::plain(payload_bytes)
+        }
     }
 
     /// Commands of one size, whose answers nobody checks.
     pub fn plain(payload_bytes: usize) -> Workload {
-        Workload { payload: vec![FILLER; payload_bytes], sizes: Sizes::Equal, registers: None }
+        Workload {
+            payload: vec![FILLER; payload_bytes],
+            sizes: Sizes::Equal,
+            applied_sizes: Sizes::Equal,
+            may_be_sealed: false,
+            registers: None,
+        }
     }
 
     /// The same commands with another payload.
@@ -77,11 +94,32 @@ impl Workload {
         Command::new(id, self.sizes.payload_of(id, &self.payload))
     }
 
+    /// What a replica did wrong, if the [sample](AppliedLog::sample) of its log is not what the client sent.
+    pub fn other_payload(&self, log: &AppliedLog) -> Option<String> {
+        let (id, bytes, digest) = log.sample()?;
+        let sent = self.applied_sizes.payload_of(id, &self.payload);
+        let is_sealed = self.may_be_sealed && bytes > sent.len();
+        (!is_sealed && Command::new(id, sent).digest() != digest).then(|| not_sent(id, bytes, sent.len()))
+    }
+
+    /// The same of a command that is at hand.
+    pub fn other_payload_of(&self, applied: &Command) -> Option<String> {
+        let (payload, sent) = (applied.payload(), self.applied_sizes.payload_of(applied.id(), &self.payload));
+        let is_sent = payload == sent || self.may_be_sealed && payload.starts_with(sent);
+        (!is_sent).then(|| not_sent(applied.id(), payload.len(), sent.len()))
+    }
+
     /// The same command in a shared buffer, for loads that send many.
     #[inline]
     pub fn command_from(&self, source: &mut CommandSource, id: CommandId) -> Command {
         source.command(id, self.sizes.payload_of(id, &self.payload))
     }
+}
+
+fn not_sent(CommandId(id): CommandId, bytes: usize, sent_bytes: usize) -> String {
+    format!(
+        "applied command {id} with a payload that its client did not send: {bytes} bytes, where {sent_bytes} were sent"
+    )
 }
 
 #[cfg(test)]

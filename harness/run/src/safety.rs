@@ -3,7 +3,7 @@
 //! Agreement: live replicas applied the same commands in the same slots (by digest chain).
 //! Durability: every acknowledged command is applied on every live replica. Exactly once: a slot is
 //! delivered once, and a command delivered again must be one that a client had sent again.
-//! Validity: nothing is applied that no client sent.
+//! Validity: nothing is applied that no client sent, and a sample of each log has the payload that was sent.
 //!
 //! Where replicas share no order ([`Order::Set`], gossip), an update is acknowledged once every live
 //! replica has it, and it is not guaranteed for later ones: a replica that came back after a crash
@@ -21,6 +21,7 @@ pub use consensus_bench_load::safety::{Registers, linearizable, search, transact
 
 use consensus_bench_data::results::Safety;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::workload::Workload;
 
 const POLL: Duration = Duration::from_millis(2);
 /// How long replicas may catch up after Ctrl-C.
@@ -194,6 +195,14 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
         applied_twice,
         registers: None,
     }
+}
+
+/// The first replica whose log has another payload than the workload sent.
+pub(crate) fn other_payload<'a>(
+    logs: impl IntoIterator<Item = &'a (ReplicaId, AppliedLog)>,
+    workload: &Workload,
+) -> Option<String> {
+    logs.into_iter().find_map(|(id, log)| Some(format!("replica {id} {}", workload.other_payload(log)?)))
 }
 
 /// What these logs of one order contradict each other in. Replicas may be behind, so they need not have settled.

@@ -1,5 +1,6 @@
 //! Safety sweeps from outside: what is found, reported, shrunk and refused.
 
+mod bare_majority;
 mod first_adapter;
 mod planted;
 mod search;

@@ -18,6 +18,7 @@ use crate::operation::Mix;
 use crate::registers::Registers;
 use crate::replica::{Change, Members, Slot, Time};
 use crate::state_data::{self, StateData};
+use crate::tunable::Tunable;
 use crate::wire::WireError;
 
 /// What applying a command did.
@@ -70,6 +71,19 @@ pub struct AppliedLog {
     /// What commands read and write, where they have keys.
     #[serde(default)]
     registers: Option<Registers>,
+    #[serde(default)]
+    sample: Sample,
+}
+
+/// One applied command, by its id, the bytes of its payload and its digest. Which one it is depends on the snapshots that a
+/// replica installed, so logs are equal whatever their samples.
+#[derive(Clone, Copy, Debug, Default, Eq, Serialize, Deserialize)]
+struct Sample(Option<(u64, usize, u64)>);
+
+impl PartialEq for Sample {
+    fn eq(&self, _: &Sample) -> bool {
+        true
+    }
 }
 
 impl AppliedLog {
@@ -96,6 +110,9 @@ impl AppliedLog {
         }
         self.delivered += 1;
         let id = command.id();
+        if self.delivered.is_power_of_two() {
+            self.sample = Sample(Some((id.0, command.payload().len(), command.digest())));
+        }
         if self.ids.insert(id) {
             if let Some(registers) = &mut self.registers {
                 registers.apply(id);
@@ -177,6 +194,13 @@ impl AppliedLog {
         self.duplicates
     }
 
+    /// One of the commands that were applied, to compare with what its client sent: its id, the bytes of its payload, and its
+    /// [digest](Command::digest). The digests of the logs only show that replicas agree with each other.
+    #[doc(hidden)]
+    pub fn sample(&self) -> Option<(CommandId, usize, u64)> {
+        self.sample.0.map(|(id, bytes, digest)| (CommandId(id), bytes, digest))
+    }
+
     /// Rules broken on this replica alone.
     pub fn violations(&self) -> &[String] {
         &self.violations
@@ -256,6 +280,7 @@ impl AppliedLog {
             duplicates,
             violations: self.violations.clone(),
             registers: self.registers.as_ref().map(|registers| registers.restored(&of_registers)),
+            sample: self.sample,
         })
     }
 }
@@ -289,6 +314,11 @@ pub struct Application {
 }
 
 impl Application {
+    /// For adapters whose library goes on while committed entries wait to be applied.
+    pub const DELAY: Tunable = Tunable::linear("apply_delay_ms", (0.0, 60_000.0), 0.0)
+        .about("a slow state machine: committed entries wait this long before they are applied")
+        .trades("the load itself");
+
     /// An empty application of a protocol with this order.
     pub fn new(order: Order) -> Self {
         Self::started(order, Time::default())

@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use crate::replica::{Change, Members, ReplicaId};
 use crate::state_data::MOST_STATE_BYTES;
+use crate::tunable::Tunable;
 
 /// What changes have made of one replica, in its present life.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +49,11 @@ pub enum ChangeError {
 }
 
 impl Change {
+    /// For libraries that replicate to members without a vote.
+    pub const LASTING_LEARNERS: Tunable = Tunable::flag("lasting_learners_flag", false)
+        .about("1: a replica that is no member any more stays as a learner, which gets all entries and has no vote")
+        .trades("messages to replicas that are no members");
+
     /// Refuses what replica `at` must not be asked for. `live` says of each replica whether it runs.
     pub fn check(&self, at: ReplicaId, live: &[bool]) -> Result<(), ChangeError> {
         let runs = |id: ReplicaId| live.get(id.index()).copied().ok_or(ChangeError::Unknown(id));

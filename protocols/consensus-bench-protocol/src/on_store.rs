@@ -49,6 +49,10 @@ impl Protocol for OnStore {
         self.protocol.supports(change)
     }
 
+    fn rare_settings(&self) -> &'static [(crate::Tunable, &'static [f64])] {
+        self.protocol.rare_settings()
+    }
+
     fn slowest_start(&self) -> Duration {
         self.protocol.slowest_start()
     }

@@ -15,6 +15,7 @@ use crate::replicas::{ClusterSpec, Replicas};
 use crate::settings::Settings;
 use crate::simulation::{Simulation, SimulationSpec};
 use crate::timing::Timing;
+use crate::tunable::Tunable;
 
 /// A protocol that can be benchmarked: a descriptor with [`replicas`](Protocol::replicas), which run in both clocks, or
 /// with [`launch`](Protocol::launch).
@@ -44,6 +45,12 @@ pub trait Protocol: Send + Sync {
     /// Whether its replicas make changes of this kind. Scenarios with others say *unsupported*, and schedules have none.
     fn supports(&self, _change: &Change) -> bool {
         false
+    }
+
+    /// Tunables that turn on parts of the library which its defaults leave out, such as lasting learners, each with values to
+    /// draw from. `explore --wide` and the gate draw them, so no value may weaken what the protocol promises.
+    fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
+        &[]
     }
 
     /// How long a cluster may take to start, or a replica to come back, on a busy machine.

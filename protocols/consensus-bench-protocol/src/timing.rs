@@ -48,6 +48,10 @@ impl Timing {
         .about("longest silence after which a replica suspects the leader; 0 is the scenario's")
         .role(Role::ElectionMax)
         .trades("time to detect a failed replica, and rate of false suspicions");
+    /// For libraries that can ask for votes on trial (Ongaro, 2014, section 9.6).
+    pub const PRE_VOTE: Tunable = Tunable::flag("pre_vote_flag", true)
+        .about("1: a replica raises its term only after a majority has said that it would vote for it")
+        .trades("whether a replica that was cut off deposes the leader when it returns");
 
     /// Default times stretched so that an election can't start before a heartbeat's answer over
     /// links of this one-way delay.

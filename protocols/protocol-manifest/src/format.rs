@@ -71,6 +71,7 @@ pub(crate) enum Ability {
     Reads,
     LeaderTransfer,
     LeaderStepsDown,
+    Compaction,
 }
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]

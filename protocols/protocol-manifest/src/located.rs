@@ -81,7 +81,7 @@ impl Located {
     fn program(&self, table: &ReplicaTable, implementation: &'static str) -> Program {
         let Guarantee::TotalOrder = table.guarantee;
         let has = |ability| table.abilities.contains(&ability);
-        Program::new(Description {
+        let program = Program::new(Description {
             name: kept(&self.manifest.name),
             implementation,
             family: self.manifest.family.into(),
@@ -95,7 +95,8 @@ impl Located {
                 leader_steps_down: has(Ability::LeaderStepsDown),
             },
             invocation: self.invocation(&table.command),
-        })
+        });
+        if has(Ability::Compaction) { program.compacting_on_request() } else { program }
     }
 
     fn version(&self) -> Result<Option<String>, String> {

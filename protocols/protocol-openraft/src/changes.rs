@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use protocol_core::{Application, Change};
+use protocol_core::{Application, Change, Settings};
 use tokio::sync::Semaphore;
 
 use crate::environment::{Environment, Tasks};
@@ -27,11 +27,24 @@ pub(crate) struct Changes<E: Environment> {
     log: LogStore<E>,
     /// One change of members at a time, and one compaction, however often they are asked for.
     turns: Arc<[Semaphore; 2]>,
+    keeps_learners: bool,
 }
 
 impl<E: Environment> Changes<E> {
-    pub(crate) fn new(raft: Raft<E>, application: Application, log: LogStore<E>) -> Self {
-        Changes { raft, application, log, turns: Arc::new([Semaphore::new(1), Semaphore::new(1)]) }
+    pub(crate) fn new(
+        raft: Raft<E>,
+        application: Application,
+        log: LogStore<E>,
+        settings: &Settings,
+    ) -> Self {
+        let turns = Arc::new([Semaphore::new(1), Semaphore::new(1)]);
+        Changes {
+            raft,
+            application,
+            log,
+            turns,
+            keeps_learners: settings.get(&Change::LASTING_LEARNERS) != 0.0,
+        }
     }
 
     /// Asks for a snapshot whenever a log on disk has grown by this many bytes: the library's own policy counts entries.
@@ -89,7 +102,7 @@ impl<E: Environment> Changes<E> {
             );
             caught_up.await.ok()?;
         }
-        self.raft.change_membership(wanted, false).await.ok().map(drop)
+        self.raft.change_membership(wanted, self.keeps_learners).await.ok().map(drop)
     }
 
     async fn move_leader(&self, next: u64) -> Option<()> {

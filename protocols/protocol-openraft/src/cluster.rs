@@ -47,7 +47,7 @@ impl OpenraftCluster {
                 network,
                 client: client.clone(),
                 group_commit: spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0,
-                compaction_bytes: StorageSpec::compaction_bytes(&spec.settings),
+                settings: spec.settings.clone(),
                 reads: Reads::of(&spec.settings),
             },
             storage: spec.storage.clone(),

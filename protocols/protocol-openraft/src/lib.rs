@@ -31,9 +31,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use protocol_core::{
-    Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation, Particulars,
-    Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec, Timing,
-    Tunable, check_size,
+    Application, Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation,
+    Particulars, Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec,
+    Timing, Tunable, check_size,
 };
 
 use network::Carriage;
@@ -118,6 +118,10 @@ impl Protocol for Openraft {
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
                 Operation::KEYS,
+                // Varied schedules draw in this order, so new tunables come last.
+                Timing::PRE_VOTE,
+                Change::LASTING_LEARNERS,
+                Application::DELAY,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
             // Its assertions allocate.
@@ -128,6 +132,16 @@ impl Protocol for Openraft {
 
     fn supports(&self, change: &Change) -> bool {
         matches!(change, Change::Members(_) | Change::Leader(_) | Change::Compact { .. })
+    }
+
+    fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
+        &[
+            (Timing::PRE_VOTE, &[0.0, 1.0]),
+            (Change::LASTING_LEARNERS, &[1.0]),
+            (Application::DELAY, &[2.0, 20.0, 200.0]),
+            (KEPT_ENTRIES, &[0.0, 3.0]),
+            (PROMPT_STEP_DOWN, &[1.0]),
+        ]
     }
 
     fn election_window(&self, timing: Timing, _: &Settings) -> (Duration, Duration) {
@@ -221,10 +235,8 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         // A restarted leader would lead on without an election, on an application that lags: what
         // was committed is not in our log.
         enable_leader_restore: Some(false),
-        // As in the other Raft adapters: a replica that was cut off does not disturb the leader when it
-        // returns.
-        enable_pre_vote: Some(true),
-        // Likewise: a leader that hears of no quorum gives way. The library's leader only falls silent
+        enable_pre_vote: Some(settings.get(&Timing::PRE_VOTE) != 0.0),
+        // As in the other Raft adapters, a leader that hears of no quorum gives way. The library's leader only falls silent
         // for so long, in which the others elect another, and then tries again; this is the shortest
         // time it takes.
         quorum_loss_probe_interval: Some(2 * longest),

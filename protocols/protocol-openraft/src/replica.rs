@@ -10,7 +10,7 @@ use openraft::errors::Fatal;
 use openraft::{Config, Instant as _};
 use protocol_core::{
     Application, Change, CounterCell, Fault, FaultError, FaultyDisk, Inbox, LaunchError, Network, Offer,
-    ReplicaId, ReplicaStatus, Request, SharedClient, locked,
+    ReplicaId, ReplicaStatus, Request, Settings, SharedClient, StorageSpec, locked,
 };
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -125,7 +125,7 @@ pub(crate) struct Origin {
     pub(crate) client: Arc<SharedClient>,
     /// Whether logs are flushed in groups.
     pub(crate) group_commit: bool,
-    pub(crate) compaction_bytes: usize,
+    pub(crate) settings: Settings,
     pub(crate) reads: Reads,
 }
 
@@ -158,7 +158,7 @@ impl Life {
         log.commit_in_groups(origin.group_commit);
         let new = log.is_pristine();
         let application = origin.reads.application();
-        let machine = StateMachine::new(application.clone(), log.clone());
+        let machine = StateMachine::new(application.clone(), log.clone()).slowed(&origin.settings);
         let tasks = GatedTasks::on_current_runtime();
         let endpoint =
             Arc::new(Endpoint::<RealTime>::new(id, origin.network.clone(), tasks, origin.carriage.clone()));
@@ -180,8 +180,8 @@ impl Life {
             log.flushed(),
         ));
         let (sender, requests) = mpsc::unbounded_channel();
-        let changes = Changes::new(raft.clone(), application.clone(), log.clone());
-        changes.compact_every(origin.compaction_bytes, &endpoint.tasks);
+        let changes = Changes::new(raft.clone(), application.clone(), log.clone(), &origin.settings);
+        changes.compact_every(StorageSpec::compaction_bytes(&origin.settings), &endpoint.tasks);
         *locked(&node.changes) = Some(changes);
         *locked(&node.application) = application;
         *locked(&node.failure) = None;

@@ -12,7 +12,7 @@ use protocol_openraft::Openraft;
 // Its leader goes on sending what waits for a quorum, which keeps the followers quiet until the fault ends. Its
 // virtual time is slow, and the ends of the tunables' ranges show what there is to see.
 protocol_conformance::crash_tolerant_log!(
-    Openraft, quiet_settings: ["max_append_entries", "prompt_step_down_flag"], values_tried: [], busy_leader_gives_way: false
+    Openraft, quiet_settings: ["max_append_entries"], values_tried: [], busy_leader_gives_way: false
 );
 
 /// No election but the first, however busy the machine is.

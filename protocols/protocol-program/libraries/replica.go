@@ -26,7 +26,7 @@ const (
 	Read     Tag = 10 // as Request, for a read that needs no log entry
 	Link     Tag = 11 // A: peer, B: 1 if the link is up
 	Synced   Tag = 12 // A: the token up to which records are durable
-	Snapshot Tag = 13 // Data: the application's state, after WantSnapshot
+	Snapshot Tag = 13 // Data: the application's state, after WantSnapshot; A: 1 if the log before it has to go
 	Transfer Tag = 14 // A: the replica that is to lead
 )
 
@@ -68,6 +68,7 @@ type Host struct {
 	ID, Replicas uint64
 	Seed         int64
 	Durable      bool // false: records are dropped, so they need not be encoded
+	Traced       bool // true: a finding is being explained, so Describe and Log have an effect
 	Settings     map[string]float64
 	Now          time.Duration
 
@@ -121,6 +122,20 @@ func (h *Host) WantSnapshot() { h.put(75, 0, 0, nil) }
 // Restore replaces the application's state by a snapshot.
 func (h *Host) Restore(snapshot []byte) { h.put(76, 0, 0, snapshot) }
 
+// Describe says in one line what the next message that is sent holds.
+func (h *Host) Describe(text string) {
+	if h.Traced {
+		h.put(78, 0, 0, []byte(text))
+	}
+}
+
+// Log adds a line to the trace of a finding.
+func (h *Host) Log(line string) {
+	if h.Traced {
+		h.put(79, 0, 0, []byte(line))
+	}
+}
+
 // AnswerRead answers a read from all that has been delivered.
 func (h *Host) AnswerRead(command uint64) { h.put(77, command, 0, nil) }
 
@@ -137,6 +152,7 @@ func (h *Host) configure(in Input) {
 		h.Settings[name], _ = strconv.ParseFloat(value, 64)
 	}
 	h.Seed, h.Durable = int64(h.Settings["seed"]), h.Settings["durable"] == 1
+	h.Traced = h.Settings["traced"] == 1
 }
 
 // Without a disk, every sync is complete at once.

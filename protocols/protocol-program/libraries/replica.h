@@ -20,7 +20,7 @@ enum cb_tag {
     CB_READ = 10,     /* as CB_REQUEST, for a read that needs no log entry */
     CB_LINK = 11,     /* a: peer, b: 1 if the link is up */
     CB_SYNCED = 12,   /* a: the token up to which records are durable */
-    CB_SNAPSHOT = 13, /* data: the application's state, after cb_want_snapshot */
+    CB_SNAPSHOT = 13, /* data: the application's state, after cb_want_snapshot; a: 1 if the log before it has to go */
     CB_TRANSFER = 14  /* a: the replica that is to lead */
 };
 
@@ -47,6 +47,7 @@ struct cb_message_type {
 struct cb_host {
     uint64_t id, replicas, seed, now_ns;
     bool durable; /* false: records are dropped, so they need not be encoded */
+    bool traced;  /* true: a finding is being explained, so cb_describe and cb_log have an effect */
     /* The rest belongs to this file. */
     char *settings;
     void *replica;
@@ -157,6 +158,14 @@ static inline void cb_want_snapshot(void) { cb_put(75, 0, 0, NULL, 0); }
 static inline void cb_restore(const void *snapshot, size_t size) { cb_put(76, 0, 0, snapshot, size); }
 /* Answers a read from all that has been delivered. */
 static inline void cb_answer_read(uint64_t command) { cb_put(77, command, 0, NULL, 0); }
+/* Says in one line what the next message that is sent holds. */
+static inline void cb_describe(const struct cb_host *host, const char *text) {
+    if (host->traced) cb_put(78, 0, 0, text, strlen(text));
+}
+/* Adds a line to the trace of a finding. */
+static inline void cb_log(const struct cb_host *host, const char *line) {
+    if (host->traced) cb_put(79, 0, 0, line, strlen(line));
+}
 
 static inline void cb_boot(const struct cb_adapter *adapter, struct cb_host *host, const struct cb_input *input) {
     struct cb_bytes settings = {0};
@@ -167,6 +176,7 @@ static inline void cb_boot(const struct cb_adapter *adapter, struct cb_host *hos
     host->settings = (char *)settings.data;
     host->seed = (uint64_t)cb_setting(host, "seed");
     host->durable = cb_setting(host, "durable") == 1;
+    host->traced = strstr(host->settings, "\ntraced=1\n") != NULL;
     host->replica = adapter->boot(host);
 }
 

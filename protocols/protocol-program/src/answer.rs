@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use protocol_core::simulation::Witness;
 use protocol_core::{
     Command, CommandId, EffectQueues, MessageKind, Rejection, ReplicaId, Slot, SyncToken, TimerId, View,
 };
@@ -34,11 +35,13 @@ impl Reader {
         effects: &mut EffectQueues<Packet, Record>,
     ) -> Result<(), String> {
         let (mut records, mut replaces_log, mut awaited) = (Vec::new(), false, 0);
+        let mut description = None;
         while !answer.is_empty() {
             let Item { tag, a, b, data } = Item::take(&mut answer)?;
             match tag {
                 output::SEND => {
-                    let (to, packet) = self.addressed(a, data)?;
+                    let (to, mut packet) = self.addressed(a, data)?;
+                    packet.description = description.take();
                     awaited = awaited.max(b);
                     match b {
                         0 => effects.send(to, packet),
@@ -74,6 +77,8 @@ impl Reader {
                 output::WANT_SNAPSHOT => self.wants_snapshot = true,
                 output::RESTORE => effects.restore(data),
                 output::ANSWER_READ => effects.answer_read(CommandId(a)),
+                output::DESCRIBE => description = Some(String::from_utf8_lossy(&data).into()),
+                output::LOG => Witness::log(&String::from_utf8_lossy(&data).trim_end()),
                 _ => return Err(format!("sent an item with tag {tag}, which is no effect")),
             }
         }
@@ -100,7 +105,7 @@ impl Reader {
         }
         match self.types.get(number) {
             None => Err(format!("sent a message of type {number}, but declared {} types", self.types.len())),
-            declared => Ok((to, Packet { number: number as u8, declared, data })),
+            declared => Ok((to, Packet { number: number as u8, declared, data, description: None })),
         }
     }
 

@@ -48,6 +48,8 @@ pub(crate) mod output {
     pub const WANT_SNAPSHOT: u8 = 75;
     pub const RESTORE: u8 = 76;
     pub const ANSWER_READ: u8 = 77;
+    pub const DESCRIBE: u8 = 78;
+    pub const LOG: u8 = 79;
 }
 
 /// One input or effect. Its tag defines what the other fields mean.

@@ -1,5 +1,7 @@
 //! Messages and log records whose bytes only the program understands.
 
+use std::sync::Arc;
+
 use bytes::{Buf, Bytes};
 use protocol_core::{Message, MessageKind, Wire, WireError};
 
@@ -50,6 +52,8 @@ pub(crate) struct Packet {
     /// None after decoding: only the sender counts messages by type.
     pub(crate) declared: Option<&'static MessageType>,
     pub(crate) data: Bytes,
+    /// What the program said of it, in a traced run. It does not travel on the network.
+    pub(crate) description: Option<Arc<str>>,
 }
 
 impl Wire for Packet {
@@ -61,7 +65,7 @@ impl Wire for Packet {
     fn decode(mut data: Bytes) -> Result<Self, WireError> {
         let number =
             data.try_get_u8().map_err(|_| WireError::Truncated { what: "message", need: 1, have: 0 })?;
-        Ok(Packet { number, declared: None, data })
+        Ok(Packet { number, declared: None, data, description: None })
     }
 
     fn encoded_len(&self) -> usize {
@@ -76,6 +80,10 @@ impl Message for Packet {
 
     fn variant(&self) -> Option<&'static str> {
         self.declared.map(|declared| declared.name.as_str())
+    }
+
+    fn describe(&self) -> Option<String> {
+        Some(format!("{} {}", self.variant()?, self.description.as_ref()?))
     }
 }
 

@@ -57,6 +57,7 @@ pub struct Program {
     /// The program's own tunables, and those that the harness supplies.
     tunables: &'static [Tunable],
     children: Arc<Children>,
+    compacts_on_request: bool,
 }
 
 impl Program {
@@ -70,7 +71,12 @@ impl Program {
         tunables.extend([Operation::READ_PERCENT_OF_LOG, Operation::KEYS]);
         tunables.extend(description.abilities.reads.then_some(Operation::LOG_READS));
         let children = Arc::new(Children::new(description.name, description.invocation.clone()));
-        Program { description, tunables: tunables.leak(), children }
+        Program { description, tunables: tunables.leak(), children, compacts_on_request: false }
+    }
+
+    /// The same program, which drops its log for a SNAPSHOT that it did not ask for.
+    pub fn compacting_on_request(self) -> Program {
+        Program { compacts_on_request: true, ..self }
     }
 
     /// The program behind a protocol, if it is one.
@@ -175,7 +181,11 @@ impl Protocol for Program {
     }
 
     fn supports(&self, change: &Change) -> bool {
-        matches!(change, Change::Leader(_)) && self.description.abilities.leader_transfer
+        match change {
+            Change::Leader(_) => self.description.abilities.leader_transfer,
+            Change::Compact { .. } => self.compacts_on_request,
+            _ => false,
+        }
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use protocol_core::simulation::Witness;
 use protocol_core::{
     Application, Boot, Change, ClusterSpec, Command, Effects, Input, LaunchError, Operation, Replica, Time,
     Tunable,
@@ -31,6 +32,8 @@ pub(crate) struct Remote<const FIFO: bool> {
     setup: Arc<Setup>,
     handle: usize,
     has_started: bool,
+    /// Whether the operator has asked for a compaction since the last round.
+    must_compact: bool,
     /// The inputs since the last round.
     items: Vec<u8>,
     reader: Reader,
@@ -51,6 +54,9 @@ impl<const FIFO: bool> Remote<FIFO> {
         for tunable in setup.tunables {
             writeln!(text, "{}={}", tunable.name, settings.get(tunable)).ok();
         }
+        if Witness::is_tracing() {
+            text.push_str("traced=1\n");
+        }
         let mut items = Vec::new();
         put(&mut items, input::BOOT, boot.id.0.into(), boot.replicas as u64, text.as_bytes());
         boot.records.iter().for_each(|record| put(&mut items, input::RECORD, 0, 0, &record.0));
@@ -58,6 +64,7 @@ impl<const FIFO: bool> Remote<FIFO> {
             setup: setup.clone(),
             handle: setup.link.take_handle(),
             has_started: false,
+            must_compact: false,
             items,
             reader: Reader::new(boot.id, boot.replicas, setup.link.types),
             application: boot.application,
@@ -104,24 +111,33 @@ impl<const FIFO: bool> Replica for Remote<FIFO> {
     }
 
     fn change(&mut self, _: Time, change: Change, _: &mut Effects<Self>) {
-        if let Change::Leader(to) = change {
-            put(&mut self.items, input::TRANSFER, to.0.into(), 0, &[]);
+        match change {
+            Change::Leader(to) => put(&mut self.items, input::TRANSFER, to.0.into(), 0, &[]),
+            Change::Compact { .. } => self.must_compact = true,
+            _ => {}
         }
     }
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
-        if self.items.is_empty() {
+        if self.items.is_empty() && !self.must_compact {
             return;
         }
         self.has_started = true;
-        let snapshot = std::mem::take(&mut self.reader.wants_snapshot).then(|| self.application.snapshot().1);
+        let must_compact = std::mem::take(&mut self.must_compact);
+        let is_due = std::mem::take(&mut self.reader.wants_snapshot) || must_compact;
+        let snapshot = is_due.then(|| self.application.snapshot().1);
         let fill = |items: &mut Vec<u8>| {
-            snapshot.iter().for_each(|snapshot| put(items, input::SNAPSHOT, 0, 0, snapshot));
+            snapshot
+                .iter()
+                .for_each(|snapshot| put(items, input::SNAPSHOT, must_compact.into(), 0, snapshot));
             items.extend_from_slice(&self.items);
         };
         let failure =
             self.setup.link.round((self.handle, now), fill, |answer| self.reader.read(answer, effects));
         self.items.clear();
+        if must_compact {
+            self.application.note_compaction();
+        }
         // In real time the cluster reports the failure.
         if let Some(failure) = failure.filter(|_| self.setup.spec.virtual_time) {
             resume_unwind(Box::new(LaunchError::Library(failure.into())));

@@ -1,23 +1,26 @@
 //! consensus-bench adapter over TiKV's [`raft`]: one [`RawNode`](raft::RawNode) as a
 //! [`Replica`](protocol_core::Replica).
 
+mod forwarding;
 mod log;
 mod members;
 mod messages;
 mod reads;
 mod replica;
+mod setup;
 mod storage;
 mod transfers;
 
 use std::time::Duration;
 
 use protocol_core::{
-    Change, ClusterSpec, Constraint, Descriptor, DriverOptions, Family, Floors, LaunchError, Operation,
-    Protocol, Quorums, Replicas, Role, Settings, Situation, StorageSpec, Timing, Tunable,
+    Application, Change, ClusterSpec, Constraint, Descriptor, DriverOptions, Family, Floors, LaunchError,
+    Operation, Protocol, Quorums, Replicas, Role, Settings, Situation, StorageSpec, Timing, Tunable,
 };
 
 pub use messages::{RaftMessage, Record};
-pub use replica::{Elections, RaftReplica, RaftSetup};
+pub use replica::RaftReplica;
+pub use setup::{Elections, RaftSetup};
 pub use storage::LogStore;
 
 /// Ticks of the library per heartbeat.
@@ -36,6 +39,30 @@ const SKIP_BCAST_COMMIT: Tunable = Tunable::flag("skip_bcast_commit_flag", false
 const BATCH_APPEND: Tunable = Tunable::flag("batch_append_flag", false)
     .about("1: append messages to a follower that wait to be sent are merged")
     .trades("safety: the library may merge entries that do not belong together, and panic");
+const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
+    .about("1: a leader that hears no majority steps down, and its followers ignore candidates while they hear it")
+    .trades("how soon a leader that is cut off gives way");
+const JOINT_CONSENSUS: Tunable = Tunable::flag("joint_consensus_flag", false)
+    .about("1: all voters change at once, through a joint configuration; 0: one at a time")
+    .trades("how long a change of members takes");
+const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
+    .about("1: a follower passes commands on to the leader; 0: it sends the client there")
+    .trades("the latency of clients that ask a follower");
+const FOLLOWER_READS: Tunable = Tunable::flag("follower_reads_flag", false)
+    .about("1: a follower answers reads, at an index that the leader confirms; 0: it sends the client to the leader")
+    .trades("the latency of clients that ask a follower");
+const MAX_UNCOMMITTED: Tunable = Tunable::logarithmic("max_uncommitted_bytes", (0.0, 1e12), 0.0)
+    .about("a leader refuses commands while this many bytes are not committed, and no append is larger; 0: no limit")
+    .trades("the memory of a leader that has lost its majority");
+const SNAPSHOT_INTERVAL: Tunable = Tunable::logarithmic("snapshot_interval_entries", (1.0, 1e9), 20_000.0)
+    .about("applied entries after which a replica shortens its log in memory")
+    .trades("memory, and whether a follower that lags needs a snapshot");
+const KEPT_ENTRIES: Tunable = Tunable::linear("kept_entries", (0.0, 1e9), 1_000.0)
+    .about("applied entries that stay in the shortened log, for followers that are a little behind")
+    .trades("memory, and whether a follower that lags needs a snapshot");
+const REQUEST_SNAPSHOTS: Tunable = Tunable::flag("request_snapshots_flag", false)
+    .about("1: a follower that is asked to compact its log also requests a snapshot from the leader")
+    .trades("what a compaction on request costs");
 
 /// The library counts time-outs in ticks, and wants one of more than a heartbeat's.
 const ELECTION_TICKS: Constraint = Constraint {
@@ -110,6 +137,18 @@ impl Protocol for RaftRs {
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
                 Operation::KEYS,
+                // Varied schedules draw in this order, so new tunables come last.
+                Timing::PRE_VOTE,
+                CHECK_QUORUM,
+                JOINT_CONSENSUS,
+                Change::LASTING_LEARNERS,
+                FORWARD_WRITES,
+                FOLLOWER_READS,
+                MAX_UNCOMMITTED,
+                Application::DELAY,
+                SNAPSHOT_INTERVAL,
+                KEPT_ENTRIES,
+                REQUEST_SNAPSHOTS,
             ],
             constraints: &[
                 Timing::WHOLE_HEARTBEAT,
@@ -124,6 +163,22 @@ impl Protocol for RaftRs {
 
     fn supports(&self, change: &Change) -> bool {
         matches!(change, Change::Members(_) | Change::Leader(_) | Change::Compact { .. })
+    }
+
+    fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
+        &[
+            (Timing::PRE_VOTE, &[0.0, 1.0]),
+            (CHECK_QUORUM, &[0.0, 1.0]),
+            (JOINT_CONSENSUS, &[1.0]),
+            (Change::LASTING_LEARNERS, &[1.0]),
+            (FORWARD_WRITES, &[1.0]),
+            (FOLLOWER_READS, &[1.0]),
+            (MAX_UNCOMMITTED, &[0.0, 64.0, 1_000.0]),
+            (Application::DELAY, &[2.0, 20.0, 200.0]),
+            (SNAPSHOT_INTERVAL, &[2.0, 10.0]),
+            (KEPT_ENTRIES, &[0.0, 3.0]),
+            (REQUEST_SNAPSHOTS, &[1.0]),
+        ]
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {

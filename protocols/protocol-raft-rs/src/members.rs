@@ -1,15 +1,38 @@
-//! Changes of members, one replica at a time (Ongaro, *Consensus: Bridging Theory and Practice*, 2014, chapter 4).
+//! Changes of members, one replica at a time or by joint consensus (Ongaro, *Consensus: Bridging Theory and Practice*, 2014, chapter 4).
 //!
-//! A new member is a learner until it has caught up, and is added before another one leaves. A leader that is to leave
-//! hands over first: the library panics when a leader commits after its own removal.
+//! A new member is a learner until it has caught up, and is added before another one leaves. The library panics when a
+//! leader commits after its own removal. So a leader that is to leave hands over first, or steps down when a joint
+//! configuration ends.
 
 use protobuf::Message as _;
-use protocol_core::{Members, ReplicaId};
-use raft::eraftpb::{ConfChange, ConfChangeType, ConfState, Entry};
+use protocol_core::{Change, Members, ReplicaId};
+use raft::eraftpb::{
+    ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry,
+    EntryType,
+};
 use raft::{INVALID_ID, ProgressState, RawNode, StateRole, Storage};
+
+use crate::JOINT_CONSENSUS;
+use crate::setup::RaftSetup;
 
 /// A learner that lacks no more entries than these has caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
+
+/// How members change.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    is_joint: bool,
+    keeps_learners: bool,
+}
+
+impl Rules {
+    pub(crate) fn of(setup: &RaftSetup) -> Rules {
+        Rules {
+            is_joint: setup.is_on(&JOINT_CONSENSUS),
+            keeps_learners: setup.is_on(&Change::LASTING_LEARNERS),
+        }
+    }
+}
 
 /// Replicas count from 0, the library from 1.
 pub(crate) fn node_id(replica: ReplicaId) -> u64 {
@@ -26,7 +49,7 @@ pub(crate) fn voters(configuration: &ConfState) -> Members {
 }
 
 /// Takes the next step towards these members if it is time for one. False when this replica has no more to do.
-pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members) -> bool {
+pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, rules: Rules) -> bool {
     let raft = &node.raft;
     if raft.state != StateRole::Leader {
         return false;
@@ -35,35 +58,78 @@ pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members) -
     if raft.has_pending_conf() || !raft.commit_to_current_term() || raft.lead_transferee.is_some() {
         return true;
     }
+    // The library leaves a joint configuration by itself.
+    if *raft.prs().conf().auto_leave() {
+        return true;
+    }
     let progress = |id: ReplicaId| raft.prs().get(node_id(id));
     let known: Members = raft.prs().iter().filter_map(|(&node, _)| replica_of(node)).collect();
-    let votes = |id: &&ReplicaId| raft.prs().conf().voters().contains(node_id(**id));
-    let (change_type, id) = if let Some(&new) = wanted.difference(&known).next() {
-        (ConfChangeType::AddLearnerNode, new)
-    } else if let Some(&learner) = wanted.iter().find(|id| !votes(id)) {
+    if let Some(&new) = wanted.difference(&known).next() {
+        return propose(node, (ConfChangeType::AddLearnerNode, new));
+    }
+    let votes = |id: &ReplicaId| raft.prs().conf().voters().contains(node_id(*id));
+    let lags = |&learner: &ReplicaId| {
         let follows = progress(learner).filter(|progress| progress.state == ProgressState::Replicate);
-        if follows.is_none_or(|progress| progress.matched + CAUGHT_UP_ENTRIES < raft.raft_log.committed) {
-            return true;
-        }
-        (ConfChangeType::AddNode, learner)
-    } else if let Some(&old) = known.difference(wanted).find(|&&old| node_id(old) != raft.id) {
-        (ConfChangeType::RemoveNode, old)
-    } else {
-        let successor = wanted.iter().max_by_key(|&&id| progress(id).map(|progress| progress.matched));
-        if let Some(&successor) = successor.filter(|_| known != *wanted) {
-            node.transfer_leader(node_id(successor));
-        }
-        return false;
+        follows.is_none_or(|progress| progress.matched + CAUGHT_UP_ENTRIES < raft.raft_log.committed)
     };
+    let learners = wanted.iter().copied().filter(|id| !votes(id));
+    if learners.clone().take(if rules.is_joint { usize::MAX } else { 1 }).any(|learner| lags(&learner)) {
+        return true;
+    }
+    let leave =
+        if rules.keeps_learners { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode };
+    let leaving = known.difference(wanted).copied().filter(|old| votes(old) || !rules.keeps_learners);
+    let changes = learners.map(|id| (ConfChangeType::AddNode, id)).chain(leaving.map(|id| (leave, id)));
+    if rules.is_joint {
+        let changes = Vec::from_iter(changes);
+        return !changes.is_empty() && propose_jointly(node, &changes);
+    }
+    if let Some(change) = changes.clone().find(|&(_, id)| node_id(id) != raft.id) {
+        return propose(node, change);
+    }
+    let successor = wanted.iter().max_by_key(|&&id| progress(id).map(|progress| progress.matched));
+    if let Some(&successor) = successor.filter(|_| changes.count() > 0) {
+        node.transfer_leader(node_id(successor));
+    }
+    false
+}
+
+fn propose(node: &mut RawNode<impl Storage>, (change_type, id): (ConfChangeType, ReplicaId)) -> bool {
     let change = ConfChange { change_type, node_id: node_id(id), ..ConfChange::default() };
-    node.propose_conf_change(Vec::new(), change).is_ok()
+    is_proposed(node, |node| node.propose_conf_change(Vec::new(), change))
+}
+
+fn propose_jointly(node: &mut RawNode<impl Storage>, changes: &[(ConfChangeType, ReplicaId)]) -> bool {
+    let single = |&(change_type, id)| ConfChangeSingle {
+        change_type,
+        node_id: node_id(id),
+        ..ConfChangeSingle::default()
+    };
+    let changes = changes.iter().map(single).collect();
+    let change =
+        ConfChangeV2 { transition: ConfChangeTransition::Implicit, changes, ..ConfChangeV2::default() };
+    is_proposed(node, |node| node.propose_conf_change(Vec::new(), change))
+}
+
+/// The library counts a change as pending even if its limit of uncommitted bytes refuses it, and would take no other.
+fn is_proposed<S: Storage>(
+    node: &mut RawNode<S>,
+    propose: impl FnOnce(&mut RawNode<S>) -> raft::Result<()>,
+) -> bool {
+    let pending = node.raft.pending_conf_index;
+    propose(node).inspect_err(|_| node.raft.pending_conf_index = pending).is_ok()
 }
 
 /// Applies a committed change, and returns the configuration after it.
 pub(crate) fn apply(node: &mut RawNode<impl Storage>, entry: &Entry) -> raft::Result<ConfState> {
-    let configuration = node.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data)?)?;
+    let configuration = match entry.entry_type {
+        EntryType::EntryConfChangeV2 => {
+            node.apply_conf_change(&ConfChangeV2::parse_from_bytes(&entry.data)?)?
+        }
+        _ => node.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data)?)?,
+    };
     let raft = &mut node.raft;
-    // It stood for election with its own removal in its log.
+    // It stood for election with its own removal in its log, or led the joint configuration that it has now left.
     if raft.state != StateRole::Follower && !raft.promotable() {
         raft.become_follower(raft.term, INVALID_ID);
     }

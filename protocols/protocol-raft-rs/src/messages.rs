@@ -69,6 +69,9 @@ impl protocol_core::Message for RaftMessage {
                 let covered = self.0.get_snapshot().get_metadata();
                 format!("up to {}", place(covered.index, covered.term))
             }
+            MessageType::MsgPropose => format!("{} entries", entries.len()),
+            MessageType::MsgReadIndex => "a follower's read".into(),
+            MessageType::MsgReadIndexResp => format!("read at {index}"),
             _ => format!("commit {commit}"),
         };
         Some(format!("{msg_type:?} of term {term}: {said}"))

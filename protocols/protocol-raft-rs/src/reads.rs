@@ -1,4 +1,4 @@
-//! Reads that the leader answers without an entry in the log.
+//! Reads that are answered without an entry in the log.
 //!
 //! All reads of a round share one question to the library ([`RawNode::read_index`]). It answers with the index that the
 //! application has to reach: after a majority has confirmed the leader, or at once where its lease is enough.
@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use protocol_core::{Command, CommandId};
 use raft::ReadState;
 
-/// The reads that a leader has taken up.
+/// The reads that a replica has taken up.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     next_question: u64,
@@ -21,9 +21,9 @@ pub(crate) struct Reads {
 }
 
 impl Reads {
-    /// Takes up reads; what to ask the library for them.
-    pub(crate) fn ask(&mut self, reads: &[Command]) -> Vec<u8> {
-        let question = self.next_question;
+    /// Takes up reads; what to ask the library for them. The salt sets the question apart from those of other replicas.
+    pub(crate) fn ask(&mut self, reads: &[Command], salt: u64) -> Vec<u8> {
+        let question = self.next_question ^ salt;
         self.next_question += 1;
         self.asked.push_back((question, reads.iter().map(Command::id).collect()));
         question.to_le_bytes().to_vec()
@@ -43,7 +43,12 @@ impl Reads {
         self.confirmed.extract_if(.., move |(index, _)| *index <= applied).flat_map(|(_, reads)| reads)
     }
 
-    /// Reads that will have no answer, as this replica leads no longer or in another term.
+    /// Waits no longer for the answer to the question of these reads.
+    pub(crate) fn forget(&mut self, reads: &[CommandId]) {
+        self.asked.retain(|(_, asked)| asked != reads);
+    }
+
+    /// Reads that will have no answer, as the term or its leader has changed.
     pub(crate) fn lost(&mut self) -> impl Iterator<Item = CommandId> {
         let asked = std::mem::take(&mut self.asked);
         asked.into_iter().chain(std::mem::take(&mut self.confirmed)).flat_map(|(_, reads)| reads)

@@ -4,76 +4,29 @@
 //! (`advance_append_async`, `on_persist_ready`), so that a slow disk delays acknowledgements and
 //! nothing else.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
 use protocol_core::{
     Application, Boot, Change, Command, CommandId, Effects, Input, LaunchError, Members, Operation,
-    Rejection, Replica, ReplicaId, Settings, Slot, StorageSpec, SyncToken, Time, TimerId, Timing, View,
+    Rejection, Replica, ReplicaId, Slot, StorageSpec, SyncToken, Time, TimerId, View,
 };
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
-use raft::{Config, INVALID_ID, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole};
+use raft::{Config, INVALID_ID, INVALID_INDEX, RawNode, Ready, SnapshotStatus, StateRole};
 
-use crate::members::{self, node_id, replica_of};
+use crate::forwarding::Forwarding;
+use crate::members::{self, Rules, node_id, replica_of};
 use crate::messages::{RaftMessage, Record};
 use crate::reads::Reads;
+use crate::setup::RaftSetup;
 use crate::storage::LogStore;
 use crate::transfers::Transfers;
 use crate::{
-    BATCH_APPEND, MAX_INFLIGHT, MAX_SIZE_PER_MSG, SKIP_BCAST_COMMIT, TICKS_PER_HEARTBEAT, tick, ticks,
+    KEPT_ENTRIES, MAX_INFLIGHT, MAX_SIZE_PER_MSG, REQUEST_SNAPSHOTS, SNAPSHOT_INTERVAL, tick, ticks,
 };
 
 const TICK: TimerId = TimerId(0);
-/// Entries applied between two compactions of the log in memory, and entries kept behind.
-const COMPACT_EVERY: u64 = 20_000;
-const KEEP_BEHIND: u64 = 1_000;
-
-/// What every replica of a cluster is made with.
-#[derive(Clone, Debug)]
-pub struct RaftSetup {
-    /// Failure detection.
-    pub timing: Timing,
-    /// Tunables.
-    pub settings: Settings,
-    /// Whether records survive a crash.
-    pub durable: bool,
-    /// How election time-outs come about.
-    pub elections: Elections,
-}
-
-/// How election time-outs come about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Elections {
-    /// The library draws them anew each time, from the thread's own random numbers.
-    Random,
-    /// Each replica has its own, between the shortest and the longest; the seed decides who has
-    /// which. For time-outs that are both random and repeatable see [`RaftReplica::drawing_from`].
-    Fixed {
-        /// The seed.
-        seed: u64,
-    },
-}
-
-impl RaftSetup {
-    /// The shortest and the longest election time-out of a replica, in ticks; the longest excluded.
-    fn election_ticks(
-        &self,
-        id: ReplicaId,
-        replicas: usize,
-        ticks: impl Fn(Duration) -> usize,
-    ) -> (usize, usize) {
-        let (shortest, longest) = (ticks(self.timing.election_min), ticks(self.timing.election_max));
-        match self.elections {
-            Elections::Random => (shortest, longest),
-            Elections::Fixed { seed } => {
-                let place = (id.index() + (seed % replicas as u64) as usize) % replicas;
-                let apart = (longest.saturating_sub(shortest) / replicas).max(1);
-                let own = shortest + place * apart;
-                (own, own + 1)
-            }
-        }
-    }
-}
 
 /// One `raft` node.
 pub struct RaftReplica {
@@ -83,6 +36,14 @@ pub struct RaftReplica {
     reads: Reads,
     /// The members that this replica works towards while it leads.
     wanted: Option<Members>,
+    rules: Rules,
+    forwarding: Forwarding,
+    /// When the latest round ended.
+    now: Time,
+    apply_delay: Duration,
+    /// Committed entries that wait for a slow state machine, and until when.
+    unapplied: VecDeque<(Time, Vec<Entry>)>,
+    requests_snapshots: bool,
     /// Whether reads are entries of the log.
     reads_in_log: bool,
     tick: Duration,
@@ -100,6 +61,9 @@ pub struct RaftReplica {
     known_view: (u64, u64),
     applied: u64,
     compacted_at: u64,
+    /// Entries applied between two compactions of the log in memory, and entries kept behind.
+    compact_every: u64,
+    keep_behind: u64,
     bytes_since_checkpoint: usize,
     compaction_bytes: usize,
     application: Application,
@@ -115,27 +79,8 @@ impl RaftReplica {
         let (tick, ticks) = (tick(timing.heartbeat), |time| ticks(timing.heartbeat, time));
         let mut store = LogStore::new(boot.replicas, boot.application.clone());
         let boot_snapshot = store.recover(boot.records);
-        let (shortest, longest) = setup.election_ticks(boot.id, boot.replicas, ticks);
-        let config = Config {
-            id: node_id(boot.id),
-            election_tick: ticks(timing.election_min),
-            min_election_tick: shortest,
-            max_election_tick: longest,
-            heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
-            applied: store.snapshot_index(),
-            max_size_per_msg: settings.get(&MAX_SIZE_PER_MSG) as u64,
-            max_inflight_msgs: settings.get(&MAX_INFLIGHT) as usize,
-            skip_bcast_commit: settings.get(&SKIP_BCAST_COMMIT) != 0.0,
-            batch_append: settings.get(&BATCH_APPEND) != 0.0,
-            check_quorum: true,
-            pre_vote: true,
-            read_only_option: match settings.get(&Operation::LEASE_READS) != 0.0 {
-                true => ReadOnlyOption::LeaseBased,
-                false => ReadOnlyOption::Safe,
-            },
-            ..Config::default()
-        };
         let applied = store.snapshot_index();
+        let config = Config { applied, ..setup.config(boot.id, boot.replicas) };
         let logger = crate::log::logger();
         let mut node = RawNode::new(&config, store, &logger)
             .map_err(|error| LaunchError::Settings(error.to_string()))?;
@@ -148,6 +93,12 @@ impl RaftReplica {
             transfers: Transfers::new(ticks(timing.election_max)),
             reads: Reads::default(),
             wanted: None,
+            rules: Rules::of(setup),
+            forwarding: Forwarding::of(setup),
+            now: Time(0),
+            apply_delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3),
+            unapplied: VecDeque::new(),
+            requests_snapshots: setup.is_on(&REQUEST_SNAPSHOTS),
             reads_in_log: settings.get(&Operation::LOG_READS) != 0.0,
             tick,
             timeouts: config.min_election_tick()..config.max_election_tick(),
@@ -160,6 +111,8 @@ impl RaftReplica {
             known_view: (0, INVALID_ID),
             applied,
             compacted_at: applied,
+            compact_every: settings.get(&SNAPSHOT_INTERVAL) as u64,
+            keep_behind: settings.get(&KEPT_ENTRIES) as u64,
             bytes_since_checkpoint: 0,
             compaction_bytes: StorageSpec::compaction_bytes(settings),
             application: boot.application,
@@ -193,6 +146,9 @@ impl RaftReplica {
         if self.snapshot_sync.is_some() && message.msg_type == MessageType::MsgTimeoutNow {
             return;
         }
+        if self.forwarding.is_repeated(&message) {
+            return;
+        }
         if message.term == self.node.raft.term && self.transfers.received(&message) {
             self.node.report_snapshot(message.from, SnapshotStatus::Finish);
         }
@@ -211,7 +167,8 @@ impl RaftReplica {
 
     fn propose(&mut self, commands: Vec<Command>, effects: &mut Effects<Self>) {
         let ids: Vec<_> = commands.iter().map(Command::id).collect();
-        if self.node.raft.state != StateRole::Leader {
+        let leads = self.node.raft.state == StateRole::Leader;
+        if !(leads || (self.forwarding.of_writes && self.follows())) {
             return self.redirect(ids, effects);
         }
         let entry = |command: Command| Entry {
@@ -224,9 +181,14 @@ impl RaftReplica {
         proposal.from = node_id(self.id);
         proposal.set_entries(commands.into_iter().map(entry).collect::<Vec<_>>().into());
         match self.node.raft.step(proposal) {
+            Ok(()) if !leads => self.forwarding.wait_for(self.now, ids),
             Ok(()) => effects.proposed(),
             Err(_) => ids.into_iter().for_each(|command| effects.reject(Rejection { command, leader: None })),
         }
+    }
+
+    fn follows(&self) -> bool {
+        self.node.raft.state == StateRole::Follower && self.node.raft.leader_id != INVALID_ID
     }
 
     /// Sends clients to the leader, as far as this replica knows one.
@@ -237,7 +199,7 @@ impl RaftReplica {
 
     /// Whether the library has work for this round, the next step of a change of members included.
     fn has_ready(&mut self) -> bool {
-        self.wanted.take_if(|wanted| !members::step_towards(&mut self.node, wanted));
+        self.wanted.take_if(|wanted| !members::step_towards(&mut self.node, wanted, self.rules));
         self.node.has_ready()
     }
 
@@ -249,13 +211,18 @@ impl RaftReplica {
         if !ready.snapshot().is_empty() {
             let snapshot = ready.snapshot().clone();
             self.applied = snapshot.get_metadata().index;
+            self.unapplied.clear();
             effects.restore(snapshot.data.clone());
             self.node.mut_store().install(&snapshot);
             effects.persist(Record::Snapshot(snapshot));
             self.snapshot_sync = Some(SyncToken(ready.number()));
         }
         self.reads.confirm(ready.take_read_states());
-        self.deliver(ready.take_committed_entries(), effects);
+        if self.apply_delay.is_zero() {
+            self.deliver(ready.take_committed_entries(), effects);
+        } else if !ready.committed_entries().is_empty() {
+            self.unapplied.push_back((self.now + self.apply_delay, ready.take_committed_entries()));
+        }
         let entries = ready.take_entries();
         if self.durable && !entries.is_empty() {
             self.bytes_since_checkpoint += Record::entries_len(&entries);
@@ -278,6 +245,17 @@ impl RaftReplica {
         if self.snapshot_sync.is_none() {
             self.node.advance_apply_to(self.applied);
         }
+    }
+
+    /// Applies the oldest entries that have waited long enough; false if there are none.
+    fn apply_late(&mut self, effects: &mut Effects<Self>) -> bool {
+        let is_due = self.unapplied.front().is_some_and(|(due, _)| *due <= self.now);
+        let Some((_, entries)) = is_due.then(|| self.unapplied.pop_front()).flatten() else { return false };
+        self.deliver(entries, effects);
+        if self.snapshot_sync.is_none() {
+            self.node.advance_apply_to(self.applied);
+        }
+        true
     }
 
     /// The flush that a leader's messages wait for. The library lets them go at once.
@@ -307,9 +285,10 @@ impl RaftReplica {
         }
     }
 
-    fn send(&mut self, message: Message, hold: Option<SyncToken>, effects: &mut Effects<Self>) {
+    fn send(&mut self, mut message: Message, hold: Option<SyncToken>, effects: &mut Effects<Self>) {
         let Some(to) = replica_of(message.to) else { return };
         self.transfers.sent(&message);
+        self.forwarding.number(self.now, &mut message);
         match hold {
             Some(token) => effects.send_after_sync(token, to, RaftMessage(message)),
             None => effects.send(to, RaftMessage(message)),
@@ -319,15 +298,15 @@ impl RaftReplica {
     fn deliver(&mut self, entries: Vec<Entry>, effects: &mut Effects<Self>) {
         for entry in entries {
             self.applied = entry.index;
-            // A leader's first entry of its term is empty and for itself.
-            if entry.data.is_empty() {
-                continue;
-            }
-            if entry.entry_type == EntryType::EntryConfChange {
+            if entry.entry_type != EntryType::EntryNormal {
                 match members::apply(&mut self.node, &entry) {
                     Ok(configuration) => self.node.mut_store().configure(configuration),
                     Err(error) => self.application.log().violate(format!("slot {}: {error}", entry.index)),
                 }
+                continue;
+            }
+            // A leader's first entry of its term is empty and for itself.
+            if entry.data.is_empty() {
                 continue;
             }
             match Command::from_encoded(entry.data) {
@@ -342,6 +321,8 @@ impl RaftReplica {
         if view != self.known_view {
             self.known_view = view;
             self.transfers.clear();
+            // A follower takes no entries while it waits for a snapshot, and the next leader may need it to commit any.
+            self.node.raft.pending_request_snapshot = INVALID_INDEX;
             effects.new_view(View(view.0), replica_of(view.1));
             let lost: Vec<CommandId> = self.reads.lost().collect();
             self.redirect(lost, effects);
@@ -350,10 +331,10 @@ impl RaftReplica {
 
     /// Drops unneeded entries, and rewrites a log on disk that grew long.
     fn compact(&mut self, effects: &mut Effects<Self>) {
-        if self.applied - self.compacted_at >= COMPACT_EVERY {
+        if self.applied - self.compacted_at >= self.compact_every {
             self.compacted_at = self.applied;
             let applied = self.applied;
-            self.node.mut_store().compact(applied.saturating_sub(KEEP_BEHIND));
+            self.node.mut_store().compact(applied.saturating_sub(self.keep_behind));
         }
         if self.bytes_since_checkpoint >= self.compaction_bytes
             && let Some(records) = self.node.store().checkpoint()
@@ -398,15 +379,20 @@ impl Replica for RaftReplica {
         }
     }
 
-    fn read(&mut self, _now: Time, reads: Vec<Command>, effects: &mut Effects<Self>) -> Vec<Command> {
+    fn read(&mut self, now: Time, reads: Vec<Command>, effects: &mut Effects<Self>) -> Vec<Command> {
         let raft = &self.node.raft;
         // Before its first commit a leader does not know what was acknowledged, and the library would drop the question.
         if self.reads_in_log || raft.state == StateRole::Leader && !raft.commit_to_current_term() {
             return reads;
         }
         if raft.state == StateRole::Leader {
-            let question = self.reads.ask(&reads);
+            let question = self.reads.ask(&reads, 0);
             self.node.read_index(question);
+        } else if self.forwarding.of_reads && self.follows() {
+            // The leader tells questions apart by their bytes, and its answer may reach a later life of this replica.
+            let question = self.reads.ask(&reads, mixed(mixed(0, self.id.0.into()), now.0));
+            self.node.read_index(question);
+            self.forwarding.wait_for(now, reads.iter().map(Command::id).collect());
         } else {
             self.redirect(reads.iter().map(Command::id), effects);
         }
@@ -430,16 +416,31 @@ impl Replica for RaftReplica {
                     effects.checkpoint(records);
                 }
                 self.application.note_compaction();
+                // The leader has no snapshot of entries that are not committed.
+                let log = &self.node.raft.raft_log;
+                if self.requests_snapshots && log.last_index() == log.committed {
+                    self.node.request_snapshot().ok();
+                }
             }
             _ => {}
         }
     }
 
-    fn flush(&mut self, _now: Time, effects: &mut Effects<Self>) {
+    fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
+        self.now = now;
         self.node.mut_store().reached(self.applied);
-        while self.has_ready() {
-            let ready = self.node.ready();
-            self.handle_ready(ready, effects);
+        // A snapshot that has arrived replaces the entries that wait, so it is handled first.
+        loop {
+            if self.has_ready() {
+                let ready = self.node.ready();
+                self.handle_ready(ready, effects);
+            } else if !self.apply_late(effects) {
+                break;
+            }
+        }
+        while let Some(overdue) = self.forwarding.overdue(now) {
+            self.reads.forget(&overdue);
+            self.redirect(overdue, effects);
         }
         self.reads.ready(self.applied).for_each(|read| effects.answer_read(read));
         self.tell_view(effects);

@@ -62,7 +62,7 @@ impl LogStore {
         // Or be lost without them. A change of members is proposed after the last one was committed, and a replica that is two
         // changes behind could find a majority that shares no member with the present one.
         let mut changes =
-            self.entries.iter().rev().filter(|entry| entry.entry_type == EntryType::EntryConfChange);
+            self.entries.iter().rev().filter(|entry| entry.entry_type != EntryType::EntryNormal);
         self.hard_state.commit = self.hard_state.commit.max(changes.nth(1).map_or(0, |entry| entry.index));
         self.reached(self.truncated.0);
         state
@@ -70,7 +70,9 @@ impl LogStore {
 
     /// The members have changed in this round.
     pub(crate) fn configure(&mut self, members: ConfState) {
-        self.application.note_members(voters(&members));
+        if members.voters_outgoing.is_empty() {
+            self.application.note_members(voters(&members));
+        }
         self.next_members = Some(members);
     }
 

@@ -30,7 +30,7 @@ static THREADS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static MINE: Mine =
-        const { Mine { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0) } };
+        const { Mine { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0), freed_to_shared: Cell::new(0) } };
 }
 
 /// What one thread took and gave back; two cache lines, because processors fetch them in pairs.
@@ -56,6 +56,8 @@ struct Mine {
     lane: Cell<usize>,
     allocations: Cell<u64>,
     bytes: Cell<u64>,
+    /// Counted only with a shared lane, which would mix them with those of other threads.
+    freed_to_shared: Cell<u64>,
 }
 
 impl Mine {
@@ -100,6 +102,9 @@ fn gave_back(bytes: usize) {
     MINE.with(|mine| {
         let (lane, is_own) = mine.lane();
         add(&lane.freed_bytes, bytes as u64, is_own);
+        if !is_own {
+            mine.freed_to_shared.set(mine.freed_to_shared.get().wrapping_add(bytes as u64));
+        }
     });
 }
 
@@ -221,6 +226,17 @@ impl ThreadHeapCounts {
             })
         })
     }
+}
+
+/// The bytes that the calling thread has taken from the heap, less those that it has given back. None where no
+/// [`CountingAllocator`] is installed.
+pub fn kept_by_thread() -> Option<i64> {
+    let taken = ThreadHeapCounts::now()?.allocated_bytes;
+    let freed = MINE.with(|mine| match mine.lane() {
+        (lane, true) => lane.freed_bytes.load(Relaxed),
+        (_, false) => mine.freed_to_shared.get(),
+    });
+    Some(taken.wrapping_sub(freed) as i64)
 }
 
 impl Sub for ThreadHeapCounts {

@@ -2,4 +2,4 @@
 
 mod allocator;
 
-pub use allocator::{CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts};
+pub use allocator::{CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, kept_by_thread};

@@ -7,10 +7,10 @@ use consensus_bench_data::files::{FileError, write_atomically};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use consensus_bench_run::suite::Registration;
-use protocol_core::{Descriptor, Fault, LaunchError, Settings, check_size};
+use protocol_core::{Descriptor, LaunchError, Settings, check_size};
 
-use super::event::Event;
 use super::history::{Linked, linked};
+use super::memory::GROWS;
 use super::outcome::{ExploreError, Violation};
 use super::page::page;
 use super::run::run_watched;
@@ -72,7 +72,11 @@ impl Case {
     /// Where its file is written, given the folder of findings.
     pub fn path_in(&self, folder: &Path) -> PathBuf {
         let name = self.protocol.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        let kind = if self.timeline.variation.is_some() { "varied-seed" } else { "seed" };
+        let kind = match &self.timeline.variation {
+            Some(variation) if variation.is_wide => "wide-seed",
+            Some(_) => "varied-seed",
+            None => "seed",
+        };
         folder.join(format!("{name}-{kind}-{}.{EXTENSION}", self.timeline.seed))
     }
 
@@ -80,6 +84,11 @@ impl Case {
     pub fn write(&self, path: &Path, violations: &[Violation]) -> Result<(), FileError> {
         let comment = violations.iter().take(1).map(|violation| format!("# {violation}\n"));
         write_in_new_folder(path, &String::from_iter(comment.chain([self.text()])))
+    }
+
+    /// The size of its cluster, and the settings that were given or drawn.
+    pub(super) fn cluster(&self) -> (usize, BTreeMap<String, f64>) {
+        (self.timeline.replicas, self.settings.clone())
     }
 
     /// How many faults and commands it has.
@@ -97,17 +106,18 @@ impl Case {
         let mut watch = Watch::with_history();
         let ran = run_watched(&*on.protocol, &settings, &self.timeline, None, &mut watch)?;
         let history = linked(watch.history.unwrap_or_default());
-        let story =
-            ran.outcome.violations.first().map(|first| Story::of(&history, first.promise, &watch.blame));
+        // A long run is not watched.
+        let story = ran
+            .outcome
+            .violations
+            .first()
+            .filter(|first| !first.what.starts_with(GROWS))
+            .map(|first| Story::of(&history, first.promise, &watch.blame));
         Ok(Explained { violations: ran.outcome.violations, is_cut_off: ran.is_cut_off, history, story })
     }
 
     fn check_byzantine(&self, tolerated: usize) -> Result<(), LaunchError> {
-        let byzantine = self.timeline.events.iter().filter_map(|timed| match timed.event {
-            Event::Fault(Fault::Corrupt(replica, _)) => Some(replica),
-            _ => None,
-        });
-        match std::collections::BTreeSet::from_iter(byzantine).len() {
+        match self.timeline.byzantine().len() {
             count if count > tolerated => Err(LaunchError::Settings(format!(
                 "the schedule makes {count} replicas Byzantine, but this cluster tolerates {tolerated}"
             ))),

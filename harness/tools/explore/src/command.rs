@@ -6,10 +6,8 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
-use crate::{
-    ExploreError, Plan, Promise, Schedule, Search, Series, Survey, SweepReport, Violation, differs_again,
-    varied_differs_again,
-};
+use crate::memory::GROWS;
+use crate::{ExploreError, Plan, Promise, Search, Series, Survey, SweepReport, Violation};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE};
@@ -19,7 +17,7 @@ use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
-use protocol_core::{Descriptor, FaultModel, LaunchError, Protocol, Settings};
+use protocol_core::{Descriptor, FaultModel, LaunchError, Settings};
 use serde::Serialize;
 
 use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
@@ -46,6 +44,9 @@ pub struct Explore {
     /// Also randomises cluster size, settings and load, and times faults to hit elections, fsyncs and commits
     #[arg(long, conflicts_with_all = ["byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
     varied: bool,
+    /// As --varied, and also turns on rare settings such as joint consensus and learners, demands progress of a bare majority, and watches memory in a long run
+    #[arg(long, conflicts_with_all = ["varied", "byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
+    wide: bool,
     /// Size of the cluster; by default 3, or the smallest that the protocol supports
     #[arg(long, help_heading = help::SELECTION)]
     replicas: Option<usize>,
@@ -63,7 +64,7 @@ pub struct Explore {
     fifo: bool,
     /// Runs the schedule in this file once, instead of seeds; each finding is written to such a file
     #[arg(long, value_name = "FILE", help_heading = help::SCHEDULES,
-          conflicts_with_all = ["seeds", "first_seed", "varied", "replicas", "byzantine", "commands", "horizon_ms", "fifo"])]
+          conflicts_with_all = ["seeds", "first_seed", "varied", "wide", "replicas", "byzantine", "commands", "horizon_ms", "fifo"])]
     replay: Option<PathBuf>,
     /// Sets a protocol's tunable; `list` shows them
     #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
@@ -85,7 +86,7 @@ struct Explored {
     not_deterministic: Option<String>,
     #[serde(flatten)]
     report: Option<SweepReport>,
-    /// Whether the schedules were varied: then `plan` says only their first seed.
+    /// Whether the schedules were varied or wide: then `plan` says only their first seed, and `files` what was drawn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     varied: bool,
     /// By seed, a smaller varied schedule and what it breaks.
@@ -99,6 +100,9 @@ struct Explored {
     /// Seeds that were cut off at the limit of events, and so have no verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     undecided: Vec<u64>,
+    /// What the schedules left out, after a pass.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_covered: Vec<String>,
     /// Whether Ctrl-C ended it before all seeds were run and all findings were shrunk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     interrupted: bool,
@@ -145,7 +149,11 @@ impl Explore {
         let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())
             .map_err(|error| failed(error.into()))?;
         let plan = self.plan(&protocol.descriptor(), &settings)?;
-        let series = if self.varied { Series::Varied(self.replicas) } else { Series::Plain };
+        let series = match (self.wide, self.varied) {
+            (true, _) => Series::Wide(self.replicas),
+            (false, true) => Series::Varied(self.replicas),
+            (false, false) => Series::Plain,
+        };
         let search = Search { name: &name, protocol, settings: &settings, plan, series };
         let bar = progress_bar(&name, self.seeds);
         let swept = search.run(self.seeds, &|| bar.inc(1));
@@ -165,10 +173,15 @@ impl Explore {
             swept => swept.map_err(failed)?,
         };
         self.tell(&self.summary(&name, &survey));
+        let has_passed = survey.report.seeds > 0 && survey.report.findings.is_empty();
+        let not_covered = if has_passed { search.not_covered(survey.report.seeds) } else { Vec::new() };
+        if !not_covered.is_empty() {
+            self.tell(&format!("  not covered: {}", not_covered.join("; ")));
+        }
         let files = findings::explain(&search, registration, &mut survey, &|text| self.tell(text))?;
         let Survey { report, undecided, shrunk_varied, .. } = survey;
         // Ctrl-C ends the repetition, and must not take the findings with it.
-        let repeated = stoppable(None, || self.not_repeated(protocol, &settings, &report, &undecided));
+        let repeated = stoppable(None, || not_repeated(&search, &report, &undecided));
         let not_deterministic = repeated.unwrap_or(Ok(None)).map_err(failed)?;
         not_deterministic.iter().for_each(|what| self.tell(what));
         Ok(Explored {
@@ -177,7 +190,8 @@ impl Explore {
             not_simulated: None,
             not_deterministic,
             report: Some(report),
-            varied: self.varied,
+            varied: series != Series::Plain,
+            not_covered,
             shrunk_varied,
             files,
             undecided,
@@ -213,9 +227,10 @@ impl Explore {
         let byzantine =
             if self.byzantine > 0 { format!(" --byzantine {}", self.byzantine) } else { String::new() };
         let set: String = self.settings.iter().map(|setting| format!(" --set {setting}")).collect();
-        let schedule = match (self.varied, self.replicas) {
-            (true, None) => "--varied".into(),
-            (true, Some(replicas)) => format!("--varied --replicas {replicas}"),
+        let series = if self.wide { "--wide" } else { "--varied" };
+        let schedule = match (self.varied || self.wide, self.replicas) {
+            (true, None) => series.into(),
+            (true, Some(replicas)) => format!("{series} --replicas {replicas}"),
             (false, _) => {
                 format!(
                     "--replicas {} --commands {} --horizon-ms {}",
@@ -226,29 +241,6 @@ impl Explore {
         with_own_command(format!(
             "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 {schedule}{byzantine}{fifo}{set}"
         ))
-    }
-
-    /// Runs the first seed that passed again, with the first event that differs, if one does. Seeds that broke
-    /// a promise are run again before their schedules are made smaller.
-    fn not_repeated(
-        &self,
-        protocol: &dyn Protocol,
-        settings: &Settings,
-        report: &SweepReport,
-        undecided: &[u64],
-    ) -> Result<Option<String>, ExploreError> {
-        let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
-        let healthy = (0..report.seeds)
-            .map(|index| report.plan.seed.wrapping_add(index))
-            .find(|seed| !broke(seed) && !undecided.contains(seed));
-        let Some(seed) = healthy else { return Ok(None) };
-        let found = match self.varied {
-            true => varied_differs_again(protocol, settings, &Plan { seed, ..report.plan }, self.replicas)?,
-            false => {
-                differs_again(protocol, settings, &Schedule::of(protocol, settings, &report.plan, seed))?
-            }
-        };
-        Ok(found.map(|what| format!("seed {seed}: {what}")))
     }
 
     /// What the seeds came to, with the first finding of each kind.
@@ -287,20 +279,37 @@ impl Explore {
     }
 }
 
-/// How many seeds were unsafe, crashed and stalled. A seed counts once, by its worst violation.
+/// Runs the first seed that passed again, with the first event that differs, if one does. Seeds that broke
+/// a promise are run again before their schedules are made smaller.
+fn not_repeated(
+    search: &Search<'_>,
+    report: &SweepReport,
+    undecided: &[u64],
+) -> Result<Option<String>, ExploreError> {
+    let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
+    let healthy = (0..report.seeds)
+        .map(|index| report.plan.seed.wrapping_add(index))
+        .find(|seed| !broke(seed) && !undecided.contains(seed));
+    let Some(seed) = healthy else { return Ok(None) };
+    Ok(search.differs_again(seed)?.map(|what| format!("seed {seed}: {what}")))
+}
+
+/// How many seeds were unsafe, crashed, leaked and stalled. A seed counts once, by its worst violation.
 fn verdict_of(survey: &Survey) -> String {
-    let (mut violated, mut crashed, mut stalled) = (0, 0, 0);
+    let (mut violated, mut crashed, mut leaked, mut stalled) = (0, 0, 0, 0);
     for finding in &survey.report.findings {
-        let mut promises = finding.violations.iter().map(|violation| violation.promise);
-        *match (promises.clone().any(Promise::is_safety), promises.any(|one| one == Promise::Health)) {
-            (true, _) => &mut violated,
-            (false, true) => &mut crashed,
-            (false, false) => &mut stalled,
+        let is_unsafe = finding.violations.iter().any(|violation| violation.promise.is_safety());
+        *match finding.violations.iter().find(|violation| violation.promise == Promise::Health) {
+            _ if is_unsafe => &mut violated,
+            Some(unhealthy) if unhealthy.what.starts_with(GROWS) => &mut leaked,
+            Some(_) => &mut crashed,
+            None => &mut stalled,
         } += 1;
     }
     let counts = [
         (violated, "VIOLATED A GUARANTEE"),
         (crashed, "CRASHED"),
+        (leaked, "LEAKED MEMORY"),
         (stalled, "STALLED"),
         (survey.undecided.len(), "without a verdict"),
     ];

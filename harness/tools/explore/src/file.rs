@@ -13,7 +13,7 @@ use super::case::Case;
 use super::event::{Disk, Event, Timed};
 use super::operator::Task;
 use super::strike::{Blow, Moment, Strike};
-use super::timeline::{Conditions, DOUBTS_ANSWERS, Timeline, Variation};
+use super::timeline::{ASKS_ANY_REPLICA, Conditions, DOUBTS_ANSWERS, Ending, Timeline, Variation};
 
 const FORMAT: u64 = 1;
 const VARIED: &str = "clients are beside the replicas";
@@ -44,7 +44,7 @@ impl Case {
         lines.extend(skews.map(|(replica, ppm)| format!("the clock of {replica} is off by {ppm} ppm")));
         if let Some(variation) = &self.timeline.variation {
             lines.push(VARIED.into());
-            lines.extend(variation.doubts_answers.then(|| DOUBTS_ANSWERS.into()));
+            lines.extend(variation.sentences().map(String::from));
         }
         lines.push(String::new());
         lines.extend(self.timeline.strikes.iter().map(|strike| format!("strike {strike}")));
@@ -159,11 +159,14 @@ impl Reader {
     }
 
     fn variation(&mut self) -> &mut Variation {
-        let plain = || Variation { settings: BTreeMap::new(), doubts_answers: false };
-        self.case.timeline.variation.get_or_insert_with(plain)
+        self.case.timeline.variation.get_or_insert_default()
     }
 
     fn take_sentence(&mut self, line: &str) -> Result<(), String> {
+        if let Some((ending, _)) = Ending::SAID.into_iter().find(|(_, sentence)| *sentence == line) {
+            self.variation().ending = ending;
+            return self.once("ending");
+        }
         let (shape, numbers) = without_numbers(line);
         let timeline = &mut self.case.timeline;
         match (shape.as_str(), &numbers[..]) {
@@ -192,6 +195,7 @@ impl Reader {
             }
             (VARIED, _) => drop(self.variation()),
             (DOUBTS_ANSWERS, _) => self.variation().doubts_answers = true,
+            (ASKS_ANY_REPLICA, _) => self.variation().is_wide = true,
             ("# ms all faults end", &[at]) => timeline.horizon_us = micros(at)?,
             ("# ms command", &[at]) => {
                 timeline.commands_us.push(micros(at)?);
@@ -268,7 +272,7 @@ fn event_of(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, Stri
 fn strike_of(words: &str) -> Result<Strike, String> {
     let (shape, numbers) = without_numbers(words);
     let simple = [Blow::Isolate, Blow::Crash, Blow::Reboot, Blow::RebootAll, Blow::Pause];
-    let places = match numbers.get(1).filter(|_| shape.contains("r + #")) {
+    let places = match numbers.get(1).filter(|_| shape.contains("r + #") || shape.contains("the last #")) {
         Some(&places) => whole(places, 0.0, MOST_REPLICAS)? as u32,
         None => 0,
     };
@@ -277,7 +281,7 @@ fn strike_of(words: &str) -> Result<Strike, String> {
         numbers.last().filter(|_| shape.ends_with(" for # ms")).map(|&time| micros(time)).transpose()?;
     let blows = simple
         .into_iter()
-        .chain([Blow::IsolateWith(places)])
+        .chain([Blow::IsolateWith(places), Blow::IsolateWithLast(places)])
         .chain(Task::ALL.map(|task| Blow::Operator(task, places)));
     let mut all = blows.flat_map(|blow| Moment::ALL.map(|moment| Strike { wait_us, moment, blow, lasts_us }));
     all.find(|strike| without_numbers(&strike.to_string()).0 == shape)
@@ -329,13 +333,15 @@ mod tests {
         timeline.events.extend(
             Task::ALL.map(|task| Timed { at_us: 5_000_000, event: Event::Operator(task, ReplicaId(2)) }),
         );
-        let lasting = [Blow::Isolate, Blow::IsolateWith(3), Blow::Crash, Blow::Pause];
+        let lasting =
+            [Blow::Isolate, Blow::IsolateWith(3), Blow::IsolateWithLast(2), Blow::Crash, Blow::Pause];
         let at_once = [Blow::Reboot, Blow::RebootAll, Blow::Operator(Task::Remove, 4)];
         let (moment, lasts_us) = (Moment::ALL[seed as usize % 5], seed.checked_sub(10));
         timeline.strikes.extend(lasting.map(|blow| Strike { wait_us: seed, moment, blow, lasts_us }));
         timeline.strikes.extend(at_once.map(|blow| Strike { wait_us: 0, moment, blow, lasts_us: None }));
-        timeline.variation =
-            Some(Variation { settings: BTreeMap::new(), doubts_answers: seed.is_multiple_of(2) });
+        let ending = [Ending::Recovery, Ending::BareMajority, Ending::LongRun][seed as usize % 3];
+        let (doubts_answers, is_wide) = (seed.is_multiple_of(2), seed > 20);
+        timeline.variation = Some(Variation { settings: BTreeMap::new(), doubts_answers, is_wide, ending });
         Case { protocol: "raft-rs".into(), settings: [("max_size_bytes".into(), 0.25)].into(), timeline }
     }
 

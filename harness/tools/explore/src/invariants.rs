@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_load::workload::Workload;
 use protocol_core::simulation::{Seen, Step};
-use protocol_core::{Command, Descriptor, Family, FaultModel, Order, ReplicaId, Slot, View};
+use protocol_core::{Command, Descriptor, Family, Order, ReplicaId, Slot, View};
 
 use super::outcome::{Promise, Violation};
 
@@ -19,8 +19,6 @@ pub(super) struct Broken {
 pub(super) struct Invariants {
     family: Family,
     order: Order,
-    /// Whether clients append a proof to their commands.
-    are_sealed: bool,
     workload: Workload,
     /// The first delivery of each slot.
     slots: BTreeMap<Slot, First>,
@@ -50,7 +48,6 @@ impl Invariants {
         Invariants {
             family: protocol.family,
             order: protocol.order,
-            are_sealed: protocol.fault_model == FaultModel::Byzantine,
             workload: workload.clone(),
             slots: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -139,17 +136,8 @@ impl Invariants {
     }
 
     fn check_payload(&self, seen: &Seen, applied: &Command) -> Result<(), Broken> {
-        let sent = self.workload.command(applied.id());
-        if *applied == sent || self.are_sealed && applied.payload().starts_with(sent.payload()) {
-            return Ok(());
-        }
-        let what = format!(
-            "replica {} applied command {} with a payload that its client did not send: {} bytes, where {} were sent",
-            seen.replica,
-            applied.id().0,
-            applied.payload().len(),
-            sent.payload().len()
-        );
+        let Some(what) = self.workload.other_payload_of(applied) else { return Ok(()) };
+        let what = format!("replica {} {what}", seen.replica);
         Err(broken(Promise::Validity, what, [seen]))
     }
 }

@@ -51,12 +51,13 @@ pub(super) struct Operator {
     all: Members,
     /// None until it asks for other members.
     wanted: Option<Members>,
+    fewest: usize,
     asks_at: Time,
 }
 
 impl Operator {
     pub(super) fn new(replicas: usize) -> Self {
-        Operator { all: ReplicaId::all(replicas).collect(), wanted: None, asks_at: Time(0) }
+        Operator { all: ReplicaId::all(replicas).collect(), wanted: None, fewest: replicas, asks_at: Time(0) }
     }
 
     pub(super) fn begin(&mut self, task: Task, id: ReplicaId, simulation: &mut dyn Simulation) {
@@ -66,6 +67,7 @@ impl Operator {
                 let without =
                     |members: &Members| Some(members - &Members::from([id])).filter(|left| left.len() > 1);
                 self.wanted = self.wanted.as_ref().and_then(without).or_else(|| without(&self.all));
+                self.fewest = self.fewest.min(self.wanted.as_ref().unwrap_or(&self.all).len());
             }
             Task::MoveLeader => {
                 let leader = simulation.observe().leader.unwrap_or(id);
@@ -78,6 +80,11 @@ impl Operator {
     /// Asks at the next look, as a new leader has not heard of the wanted members.
     pub(super) fn hurry(&mut self) {
         self.asks_at = Time(0);
+    }
+
+    /// The fewest members that it has ever asked for.
+    pub(super) fn fewest_members(&self) -> usize {
+        self.fewest
     }
 
     /// Whether all replicas have been members so far.

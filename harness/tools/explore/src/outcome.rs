@@ -22,7 +22,7 @@ pub enum ExploreError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Promise {
-    /// No replica panics, stops by itself, or fails to start from its own log; and each does the same again under the
+    /// No replica panics, stops by itself, fails to start from its own log, or keeps ever more memory; and each does the same again under the
     /// same seed, which is looked at before a schedule is made smaller.
     Health,
     /// All replicas apply the same commands in the same slots, in all their lives; and a term of Raft has one leader.

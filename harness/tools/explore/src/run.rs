@@ -1,25 +1,29 @@
 //! One schedule in virtual time, and whether the cluster kept its promises.
 
+mod recovery;
+mod verdict;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::simulate;
-use consensus_bench_run::safety::{self, Claims, Registers};
+use consensus_bench_run::safety::Registers;
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, AppliedLog, CommandId, DiskFault, Fault, FaultError, IdSet, Mix, Observation, Operation, Order,
-    Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, CommandId, DiskFault, Fault, FaultError, IdSet, Mix, Observation, Operation, Order, Protocol,
+    ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};
 use super::history::Happened;
 use super::invariants::Invariants;
+use super::memory;
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
 use super::strike::Striker;
-use super::timeline::Timeline;
+use super::timeline::{Ending, Timeline};
 use super::watch::{Blame, Watch};
 
 /// How often replicas are compared while they run. A restart forgets what was applied before it, so
@@ -29,19 +33,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 pub(super) const MOST_EVENTS: u64 = 2_000_000;
 /// A longer run gets as many events anew for every stretch of faults of this length.
 const STRETCH: Duration = Duration::from_secs(5);
-/// Virtual time after the last fault within which every replica must have caught up and answer.
-const RECOVERY: Duration = Duration::from_secs(60);
-/// Commands sent after the last fault.
-const PROBES: u64 = 3;
-/// Before the first of them, so that they test a cluster that had time to find a leader.
-const CALM: Duration = Duration::from_secs(1);
-/// Probes of registers: only a read shows what a key holds in the end.
-const REGISTER_PROBES: u64 = 16;
 /// Registers, unless the settings say how many: few, so that operations meet.
 const REGISTERS: f64 = 2.0;
 /// Reads among the commands of a log, in percent, unless the settings say how many.
 const READS_OF_LOG: f64 = 40.0;
-/// Of so many reads one goes to a replica that need not lead.
+/// Of so many reads, and in a wide schedule of so many commands, one goes to a replica that need not lead.
 const ASKED_ANYWHERE: u64 = 2;
 /// Acknowledgements of one run that all replicas crash for. A log that does not hold commands as they were sent seems to
 /// lack every one.
@@ -93,14 +89,26 @@ pub(super) fn run_watched(
         let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
         let mut run = Run::start(protocol, &settings, schedule, trace, watch)?;
         run.follow(schedule)?;
+        if schedule.ending() == Ending::BareMajority {
+            run.keep_bare_majority(schedule, |members| {
+                (protocol.descriptor().tolerates)(members, &settings)
+            })?;
+        }
         let is_cut_off = run.is_at_limit() || !run.recover(schedule)?;
         Ok(Ran { outcome: run.judge(is_cut_off), is_cut_off })
     };
-    let mut ran = panics::catch(|| witness.during(whole)).unwrap_or_else(|crash| {
+    // What a witness keeps would count as the cluster's memory.
+    let long_run = || match schedule.ending() {
+        Ending::LongRun => memory::growth(protocol, settings, schedule),
+        Ending::Recovery | Ending::BareMajority => Ok(None),
+    };
+    let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
+    let (mut ran, unhealthy) = panics::catch(both)
+        .unwrap_or_else(|crash| Ok((Ran { outcome: Outcome::default(), is_cut_off: false }, Some(crash))))?;
+    if let Some(what) = unhealthy {
         watch.catch_up();
-        watch.break_promise(Promise::Health, crash);
-        Ok(Ran { outcome: Outcome::default(), is_cut_off: false })
-    })?;
+        watch.break_promise(Promise::Health, what);
+    }
     ran.outcome.violations = watch.violations.clone();
     Ok(ran)
 }
@@ -126,6 +134,8 @@ struct Run<'a> {
     /// What commands read and write; none where they only append.
     mix: Option<Mix>,
     workload: Workload,
+    /// Whether writes too may go to a replica that does not lead.
+    asks_any_replica: bool,
     simulation: Box<dyn Simulation>,
     operator: Operator,
     /// None for a plain schedule, and once all faults have ended.
@@ -181,6 +191,7 @@ impl<'a> Run<'a> {
                 Order::Set => None,
                 Order::Reads | Order::Eventual => Some(Mix::of_registers(settings)),
             },
+            asks_any_replica: schedule.is_wide(),
             striker: variation.map(|_| Striker::new(&schedule.strikes)),
             look_every: if schedule.strikes.is_empty() { LOOK_EVERY } else { delay },
             fewest_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
@@ -207,18 +218,24 @@ impl<'a> Run<'a> {
     }
 
     fn submit(&mut self, at: Time) {
+        let id = CommandId(self.submitted);
+        // Some did not hear of the latest leader, and may read from one that is out of date.
+        let may_stray =
+            self.asks_any_replica || self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
+        let asked = ReplicaId((id.0 / ASKED_ANYWHERE % self.down.len() as u64) as u32);
+        self.submit_to((may_stray && id.0.is_multiple_of(ASKED_ANYWHERE)).then_some(asked), at);
+    }
+
+    /// Sends the next command, first to this replica if clients can choose.
+    fn submit_to(&mut self, asked: Option<ReplicaId>, at: Time) {
         let command = self.workload.command(CommandId(self.submitted));
         self.submitted += 1;
-        let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(command.id()));
         if let Some(registers) = &mut self.registers {
             registers.invoke(command.id(), at.0);
         }
         // Clients never give up: liveness is judged by the end of the run.
         let deadline = Time(u64::MAX);
-        // Some did not hear of the latest leader, and may read from one that is out of date.
-        let asked = ReplicaId((command.id().0 / ASKED_ANYWHERE % self.down.len() as u64) as u32);
-        let anywhere = is_read && command.id().0.is_multiple_of(ASKED_ANYWHERE);
-        if !(anywhere && self.simulation.submit_to(asked, at, command.clone(), deadline)) {
+        if !asked.is_some_and(|asked| self.simulation.submit_to(asked, at, command.clone(), deadline)) {
             self.simulation.submit(at, command, deadline);
         }
     }
@@ -428,132 +445,6 @@ impl<'a> Run<'a> {
             }
         }
     }
-
-    /// Ends all faults, and waits until commands are answered and replicas stand at the same point. Returns
-    /// whether that was decided within the limit of events.
-    fn recover(&mut self, schedule: &Timeline) -> Result<bool, ExploreError> {
-        self.act(Event::Fault(Fault::Heal))?;
-        self.operator.add_all();
-        for replica in ReplicaId::all(schedule.replicas) {
-            self.act(Event::Fault(Fault::Resume(replica)))?;
-            self.act(Event::Fault(Fault::Restart(replica)))?;
-        }
-        let (mut end, mut progress) = (self.simulation.now() + RECOVERY, None);
-        self.run_until(self.simulation.now() + CALM)?;
-        let mut first_probe = self.submitted;
-        let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
-        (0..probes).for_each(|_| self.submit(self.simulation.now()));
-        let mut probe_again = self.simulation.now() + CALM;
-        loop {
-            // Those that hear only now that a flush had failed. One that can't restart would be tried for ever.
-            let all = ReplicaId::all(schedule.replicas);
-            for replica in all.filter(|_| !self.watch.breaks(Promise::Health)).collect::<Vec<_>>() {
-                self.act(Event::Fault(Fault::Restart(replica)))?;
-            }
-            let observation = self.look();
-            let mut replicas = observation.replicas.iter().filter(|replica| !replica.corrupted);
-            let delivered = replicas.clone().next().map_or(0, |replica| replica.delivered);
-            let probes = first_probe..self.submitted;
-            let missing = probes.clone().filter(|&id| !self.acknowledged.contains(CommandId(id))).count();
-            let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
-            let are_members = self.operator.follow_up(&observation, &mut *self.simulation);
-            if missing == 0 && level && are_members {
-                return Ok(true);
-            }
-            if self.is_at_limit() {
-                return Ok(false);
-            }
-            if self.simulation.now() >= end {
-                let counts: Vec<u64> = observation.replicas.iter().map(|replica| replica.delivered).collect();
-                // With tiny batches on bad links, catching up can take longer.
-                if schedule.variation.is_some() && progress.replace(counts.clone()).as_ref() != Some(&counts)
-                {
-                    end = end + STRETCH;
-                    continue;
-                }
-                let what = format!(
-                    "{RECOVERY:?} after all faults ended {missing} of {} new commands were not \
-                     answered, and replicas applied {counts:?} commands{}",
-                    probes.end - probes.start,
-                    if are_members { "" } else { "; not all replicas have rejoined" }
-                );
-                self.watch.break_promise(Promise::Liveness, what);
-                return Ok(true);
-            }
-            if self.order == Order::Set && self.simulation.now() >= probe_again {
-                first_probe = self.submitted;
-                (0..PROBES).for_each(|_| self.submit(self.simulation.now()));
-                probe_again = self.simulation.now() + CALM;
-            }
-            self.simulation.run_until(self.simulation.now() + LOOK_EVERY);
-        }
-    }
-
-    /// The outcome without its violations, which the watch has.
-    fn judge(&mut self, is_cut_off: bool) -> Outcome {
-        self.watch.catch_up();
-        let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
-        self.check_end(&logs, &observation, is_cut_off);
-        let digest =
-            |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;
-        Outcome {
-            violations: Vec::new(),
-            events: self.simulation.events(),
-            acknowledged: self.acknowledged.len(),
-            digest: observation.replicas.iter().fold(0, digest),
-        }
-    }
-
-    fn check_end(&mut self, logs: &[(ReplicaId, AppliedLog)], observation: &Observation, is_cut_off: bool) {
-        // In a run that was cut off, replicas may be down or behind because of a fault that had not ended.
-        if let Some(what) = safety::stopped(observation).filter(|_| !is_cut_off) {
-            self.watch.break_promise(Promise::Health, what);
-        }
-        if let Some(mut registers) = self.registers.take() {
-            for what in registers.broken() {
-                self.watch.break_promise(Promise::Linearizability, what);
-            }
-        }
-        let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
-        let claims = Claims { submitted: self.submitted, acknowledged };
-        // Replicas that only lack the end of the log have lost nothing: that is the stall, which is reported already.
-        let safety = match safety::check_unless_behind(logs, observation, &claims) {
-            Ok(safety) => safety,
-            Err(_) if self.watch.breaks(Promise::Liveness) || self.watch.breaks(Promise::Health) => return,
-            Err(_) => safety::check(logs, observation, &claims),
-        };
-        if safety.violations.is_empty() {
-            return;
-        }
-        let what = safety.violations.join("; ");
-        let mut known = false;
-        for (promise, broken) in [
-            (Promise::Agreement, parted(logs)),
-            (Promise::Validity, logs.iter().any(|(_, log)| invents(log, self.submitted))),
-            (Promise::Integrity, safety.applied_twice > 0 || logs.iter().any(|(_, log)| breaks_rules(log))),
-            (Promise::Durability, safety.lost > 0),
-        ] {
-            if broken {
-                known = true;
-                self.watch.break_promise(promise, what.clone());
-            }
-        }
-        if !known {
-            self.watch.break_promise(Promise::Integrity, what);
-        }
-    }
-}
-
-fn parted(logs: &[(ReplicaId, AppliedLog)]) -> bool {
-    logs.iter().any(|(_, log)| logs.iter().any(|(_, other)| log.agrees_with(other).is_err()))
-}
-
-fn invents(log: &AppliedLog, submitted: u64) -> bool {
-    log.ids().difference(&IdSet::default()).any(|id| id.0 >= submitted)
-}
-
-fn breaks_rules(log: &AppliedLog) -> bool {
-    !log.violations().is_empty()
 }
 
 fn micros(at_us: u64) -> Time {

@@ -3,7 +3,7 @@
 
 use super::file::without_numbers;
 use super::outcome::{Promise, Violation};
-use super::timeline::Timeline;
+use super::timeline::{Ending, Timeline};
 
 /// Whether two violations differ only in their numbers, and in the details that follow their first clause.
 pub(super) fn are_alike(one: &Violation, other: &Violation) -> bool {
@@ -84,7 +84,10 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
             candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
             self.attempt(candidate);
         }
-        let calmer: [fn(&mut Timeline); 6] = [
+        let calmer: [fn(&mut Timeline); 7] = [
+            |schedule| {
+                schedule.variation.iter_mut().for_each(|variation| variation.ending = Ending::Recovery)
+            },
             |schedule| schedule.variation.iter_mut().for_each(|variation| variation.doubts_answers = false),
             |schedule| schedule.conditions.loss = 0.0,
             |schedule| schedule.conditions.duplication = 0.0,

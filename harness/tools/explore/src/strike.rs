@@ -31,6 +31,8 @@ pub(super) enum Blow {
     Isolate,
     /// The same, but it keeps its links to the replica that stands this many places behind it.
     IsolateWith(u32),
+    /// The same, but it keeps its links to this many of the last replicas.
+    IsolateWithLast(u32),
     /// It crashes, and what it has just sent is lost.
     Crash,
     /// It crashes and restarts at once; its messages arrive.
@@ -85,7 +87,7 @@ impl Blow {
     fn events(self, id: ReplicaId, replicas: usize) -> (Vec<Event>, Vec<Event>) {
         let behind = |places: u32| ReplicaId((id.0 + places) % replicas as u32);
         let all = || ReplicaId::all(replicas);
-        let cut_off = |side: [ReplicaId; 2]| {
+        let cut_off = |side: &[ReplicaId]| {
             let links = all().flat_map(|from| all().map(move |to| (from, to)));
             let cut = links.filter(|(from, to)| side.contains(from) != side.contains(to));
             (
@@ -94,8 +96,11 @@ impl Blow {
             )
         };
         match self {
-            Blow::Isolate => cut_off([id, id]),
-            Blow::IsolateWith(places) => cut_off([id, behind(places)]),
+            Blow::Isolate => cut_off(&[id]),
+            Blow::IsolateWith(places) => cut_off(&[id, behind(places)]),
+            Blow::IsolateWithLast(count) => {
+                cut_off(&Vec::from_iter(all().skip(replicas.saturating_sub(count as usize)).chain([id])))
+            }
             Blow::Crash => (faults([Fault::Crash(id)]), faults([Fault::Restart(id)])),
             Blow::Reboot => (faults([Fault::Crash(id), Fault::Restart(id)]), Vec::new()),
             Blow::RebootAll => (faults(all().map(Fault::Crash).chain(all().map(Fault::Restart))), Vec::new()),
@@ -186,6 +191,7 @@ impl fmt::Display for Strike {
         match self.blow {
             Blow::Isolate => write!(f, "cut r off and lose its messages"),
             Blow::IsolateWith(places) => write!(f, "cut r and r + {places} off"),
+            Blow::IsolateWithLast(count) => write!(f, "cut r and the last {count} off"),
             Blow::Crash => write!(f, "crash r and lose its messages"),
             Blow::Pause => write!(f, "pause r"),
             Blow::Reboot => return write!(f, "crash and restart r"),

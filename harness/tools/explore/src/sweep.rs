@@ -177,6 +177,8 @@ pub enum Series {
     Plain,
     /// Those of [`survey_varied`], with the size of the cluster if it is given.
     Varied(Option<usize>),
+    /// Varied schedules with rare settings and harder endings, likewise.
+    Wide(Option<usize>),
 }
 
 /// How much shrinking one schedule may take.
@@ -191,7 +193,10 @@ pub struct Effort {
 impl Search<'_> {
     /// Runs so many seeds, and shrinks nothing. After Ctrl-C it returns what was found until then.
     pub fn run(&self, seeds: u64, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
-        let size = if let Series::Varied(size) = self.series { size } else { Some(self.plan.replicas) };
+        let size = match self.series {
+            Series::Plain => Some(self.plan.replicas),
+            Series::Varied(size) | Series::Wide(size) => size,
+        };
         size.map_or(Ok(()), |size| check_size(&self.protocol.descriptor(), size))?;
         let begin = Instant::now();
         let (next, tally, limit) = (AtomicU64::new(0), Mutex::new(Tally::default()), time_limit());
@@ -215,6 +220,11 @@ impl Search<'_> {
             work();
         });
         tally.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
+    }
+
+    /// Runs a seed twice, and names the first event that differs, if one does.
+    pub(super) fn differs_again(&self, seed: u64) -> Result<Option<String>, ExploreError> {
+        first_difference(self.protocol, self.settings, &self.draw(seed))
     }
 
     /// The schedule of a seed, as it was drawn.
@@ -254,7 +264,8 @@ impl Search<'_> {
         Ok(Some(self.case_of(timeline)))
     }
 
-    fn survey(&self, sweep: &Sweep, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
+    /// Runs the sweep's seeds, and shrinks the first finding of each kind.
+    pub fn survey(&self, sweep: &Sweep, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
         let mut survey = self.run(sweep.seeds, progress)?;
         let effort = Effort { runs: sweep.shrink_budget, time: Duration::MAX };
         let shrink_all = || {
@@ -274,6 +285,7 @@ impl Search<'_> {
             Series::Varied(size) => {
                 Timeline::varied(self.protocol, self.settings, (size, self.plan.fifo), seed)
             }
+            Series::Wide(size) => Timeline::wide(self.protocol, self.settings, (size, self.plan.fifo), seed),
         }
     }
 

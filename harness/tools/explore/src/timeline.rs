@@ -1,14 +1,16 @@
 //! What happens to a cluster and when: plain data, drawn from a seed, so that it can be printed,
 //! replayed and made smaller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use protocol_core::{Behaviour, Costs, Descriptor, LinkSpec, Settings, SimulationSpec, Timing};
+use protocol_core::{
+    Behaviour, Costs, Descriptor, Fault, LinkSpec, ReplicaId, Settings, SimulationSpec, Timing,
+};
 use serde::{Deserialize, Serialize};
 
-use super::event::Timed;
+use super::event::{Event, Timed};
 use super::strike::Strike;
 
 /// Short against the horizon, so that leaders change often; long against [`Conditions`], so that a
@@ -21,6 +23,8 @@ pub(super) const TIMING: Timing = Timing {
 
 /// [`Variation::doubts_answers`] in words.
 pub(super) const DOUBTS_ANSWERS: &str = "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that have it last";
+/// [`Variation::is_wide`] in words.
+pub(super) const ASKS_ANY_REPLICA: &str = "clients ask any replica";
 
 /// What a schedule is drawn from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -96,15 +100,65 @@ pub(super) struct Timeline {
 }
 
 /// What a varied schedule has besides its faults.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Variation {
     /// Drawn values of tunables.
     pub(super) settings: BTreeMap<String, f64>,
     /// Whether all replicas crash when a write is acknowledged that too few disks seem to hold.
     pub(super) doubts_answers: bool,
+    /// Whether it is of the wide series, whose clients also send writes to replicas that don't lead.
+    pub(super) is_wide: bool,
+    pub(super) ending: Ending,
+}
+
+/// What is demanded after the faults. All replicas always have to recover.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Ending {
+    #[default]
+    Recovery,
+    /// Before that, as many replicas as may fail stay down.
+    BareMajority,
+    /// After that, a new cluster's memory has to stay bounded.
+    LongRun,
+}
+
+impl Ending {
+    /// Those that a file has to say, with their sentences.
+    pub(super) const SAID: [(Ending, &str); 2] = [
+        (Ending::BareMajority, "at the end, only a bare majority runs at first"),
+        (Ending::LongRun, "at the end, a long run shows whether memory stays bounded"),
+    ];
+}
+
+impl Variation {
+    /// What it says beside its settings.
+    pub(super) fn sentences(&self) -> impl Iterator<Item = &'static str> {
+        let endings = Ending::SAID.map(|(ending, sentence)| (ending == self.ending, sentence));
+        let all = [(self.doubts_answers, DOUBTS_ANSWERS), (self.is_wide, ASKS_ANY_REPLICA)]
+            .into_iter()
+            .chain(endings);
+        all.filter_map(|(holds, sentence)| holds.then_some(sentence))
+    }
 }
 
 impl Timeline {
+    pub(super) fn is_wide(&self) -> bool {
+        self.variation.as_ref().is_some_and(|variation| variation.is_wide)
+    }
+
+    pub(super) fn ending(&self) -> Ending {
+        self.variation.as_ref().map_or(Ending::Recovery, |variation| variation.ending)
+    }
+
+    /// The replicas that become Byzantine at some time.
+    pub(super) fn byzantine(&self) -> BTreeSet<ReplicaId> {
+        let corrupted = |timed: &Timed| match timed.event {
+            Event::Fault(Fault::Corrupt(replica, _)) => Some(replica),
+            _ => None,
+        };
+        self.events.iter().filter_map(corrupted).collect()
+    }
+
     /// The given settings with those that were drawn.
     pub(super) fn settings(&self, protocol: &Descriptor, given: &Settings) -> Settings {
         let drawn = self.variation.iter().flat_map(|variation| variation.settings.clone());
@@ -151,11 +205,9 @@ impl fmt::Display for Timeline {
             self.fsync_us,
             self.clock_skew_ppm
         )?;
-        if let Some(Variation { settings, doubts_answers }) = &self.variation {
-            settings.iter().try_for_each(|(name, value)| writeln!(f, "setting {name}={value}"))?;
-            if *doubts_answers {
-                writeln!(f, "{DOUBTS_ANSWERS}")?;
-            }
+        if let Some(variation) = &self.variation {
+            variation.settings.iter().try_for_each(|(name, value)| writeln!(f, "setting {name}={value}"))?;
+            variation.sentences().try_for_each(|sentence| writeln!(f, "{sentence}"))?;
         }
         self.strikes.iter().try_for_each(|strike| writeln!(f, "strike {strike}"))?;
         let mut commands = self.commands_us.iter().enumerate().peekable();

@@ -75,14 +75,25 @@ impl Timeline {
             // Protocols that believe a snapshot for its copies stand still if a single honest replica is ahead of the others.
             drawn.remove(StorageSpec::COMPACTION.name);
         }
-        timeline.variation = Some(Variation { settings: drawn, doubts_answers });
-        // A library may refuse values that its descriptor allows.
-        let spec = timeline.spec(&timeline.settings(&descriptor, settings));
-        // A panic is for the run to report.
-        if panics::catch(|| protocol.simulate(&spec).is_err()).unwrap_or(false) {
-            timeline.variation = Some(Variation { settings: BTreeMap::new(), doubts_answers });
-        }
+        timeline.variation = Some(Variation { doubts_answers, ..Variation::default() });
+        timeline.try_settings(protocol, settings, drawn);
         timeline
+    }
+
+    /// Takes these as its drawn settings, unless the library refuses them, as it may although its descriptor allows them.
+    pub(super) fn try_settings(
+        &mut self,
+        protocol: &dyn Protocol,
+        given: &Settings,
+        drawn: BTreeMap<String, f64>,
+    ) {
+        let mut tried = self.clone();
+        tried.variation.get_or_insert_default().settings = drawn;
+        let spec = tried.spec(&tried.settings(&protocol.descriptor(), given));
+        // A panic is for the run to report.
+        if !panics::catch(|| protocol.simulate(&spec).is_err()).unwrap_or(false) {
+            *self = tried;
+        }
     }
 }
 

@@ -119,6 +119,11 @@ impl Witness {
         work()
     }
 
+    /// Whether this thread has a witness of every step, so that descriptions and logs are worth making.
+    pub fn is_tracing() -> bool {
+        Witness::present().is_some_and(|witness| witness.sees_all)
+    }
+
     /// Passes a line of a library's own log to the thread's witness. The line is formatted only if that sees all.
     pub fn log(line: &dyn Display) {
         if let Some(witness) = Witness::present().filter(|witness| witness.sees_all) {

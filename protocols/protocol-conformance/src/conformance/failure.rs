@@ -181,6 +181,10 @@ impl Protocol for Noted<'_> {
         self.0.election_window(timing, settings)
     }
 
+    fn rare_settings(&self) -> &'static [(protocol_core::Tunable, &'static [f64])] {
+        self.0.rare_settings()
+    }
+
     fn slowest_start(&self) -> Duration {
         self.0.slowest_start()
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol_core::{
-    Answered, CommandId, Descriptor, Fault, LaunchError, Mix, Observation, Operation, Protocol, ReplicaId,
-    Settings, Simulation, SimulationSpec, Situation, Timing, Tunable,
+    Answered, CommandId, Fault, LaunchError, Mix, Observation, Operation, Protocol, ReplicaId, Settings,
+    Simulation, SimulationSpec, Situation, Timing, Tunable,
 };
 
 use super::failure::brief;
@@ -27,28 +27,33 @@ type Seen = (Vec<Answered>, Observation, u64);
 
 /// Each tunable has two values that runs tell apart, while the others are at what brings it out. Those that
 /// `quiet` lists have none, while the others are at their defaults or at their ends. A protocol whose virtual
-/// time is slow may have fewer values tried than [`TRIED`], as long as its tunables still show.
+/// time is slow may have fewer values tried than [`TRIED`], as long as its tunables still show. [Rare
+/// settings](Protocol::rare_settings) are left to wide schedules, because most show only in what these runs don't do.
 pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried: &[f64]) {
-    let (descriptor, replicas) = (protocol.descriptor(), size(protocol) as f64);
+    let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &&Tunable| {
         let most = if quiet.contains(&tunable.name) { TOGETHER } else { usize::MAX };
-        let mut backgrounds = backgrounds(&descriptor, tunable, replicas).take(most);
+        let mut backgrounds = backgrounds(&all, tunable, replicas).take(most);
         backgrounds.any(|background| differs(protocol, tunable, tried, &background))
     };
-    let hidden = descriptor.tunables.iter().filter(|tunable| !shows(tunable)).map(|tunable| tunable.name);
+    let hidden = all.iter().filter(|tunable| !shows(tunable)).map(|tunable| tunable.name);
     assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that have no effect");
 }
 
 /// The same for the tunables that `is_checked` selects. Nothing is expected of the others.
 pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
-    let (descriptor, replicas) = (protocol.descriptor(), size(protocol) as f64);
+    let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &Tunable| {
-        backgrounds(&descriptor, tunable, replicas)
-            .any(|background| differs(protocol, tunable, &TRIED, &background))
+        backgrounds(&all, tunable, replicas).any(|background| differs(protocol, tunable, &TRIED, &background))
     };
-    let hidden = descriptor.tunables.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
+    let hidden = all.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
     let hidden = Vec::from_iter(hidden.map(|tunable| tunable.name));
     assert!(hidden.is_empty(), "these settings change nothing: {}", hidden.join(", "));
+}
+
+fn usual_tunables(protocol: &dyn Protocol) -> Vec<Tunable> {
+    let is_usual = |tunable: &Tunable| protocol.rare_settings().iter().all(|(rare, _)| rare != tunable);
+    protocol.descriptor().tunables.iter().copied().filter(is_usual).collect()
 }
 
 /// The times of failure detection are compared with each other and against links, so they stay near those
@@ -70,11 +75,11 @@ fn values(tunable: &Tunable, tried: &[f64], replicas: f64) -> Vec<f64> {
 /// All other tunables at their defaults; all at an end of their ranges; and one of them at an end, or, for
 /// quorums, at the size of the cluster.
 fn backgrounds<'a>(
-    descriptor: &'a Descriptor,
+    all: &'a [Tunable],
     tunable: &'a Tunable,
     replicas: f64,
 ) -> impl Iterator<Item = BTreeMap<String, f64>> {
-    let others = || descriptor.tunables.iter().filter(|other| other.name != tunable.name && !is_time(other));
+    let others = || all.iter().filter(|other| other.name != tunable.name && !is_time(other));
     let low = others().map(|other| (other.name.to_string(), other.range.0));
     let high = others().map(|other| (other.name.to_string(), other.range.1));
     let whole =

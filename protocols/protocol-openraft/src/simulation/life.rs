@@ -12,7 +12,7 @@ use openraft::errors::Fatal;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Config, Instant};
 use protocol_core::simulation::{Disk, Pending, Step};
-use protocol_core::{LaunchError, ReplicaId, View};
+use protocol_core::{LaunchError, ReplicaId, Settings, StorageSpec, View};
 use tokio::sync::mpsc;
 
 use super::body::Item;
@@ -34,7 +34,7 @@ pub(super) struct Origin {
     pub(super) world: Arc<World>,
     pub(super) config: Arc<Config>,
     pub(super) carriage: Carriage,
-    pub(super) compaction_bytes: usize,
+    pub(super) settings: Settings,
     pub(super) reads: Reads,
 }
 
@@ -59,7 +59,7 @@ impl Life {
         let log = log_of(&here, &origin.world)?;
         let new = log.is_pristine();
         let application = origin.reads.application();
-        let machine = StateMachine::new(application.clone(), log.clone());
+        let machine = StateMachine::new(application.clone(), log.clone()).slowed(&origin.settings);
         let endpoint = Arc::new(Endpoint::<VirtualTime>::new(
             id,
             origin.world.clone(),
@@ -78,7 +78,7 @@ impl Life {
             .guard(Box::pin(build))
             .await
             .map_err(|error| LaunchError::Library(error.to_string()))?;
-        let changes = Changes::new(raft.clone(), application.clone(), log.clone());
+        let changes = Changes::new(raft.clone(), application.clone(), log.clone(), &origin.settings);
         {
             let mut state = origin.world.state();
             let now = state.now;
@@ -88,7 +88,7 @@ impl Life {
         }
         endpoint.serve_with(raft.clone());
         here.enter(|| raft.run());
-        changes.compact_every(origin.compaction_bytes, &here);
+        changes.compact_every(StorageSpec::compaction_bytes(&origin.settings), &here);
         let (requests, queue) = mpsc::unbounded_channel();
         here.run(take_up(here.clone(), raft.clone(), queue));
         // The first replica is given the members, and leads first. It is given them again when it crashed

@@ -25,7 +25,7 @@ use protocol_core::simulation::{Disk, Pending, Sent};
 use protocol_core::{
     Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, Degradation, DiskFault,
     DiskFaultError, DiskSeen, Fault, FaultError, LaunchError, Observation, ReplicaId, Simulation,
-    SimulationSpec, Standing, StorageSpec, Time, View,
+    SimulationSpec, Standing, Time, View,
 };
 
 use crate::network::Carriage;
@@ -52,7 +52,7 @@ impl OpenraftSimulation {
             world: World::new(spec),
             config: Arc::new(config),
             carriage,
-            compaction_bytes: StorageSpec::compaction_bytes(&spec.settings),
+            settings: spec.settings.clone(),
             reads: Reads::of(&spec.settings),
         };
         let cluster = SimulatedReplicas {

@@ -81,8 +81,9 @@ pub(super) fn run(
     let seen = seen?;
     let implementation = pair.protocol.descriptor().implementation;
     let may_lose = episode.events.iter().any(|event| may_lose_writes(implementation, &event.name()));
-    let check =
-        |claims: Claims| if may_lose { check_allowing_loss(&stage, claims) } else { stage.check(claims) };
+    let check = |claims: Claims| {
+        if may_lose { check_allowing_loss(&stage, claims) } else { stage.check_load(claims, 0) }
+    };
     let mut safety = if seen.is_empty() { Safety::default() } else { check(load.claims.clone())? };
     // An interrupt left no whole cycle, or no time for the check.
     if !safety.checked {
@@ -116,7 +117,7 @@ fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError
         let (now, logs) = stage.call("safety check", limits.settle + limits.grace, reading)?;
         early = Some(safety::check(&logs, &now, &claims)).filter(is_only_loss);
     }
-    let mut found = early.map_or_else(|| stage.check(claims), Ok)?;
+    let mut found = early.map_or_else(|| stage.check_load(claims, 0), Ok)?;
     if is_only_loss(&found) {
         found.violations.clear();
     }

@@ -69,7 +69,7 @@ impl ClosedStage {
     pub fn check(&self) -> Result<Safety, RunError> {
         let claims =
             Claims { submitted: self.clients.submitted(), acknowledged: self.clients.acknowledged() };
-        let mut safety = self.stage.check(claims)?;
+        let mut safety = self.stage.check_load(claims, 0)?;
         if let Some(registers) = self.clients.registers() {
             registers.judge(&mut safety);
         }

@@ -122,7 +122,7 @@ impl Phases<'_> {
         if let Some(why) = stage.cluster().refuses() {
             return Err(RunError::Failed(why));
         }
-        let mut safety = stage.check_of_generators(load.claims.clone(), load.sent_again)?;
+        let mut safety = stage.check_load(load.claims.clone(), load.sent_again)?;
         if let Some(registers) = load.book.take_registers() {
             registers.judge(&mut safety);
         }

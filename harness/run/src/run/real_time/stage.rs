@@ -12,14 +12,15 @@ use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::interrupt;
-use protocol_core::{Cluster, Fault, FaultError, Observation, Span};
+use consensus_bench_load::workload::Workload;
+use protocol_core::{AppliedLog, Cluster, Fault, FaultError, Observation, Span};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 use super::super::{Limits, Pair, RunError};
 use crate::host::{Host, HostError};
 use crate::place::is_server;
-use crate::safety::{Claims, Settling, check, check_unless_behind, settle, stopped};
+use crate::safety::{Claims, Settling, check, check_unless_behind, other_payload, settle, stopped};
 
 /// Longer than the heartbeat with which the followers of a server learn of the last commit.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -30,6 +31,8 @@ pub struct Stage {
     host: Host,
     limits: Limits,
     is_server: bool,
+    /// What the harness's own loads send.
+    workload: Workload,
     fsync: Option<FsyncCalibration>,
     _logs: TempDir,
 }
@@ -45,7 +48,10 @@ impl Stage {
         };
         let spec = pair.launch_spec(scenario, logs.path())?;
         let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
-        Ok(Stage { host, limits: pair.limits, is_server: is_server(&*pair.protocol), fsync, _logs: logs })
+        let workload =
+            Workload::of(&pair.protocol.descriptor(), &pair.checked_settings()?, scenario.payload_bytes);
+        let is_server = is_server(&*pair.protocol);
+        Ok(Stage { host, limits: pair.limits, is_server, workload, fsync, _logs: logs })
     }
 
     /// The cluster, for what returns at once.
@@ -118,11 +124,20 @@ impl Stage {
 
     /// Waits until live replicas stand at the same point, and checks what they applied.
     pub fn check(&self, claims: Claims) -> Result<Safety, RunError> {
-        self.check_of_generators(claims, 0)
+        self.check_against(claims, 0, None)
     }
 
-    /// The same when other generators sent commands again, this many times.
-    pub(crate) fn check_of_generators(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
+    /// The same after a load of the harness, whose payloads are known. Other generators sent commands again this many times.
+    pub(crate) fn check_load(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
+        self.check_against(claims, sent_again, Some(&self.workload))
+    }
+
+    fn check_against(
+        &self,
+        claims: Claims,
+        sent_again: u64,
+        sent: Option<&Workload>,
+    ) -> Result<Safety, RunError> {
         let limit = self.limits.settle + self.limits.grace;
         let (mut deliveries, mut lost_before) = (0, u64::MAX);
         loop {
@@ -159,10 +174,16 @@ impl Stage {
                 continue;
             }
             // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
-            return match self.is_server || safety.violations.is_empty() {
-                true => Ok(safety),
-                false => check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed),
+            let mut safety = match self.is_server || safety.violations.is_empty() {
+                true => safety,
+                false => check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed)?,
             };
+            // Some servers hand over only the ids of their commands.
+            let has_payloads =
+                |log: &AppliedLog| !self.is_server || log.sample().is_some_and(|(_, bytes, _)| bytes > 0);
+            let sampled = logs.iter().filter(|(_, log)| has_payloads(log));
+            safety.violations.extend(sent.and_then(|sent| other_payload(sampled, sent)));
+            return Ok(safety);
         }
     }
 

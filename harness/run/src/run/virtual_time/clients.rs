@@ -11,7 +11,7 @@ use super::super::RunError;
 use super::simulated::SECOND_NS;
 use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
-use crate::safety::{Claims, Registers, check_unless_behind, progress, settled};
+use crate::safety::{Claims, Registers, check_unless_behind, other_payload, progress, settled};
 
 /// A command that takes longer than this in virtual time is not waited for.
 const STALLED_AFTER_S: u64 = 600;
@@ -178,8 +178,15 @@ impl VirtualClients {
             }
         }
         let claims = Claims { submitted: self.submitted, acknowledged: self.acknowledged.clone() };
-        let mut safety = check_unless_behind(&self.simulation.audit(), &self.simulation.observe(), &claims)
-            .map_err(RunError::Failed)?;
+        let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
+        // One that is down has stopped for a fault of its disk; one that runs was given a snapshot that it could not read.
+        let failed = observation.replicas.iter().enumerate().filter(|(_, status)| status.live);
+        if let Some((id, why)) = failed.filter_map(|(id, status)| Some((id, status.failure.as_ref()?))).next()
+        {
+            return Err(RunError::Failed(format!("replica {id} stopped: {why}")));
+        }
+        let mut safety = check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed)?;
+        safety.violations.extend(other_payload(&logs, &self.workload));
         if let Some(registers) = self.registers.take() {
             registers.judge(&mut safety);
         }

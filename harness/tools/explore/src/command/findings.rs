@@ -23,6 +23,9 @@ const EFFORT: Effort = Effort { runs: 1_500, time: Duration::from_secs(30) };
 #[derive(Serialize)]
 pub(super) struct Files {
     schedule: PathBuf,
+    /// The cluster of that schedule.
+    replicas: usize,
+    settings: BTreeMap<String, f64>,
     diagram: Option<PathBuf>,
     trace: Option<PathBuf>,
     story: Vec<String>,
@@ -50,7 +53,7 @@ pub(super) fn explain(
         let Ok(case) = stoppable(None, || search.case(finding.seed)) else { continue };
         let schedule = case.path_in(&store().home.join(FINDINGS));
         case.write(&schedule, &finding.violations)?;
-        all.insert(finding.seed, Files { schedule, diagram: None, trace: None, story: Vec::new() });
+        all.insert(finding.seed, Files::unexplained(&case, schedule));
     }
     for index in firsts {
         let seed = survey.report.findings[index].seed;
@@ -126,11 +129,16 @@ pub(super) fn replay(
 }
 
 impl Files {
+    fn unexplained(case: &Case, schedule: PathBuf) -> Files {
+        let (replicas, settings) = case.cluster();
+        Files { schedule, replicas, settings, diagram: None, trace: None, story: Vec::new() }
+    }
+
     /// Writes the diagram and the trace among the findings, wherever the schedule is.
     fn of(case: &Case, explained: &Explained, schedule: &Path) -> Result<Files, Failure> {
         let written = explained.write(case, &case.path_in(&store().home.join(FINDINGS)))?;
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
-        Ok(Files { schedule: schedule.into(), diagram, trace, story: explained.story() })
+        Ok(Files { diagram, trace, story: explained.story(), ..Files::unexplained(case, schedule.into()) })
     }
 
     fn in_words(&self, explained: &Explained) -> String {

@@ -1,5 +1,6 @@
 //! The files of the safety tier: the schedules that a project commits as regression tests, and those of new findings.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -34,9 +35,14 @@ pub(super) fn replay_committed(
 ) -> Result<Replayed, String> {
     let here = folder_of_caller();
     let folder = store.committed.as_deref().and_then(Path::parent).unwrap_or(&here).join(FOLDER);
-    let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let listed =
+        std::fs::read_dir(&folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let entries: Vec<PathBuf> = match listed {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        listed => listed.map_err(|error| format!("{}: {error}", folder.display()))?,
+    };
     let is_schedule = |path: &PathBuf| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(EXTENSION));
-    let mut paths = Vec::from_iter(entries.filter(is_schedule));
+    let mut paths = Vec::from_iter(entries.into_iter().filter(is_schedule));
     paths.sort();
     let mut replayed = Replayed::default();
     for path in &paths {
@@ -81,7 +87,11 @@ pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
         let case = search.shrink((&mut survey, 0), EFFORT, |_| ()).ok()??;
         let (explained, path) = (case.run(on).ok()?, case.path_in(folder));
-        case.write(&path, &explained.violations).and_then(|()| explained.write(&case, &path)).ok();
+        if let Err(error) =
+            case.write(&path, &explained.violations).and_then(|()| explained.write(&case, &path))
+        {
+            eprintln!("the files of a finding were not written: {error}");
+        }
         Some(explained)
     };
     match stoppable(None, explain) {

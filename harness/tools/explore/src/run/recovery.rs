@@ -1,0 +1,134 @@
+//! What a cluster owes when faults end: progress with a bare majority, and then the recovery of all replicas.
+
+use std::time::Duration;
+
+use protocol_core::{CommandId, Fault, Order, ReplicaId};
+
+use super::{LOOK_EVERY, Run, STRETCH};
+use crate::event::Event;
+use crate::outcome::{ExploreError, Promise};
+use crate::timeline::Timeline;
+
+/// Virtual time after the last fault within which every replica must have caught up and answer.
+const RECOVERY: Duration = Duration::from_secs(60);
+/// Commands sent after the last fault.
+const PROBES: u64 = 3;
+/// Before the first of them, so that they test a cluster that had time to find a leader.
+const CALM: Duration = Duration::from_secs(1);
+/// Probes of registers: only a read shows what a key holds in the end.
+const REGISTER_PROBES: u64 = 16;
+
+impl Run<'_> {
+    /// Crashes as many replicas as may fail, the leader first, and ends all other faults. The rest have to answer new commands.
+    pub(super) fn keep_bare_majority(
+        &mut self,
+        schedule: &Timeline,
+        tolerates: impl Fn(usize) -> usize,
+    ) -> Result<(), ExploreError> {
+        let byzantine = schedule.byzantine();
+        // Which members the operator has got by now is open.
+        let may_fail = tolerates(schedule.replicas).min(tolerates(self.operator.fewest_members()));
+        let mut up = Vec::from_iter(ReplicaId::all(schedule.replicas));
+        up.rotate_left((schedule.seed % schedule.replicas as u64) as usize);
+        let leader = self.look().leader;
+        up.sort_by_key(|id| (byzantine.contains(id), Some(*id) != leader));
+        let away = Vec::from_iter(up.drain(..may_fail.saturating_sub(byzantine.len())));
+        if away.is_empty() || self.order == Order::Set {
+            return Ok(());
+        }
+        away.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Crash(id))))?;
+        self.act(Event::Fault(Fault::Heal))?;
+        up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Resume(id))))?;
+        let mut end = self.simulation.now() + RECOVERY;
+        let (mut probe_at, mut pause) = (self.simulation.now() + CALM, CALM);
+        let (mut rounds, mut answered) = (Vec::new(), self.acknowledged.len());
+        while !self.is_at_limit() && self.watch.violations.is_empty() {
+            // Those that hear only now that a flush had failed.
+            up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Restart(id))))?;
+            self.simulation.run_until(self.simulation.now() + 10 * LOOK_EVERY);
+            let (leader, now) = (self.look().leader.filter(|id| up.contains(id)), self.simulation.now());
+            let is_answered =
+                |first: &u64| (*first..first + PROBES).all(|id| self.acknowledged.contains(CommandId(id)));
+            if rounds.iter().any(is_answered) {
+                break;
+            }
+            if now >= probe_at {
+                (probe_at, pause) = (now + pause, 2 * pause);
+                rounds.push(self.submitted);
+                // A replica that was removed would send clients to the crashed leader for ever.
+                (0..PROBES).for_each(|_| self.submit_to(leader, now));
+            }
+            // With tiny batches on bad links, earlier commands can take longer.
+            if now >= end && std::mem::replace(&mut answered, self.acknowledged.len()) != answered {
+                end = now + RECOVERY;
+            } else if now >= end {
+                let down = Vec::from_iter(away.iter().map(ReplicaId::to_string)).join(", ");
+                let what = format!(
+                    "a bare majority answered no new commands in {RECOVERY:?}; down: {down}, and all other faults have ended"
+                );
+                self.watch.break_promise(Promise::Liveness, what);
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends all faults, and waits until commands are answered and replicas stand at the same point. Returns
+    /// whether that was decided within the limit of events.
+    pub(super) fn recover(&mut self, schedule: &Timeline) -> Result<bool, ExploreError> {
+        self.act(Event::Fault(Fault::Heal))?;
+        self.operator.add_all();
+        for replica in ReplicaId::all(schedule.replicas) {
+            self.act(Event::Fault(Fault::Resume(replica)))?;
+            self.act(Event::Fault(Fault::Restart(replica)))?;
+        }
+        let (mut end, mut progress) = (self.simulation.now() + RECOVERY, None);
+        self.run_until(self.simulation.now() + CALM)?;
+        let mut first_probe = self.submitted;
+        let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
+        (0..probes).for_each(|_| self.submit(self.simulation.now()));
+        let mut probe_again = self.simulation.now() + CALM;
+        loop {
+            // Those that hear only now that a flush had failed. One that can't restart would be tried for ever.
+            let all = ReplicaId::all(schedule.replicas);
+            for replica in all.filter(|_| !self.watch.breaks(Promise::Health)).collect::<Vec<_>>() {
+                self.act(Event::Fault(Fault::Restart(replica)))?;
+            }
+            let observation = self.look();
+            let mut replicas = observation.replicas.iter().filter(|replica| !replica.corrupted);
+            let delivered = replicas.clone().next().map_or(0, |replica| replica.delivered);
+            let probes = first_probe..self.submitted;
+            let missing = probes.clone().filter(|&id| !self.acknowledged.contains(CommandId(id))).count();
+            let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
+            let are_members = self.operator.follow_up(&observation, &mut *self.simulation);
+            if missing == 0 && level && are_members {
+                return Ok(true);
+            }
+            if self.is_at_limit() {
+                return Ok(false);
+            }
+            if self.simulation.now() >= end {
+                let counts: Vec<u64> = observation.replicas.iter().map(|replica| replica.delivered).collect();
+                // With tiny batches on bad links, catching up can take longer.
+                if schedule.variation.is_some() && progress.replace(counts.clone()).as_ref() != Some(&counts)
+                {
+                    end = end + STRETCH;
+                    continue;
+                }
+                let what = format!(
+                    "{RECOVERY:?} after all faults ended {missing} of {} new commands were not \
+                     answered, and replicas applied {counts:?} commands{}",
+                    probes.end - probes.start,
+                    if are_members { "" } else { "; not all replicas have rejoined" }
+                );
+                self.watch.break_promise(Promise::Liveness, what);
+                return Ok(true);
+            }
+            if self.order == Order::Set && self.simulation.now() >= probe_again {
+                first_probe = self.submitted;
+                (0..PROBES).for_each(|_| self.submit(self.simulation.now()));
+                probe_again = self.simulation.now() + CALM;
+            }
+            self.simulation.run_until(self.simulation.now() + LOOK_EVERY);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! What is checked when a run has ended.
+
+use consensus_bench_run::safety::{self, Claims};
+use protocol_core::{AppliedLog, IdSet, Observation, ReplicaId, ReplicaStatus};
+
+use super::Run;
+use crate::outcome::{Outcome, Promise};
+
+impl Run<'_> {
+    /// The outcome without its violations, which the watch has.
+    pub(super) fn judge(&mut self, is_cut_off: bool) -> Outcome {
+        self.watch.catch_up();
+        let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
+        self.check_end(&logs, &observation, is_cut_off);
+        let digest =
+            |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;
+        Outcome {
+            violations: Vec::new(),
+            events: self.simulation.events(),
+            acknowledged: self.acknowledged.len(),
+            digest: observation.replicas.iter().fold(0, digest),
+        }
+    }
+
+    fn check_end(&mut self, logs: &[(ReplicaId, AppliedLog)], observation: &Observation, is_cut_off: bool) {
+        // In a run that was cut off, replicas may be down or behind because of a fault that had not ended.
+        if let Some(what) = safety::stopped(observation).filter(|_| !is_cut_off) {
+            self.watch.break_promise(Promise::Health, what);
+        }
+        if let Some(mut registers) = self.registers.take() {
+            for what in registers.broken() {
+                self.watch.break_promise(Promise::Linearizability, what);
+            }
+        }
+        let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
+        let claims = Claims { submitted: self.submitted, acknowledged };
+        // Replicas that only lack the end of the log have lost nothing: that is the stall, which is reported already.
+        let safety = match safety::check_unless_behind(logs, observation, &claims) {
+            Ok(safety) => safety,
+            Err(_) if self.watch.breaks(Promise::Liveness) || self.watch.breaks(Promise::Health) => return,
+            Err(_) => safety::check(logs, observation, &claims),
+        };
+        if safety.violations.is_empty() {
+            return;
+        }
+        let what = safety.violations.join("; ");
+        let mut known = false;
+        for (promise, broken) in [
+            (Promise::Agreement, parted(logs)),
+            (Promise::Validity, logs.iter().any(|(_, log)| invents(log, self.submitted))),
+            (Promise::Integrity, safety.applied_twice > 0 || logs.iter().any(|(_, log)| breaks_rules(log))),
+            (Promise::Durability, safety.lost > 0),
+        ] {
+            if broken {
+                known = true;
+                self.watch.break_promise(promise, what.clone());
+            }
+        }
+        if !known {
+            self.watch.break_promise(Promise::Integrity, what);
+        }
+    }
+}
+
+fn parted(logs: &[(ReplicaId, AppliedLog)]) -> bool {
+    logs.iter().any(|(_, log)| logs.iter().any(|(_, other)| log.agrees_with(other).is_err()))
+}
+
+fn invents(log: &AppliedLog, submitted: u64) -> bool {
+    log.ids().difference(&IdSet::default()).any(|id| id.0 >= submitted)
+}
+
+fn breaks_rules(log: &AppliedLog) -> bool {
+    !log.violations().is_empty()
+}

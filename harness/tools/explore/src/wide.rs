@@ -1,0 +1,90 @@
+//! Wide schedules: varied ones that also turn on the [rare settings](Protocol::rare_settings) of an adapter, send writes to
+//! followers, cut a leader off together with its learners, and end with a bare majority. A few are a long run instead.
+//!
+//! They are a series of their own, so that the seeds of varied schedules keep their meaning.
+
+use protocol_core::{Change, FaultModel, Protocol, ReplicaId, Settings, StorageSpec};
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::event::{Event, Timed};
+use super::memory;
+use super::operator::Task;
+use super::strike::Blow;
+use super::timeline::{Ending, Plan, Timeline, Variation};
+
+/// The stream of random numbers that other schedules do not use.
+const STREAM: u64 = 5;
+/// A long run takes as long as hundreds of other schedules, and goes nearly the same way under every seed.
+const ONE_LONG_RUN_IN: u64 = 1_000;
+pub(super) const FIRST_LONG_RUN: u64 = 99;
+/// Voters that are left beside lasting learners, at least: with fewer, the others could elect no leader.
+const FEWEST_VOTERS: usize = 3;
+/// When replicas become learners: after the first election.
+const LEARNERS_FROM_US: u64 = 100_000;
+
+pub(super) fn is_long_run(seed: u64) -> bool {
+    seed % ONE_LONG_RUN_IN == FIRST_LONG_RUN
+}
+
+impl Timeline {
+    /// Draws a wide schedule. It keeps the settings that are given, and the size if one is.
+    pub(super) fn wide(
+        protocol: &dyn Protocol,
+        settings: &Settings,
+        (replicas, fifo): (Option<usize>, bool),
+        seed: u64,
+    ) -> Timeline {
+        let descriptor = protocol.descriptor();
+        if is_long_run(seed) && memory::why_unchecked(protocol).is_none() {
+            let replicas = replicas.unwrap_or(descriptor.size_for(Plan::default().replicas));
+            let nothing = Plan { seed, replicas, commands: 0, horizon_ms: 0, fifo, ..Plan::default() };
+            let variation = Variation { is_wide: true, ending: Ending::LongRun, ..Variation::default() };
+            return Timeline { variation: Some(variation), ..Timeline::draw(&nothing) };
+        }
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        random.set_stream(STREAM);
+        let mut timeline =
+            Timeline { seed, ..Timeline::varied(protocol, settings, (replicas, fifo), random.random()) };
+        let variation = timeline.variation.get_or_insert_default();
+        (variation.is_wide, variation.ending) = (true, Ending::BareMajority);
+        if descriptor.fault_model == FaultModel::Byzantine {
+            // Protocols that believe a snapshot for its copies stand still if a single running replica is ahead of the others.
+            variation.settings.remove(StorageSpec::COMPACTION.name);
+        }
+        let mut drawn = variation.settings.clone();
+        for (tunable, values) in protocol.rare_settings() {
+            let value = values.choose(&mut random).filter(|_| random.random_bool(0.5));
+            drawn.extend(value.map(|&value| (tunable.name.into(), value)));
+        }
+        let can_keep_learners =
+            descriptor.lists(&Change::LASTING_LEARNERS) && timeline.replicas > FEWEST_VOTERS;
+        if can_keep_learners && random.random_bool(0.4) {
+            drawn.insert(Change::LASTING_LEARNERS.name.into(), 1.0);
+            let learners = random.random_range(1..=timeline.replicas - FEWEST_VOTERS);
+            timeline.keep_learners(learners as u32);
+        }
+        drawn.retain(|name, _| !settings.values().contains_key(name));
+        timeline.try_settings(protocol, settings, drawn);
+        timeline
+    }
+
+    /// Makes the last replicas learners for all the time, and has every other strike cut its replica off together with them.
+    fn keep_learners(&mut self, learners: u32) {
+        let changes_members = |task| matches!(task, Task::Add | Task::Remove);
+        self.events.retain(|timed| !matches!(timed.event, Event::Operator(task, _) if changes_members(task)));
+        let last = ReplicaId::all(self.replicas).skip(self.replicas - learners as usize);
+        self.events.extend(
+            last.map(|id| Timed { at_us: LEARNERS_FROM_US, event: Event::Operator(Task::Remove, id) }),
+        );
+        self.events.sort_by_key(|timed| timed.at_us);
+        self.strikes
+            .retain(|strike| !matches!(strike.blow, Blow::Operator(task, _) if changes_members(task)));
+        self.strikes
+            .iter_mut()
+            .skip(1)
+            .step_by(2)
+            .for_each(|strike| strike.blow = Blow::IsolateWithLast(learners));
+    }
+}

@@ -1,0 +1,94 @@
+//! What replicas are made with, and the library's configuration that follows from it.
+
+use std::time::Duration;
+
+use protocol_core::{Operation, ReplicaId, Settings, Timing, Tunable};
+use raft::{Config, NO_LIMIT, ReadOnlyOption};
+
+use crate::members::node_id;
+use crate::{
+    BATCH_APPEND, CHECK_QUORUM, MAX_INFLIGHT, MAX_SIZE_PER_MSG, MAX_UNCOMMITTED, SKIP_BCAST_COMMIT,
+    TICKS_PER_HEARTBEAT, ticks,
+};
+
+/// What every replica of a cluster is made with.
+#[derive(Clone, Debug)]
+pub struct RaftSetup {
+    /// Failure detection.
+    pub timing: Timing,
+    /// Tunables.
+    pub settings: Settings,
+    /// Whether records survive a crash.
+    pub durable: bool,
+    /// How election time-outs come about.
+    pub elections: Elections,
+}
+
+/// How election time-outs come about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Elections {
+    /// The library draws them anew each time, from the thread's own random numbers.
+    Random,
+    /// Each replica has its own, between the shortest and the longest; the seed decides who has
+    /// which. For time-outs that are both random and repeatable see [`drawing_from`](crate::RaftReplica::drawing_from).
+    Fixed {
+        /// The seed.
+        seed: u64,
+    },
+}
+
+impl RaftSetup {
+    /// The library's configuration of a replica that has applied nothing.
+    pub(crate) fn config(&self, id: ReplicaId, replicas: usize) -> Config {
+        let RaftSetup { timing, settings, .. } = self;
+        let ticks = |time| ticks(timing.heartbeat, time);
+        let (shortest, longest) = self.election_ticks(id, replicas, ticks);
+        let max_uncommitted_size = match settings.get(&MAX_UNCOMMITTED) as u64 {
+            0 => NO_LIMIT,
+            bytes => bytes,
+        };
+        Config {
+            id: node_id(id),
+            election_tick: ticks(timing.election_min),
+            min_election_tick: shortest,
+            max_election_tick: longest,
+            heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
+            // The library refuses appends that are larger than the limit.
+            max_size_per_msg: max_uncommitted_size.min(settings.get(&MAX_SIZE_PER_MSG) as u64),
+            max_uncommitted_size,
+            max_inflight_msgs: settings.get(&MAX_INFLIGHT) as usize,
+            skip_bcast_commit: self.is_on(&SKIP_BCAST_COMMIT),
+            batch_append: self.is_on(&BATCH_APPEND),
+            check_quorum: self.is_on(&CHECK_QUORUM),
+            pre_vote: self.is_on(&Timing::PRE_VOTE),
+            read_only_option: match self.is_on(&Operation::LEASE_READS) {
+                true => ReadOnlyOption::LeaseBased,
+                false => ReadOnlyOption::Safe,
+            },
+            ..Config::default()
+        }
+    }
+
+    pub(crate) fn is_on(&self, flag: &Tunable) -> bool {
+        self.settings.get(flag) != 0.0
+    }
+
+    /// The shortest and the longest election time-out of a replica, in ticks; the longest excluded.
+    fn election_ticks(
+        &self,
+        id: ReplicaId,
+        replicas: usize,
+        ticks: impl Fn(Duration) -> usize,
+    ) -> (usize, usize) {
+        let (shortest, longest) = (ticks(self.timing.election_min), ticks(self.timing.election_max));
+        match self.elections {
+            Elections::Random => (shortest, longest),
+            Elections::Fixed { seed } => {
+                let place = (id.index() + (seed % replicas as u64) as usize) % replicas;
+                let apart = (longest.saturating_sub(shortest) / replicas).max(1);
+                let own = shortest + place * apart;
+                (own, own + 1)
+            }
+        }
+    }
+}
