@@ -82,14 +82,15 @@ impl Rounds {
         self.confirmed.get_or_insert_default();
     }
 
-    /// What the screening rounds show. Without time, only CPU time is worth more of them.
+    /// What the screening rounds show. Without time, or after many of them, only CPU time is worth more.
     pub(crate) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
         let mut look = Look::Clear;
         for (quantity, shift) in self.screened_shifts(plan) {
             if self.is_suspect(plan, quantity, &shift) {
                 return Look::Suspect;
             }
-            if suspicious(&shift, &plan.rules(quantity)) && (has_time || is_cpu(quantity)) {
+            let may_go_on = has_time && self.screened.len() < plan.most_screen_pairs(false);
+            if suspicious(&shift, &plan.rules(quantity)) && (may_go_on || is_cpu(quantity)) {
                 look = Look::Open;
             }
         }
@@ -107,16 +108,15 @@ impl Rounds {
         needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
 
-    /// Whether it needs no more rounds. The first ones may have varied less than the fresh ones do, so CPU time that is beyond its
-    /// tolerance gets more than were planned, until that is sure.
+    /// Whether it needs no more rounds. The first ones say little about how many CPU time needs, so it gets fresh ones for as
+    /// long as it is unsure.
     pub(super) fn is_decided(&self, plan: &MatchPlan) -> bool {
         let is_unsure = |quantity: &Quantity| {
             let shift = shift_of(&self.evidence(plan, quantity, [OLD, NEW]).pairs, plan.seed);
-            shift.is_some_and(|shift| {
-                shift.relative > quantity.tolerance && shift.p * AMONG > plan.policy.significance
-            })
+            shift.is_some_and(|shift| is_unsure(&shift, quantity.tolerance, plan.policy.significance))
         };
-        let has_planned = self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= self.to_confirm(plan));
+        let planned = || self.to_confirm(plan).min(plan.policy.confirm_pairs);
+        let has_planned = self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= planned());
         self.is_cleared(plan) || has_planned && !self.holding(plan).filter(|one| is_cpu(one)).any(is_unsure)
     }
 
@@ -228,6 +228,16 @@ pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
     played
 }
 
+/// Whether a shift of CPU time is worth another round. A regression has to clear its tolerance by half its interval's lower arm,
+/// which is about one standard error: otherwise a tolerated change would be sampled until its estimate strays beyond.
+fn is_unsure(shift: &Shift, tolerance: f64, significance: f64) -> bool {
+    let is_significant = shift.p * AMONG <= significance;
+    if shift.upper <= tolerance {
+        return shift.relative < -tolerance && !is_significant;
+    }
+    !(is_significant && shift.relative.midpoint(shift.lower) > tolerance)
+}
+
 pub(super) fn says_changed(judged: &Judged) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
@@ -312,6 +322,36 @@ mod tests {
             Rounds { confirmed: Some(fresh), ..screened(1.2, 0.0) }.is_decided(&plan())
         };
         assert_eq!([after(13, 0), after(14, 0), after(12, 2), after(58, 2)], [false, true, false, true]);
+    }
+
+    #[test]
+    fn cpu_time_gets_more_rounds_while_a_change_is_not_excluded_although_none_shows() {
+        let times = [0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.4];
+        let varying = |count| times.iter().cycle().take(count).flat_map(|&by| rounds(1, by, 0.0)).collect();
+        let fresh = Rounds { confirmed: Some(varying(28)), ..screened(1.2, 0.0) };
+        assert!(!fresh.is_decided(&plan()));
+        let look = |quantity: Quantity, count| {
+            let quantities = vec![quantity.under(&Policy::shipped().unwrap(), "p")];
+            Rounds { quantities, screened: varying(count), ..Rounds::default() }.look(&plan(), true)
+        };
+        assert_eq!([look(Quantity::P50, 21), look(Quantity::P50, 35)], [Look::Open, Look::Clear]);
+        assert_eq!(look(Quantity::CPU, 35), Look::Open);
+    }
+
+    #[test]
+    fn an_estimate_just_beyond_the_tolerance_and_an_unproven_gain_get_more_rounds() {
+        let is_unsure = |(relative, arm, p): (f64, f64, f64)| {
+            let (lower, upper) = (relative - arm, relative + arm);
+            is_unsure(&Shift { relative, lower, upper, p, pairs: 30, detectable: arm }, 0.03, 0.01)
+        };
+        let shifts = [
+            (0.032, 0.01, 1e-6),
+            (0.04, 0.01, 1e-6),
+            (0.0, 0.02, 0.9),
+            (-0.1, 0.1, 0.05),
+            (-0.1, 0.03, 1e-6),
+        ];
+        assert_eq!(shifts.map(is_unsure), [true, false, false, true, false]);
     }
 
     #[test]

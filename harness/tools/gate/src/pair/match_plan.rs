@@ -29,9 +29,11 @@ const CONFIRM_SERVERS: usize = 12;
 const TOLERANCE_OF_SERVERS: f64 = 0.1;
 /// With fewer fresh pairs, even a change in every one of them is not significant after the correction.
 const FEWEST_TO_CONFIRM: usize = 14;
-/// CPU time gets up to this many times the usual fresh pairs, and twice that in a thorough plan. Its blocks are short, and more
-/// of them make up for a busy machine.
-const MOST_TIMES_AS_MANY: usize = 5;
+/// CPU time gets up to this many times the usual fresh pairs. Its blocks are short, and more of them make up for a busy machine.
+const MOST_TIMES_AS_MANY: usize = 10;
+/// A match that is neither clear nor a suspect is screened up to this many times, by whether its CPU time is what stays open.
+const MOST_SCREENINGS: usize = 3;
+const MOST_SCREENINGS_OF_CPU: usize = 7;
 /// A block of an open loop lasts for at least this many requests.
 const FEWEST_REQUESTS: f64 = 12.0;
 /// With fewer, a tail of 2 % would miss the p99 of many blocks.
@@ -136,11 +138,14 @@ impl MatchPlan {
     /// The fewest and the most fresh pairs of a suspect.
     pub(super) fn fresh_pairs(&self, is_cpu: bool) -> (usize, usize) {
         let usual = self.policy.confirm_pairs;
-        let (fewest, times) = match self.is_thorough {
-            true => (usual, 2 * MOST_TIMES_AS_MANY),
-            false => (FEWEST_TO_CONFIRM.min(usual), MOST_TIMES_AS_MANY),
-        };
-        (fewest, if is_cpu && !self.has_servers { times * usual } else { usual })
+        let fewest = if self.is_thorough { usual } else { FEWEST_TO_CONFIRM.min(usual) };
+        (fewest, if is_cpu && !self.has_servers { MOST_TIMES_AS_MANY * usual } else { usual })
+    }
+
+    /// The most pairs with which a match is screened.
+    pub(super) fn most_screen_pairs(&self, is_cpu: bool) -> usize {
+        let screenings = if is_cpu && !self.has_servers { MOST_SCREENINGS_OF_CPU } else { MOST_SCREENINGS };
+        screenings * self.policy.screen_pairs
     }
 
     /// The plan where servers are among the protocols.

@@ -86,7 +86,7 @@ fn decide(mut playing: Vec<Playing<'_>>, plan: &MatchPlan, progress: impl Fn(&st
         comparisons: playing.len(),
         seed: plan.seed,
         screen_rounds: policy.screen_pairs,
-        most_screen_rounds: policy.screen_pairs + policy.confirm_pairs,
+        most_screen_rounds: plan.most_screen_pairs(true),
         confirm_rounds: policy.confirm_pairs,
         warms_up: false,
         until: None,
