@@ -236,12 +236,10 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
         Served::OnlyB => notes.push("A served nothing".into()),
     }
     let mut metrics = Vec::new();
-    let of = |side: RowOfRun<'_>, name: &str| {
-        side.row.sound_metrics().find(|metric| metric.name == name).map(|metric| side.row.number_of(metric))
-    };
+    let (of_a, of_b) = (sound_by_name(a.row), sound_by_name(b.row));
     let mut bounds = Vec::new();
     for metric in a.row.sound_metrics().filter(comparable) {
-        match of(b, &metric.name) {
+        match of_b.get(metric.name.as_str()).map(|other| b.row.number_of(other)) {
             Some(other) if same_kind(metric, &other.metric) => {
                 let numbers = [a.row.number_of(metric), other];
                 if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
@@ -262,7 +260,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
         }
     }
     for metric in b.row.sound_metrics().filter(comparable) {
-        if of(a, &metric.name).is_none() {
+        if !of_a.contains_key(metric.name.as_str()) {
             notes.push(format!("{}: only B has it", metric.name));
         }
     }
@@ -283,6 +281,15 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
         notes,
         metrics,
     })
+}
+
+/// A row can have thousands. Of two with one name, the first counts.
+fn sound_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
+    let mut by_name = BTreeMap::new();
+    for metric in result.sound_metrics() {
+        by_name.entry(metric.name.as_str()).or_insert(metric);
+    }
+    by_name
 }
 
 /// Differences that do not prevent a comparison, because they may be its subject.
