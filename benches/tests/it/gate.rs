@@ -219,7 +219,9 @@ fn what_can_not_be_judged_is_told_on_one_line_with_its_exit_code() {
     };
     expect("--base no-such-commit", 2, "no commit `no-such-commit` here");
     expect("--base=--all", 2, "no commit");
-    expect("--policy nowhere.toml", 2, "policy nowhere.toml: ");
+    repository.write("comment.md", "an earlier pass");
+    expect("--policy nowhere.toml --write markdown=comment.md", 2, "policy nowhere.toml: ");
+    assert!(!repository.path().join("comment.md").exists());
     expect("--tier exact --protocol zab,raft-rs", 2, "no protocol `zab`");
     repository.write("other.toml", "[[rule]]\ntier = \"exact\"\nmetric = \"mesages*\"\neffect = \"warn\"");
     expect("--tier exact --policy other.toml", 2, "rule 1: nothing in tier exact is called `mesages*`");
@@ -249,7 +251,7 @@ fn what_can_not_be_judged_is_told_on_one_line_with_its_exit_code() {
         assert_eq!(repository.read("baselines/exact.json"), broken, "a baseline was touched");
     }
     std::fs::remove_file(repository.path().join("baselines/exact.json")).unwrap();
-    expect("--tier exact", 5, "exact.json: there is no such file");
+    expect("--tier exact", 5, "baseline exact` writes it");
 }
 
 #[test]

@@ -45,6 +45,27 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
 }
 
 #[test]
+fn timings_do_not_pass_a_baseline_of_another_machine_although_the_counts_are_equal() {
+    let place = Place::new();
+    let run = |flag: &str| {
+        place.run(&format!("run -q --no-history --scenario cost,low_load --protocol abd {flag} b"))
+    };
+    assert_eq!(run("--save").status.code(), Some(0));
+    for entry in std::fs::read_dir(place.home().join("baselines/b")).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "json") {
+            let mut saved: serde_json::Value =
+                serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+            saved["manifest"]["machine"]["fingerprint"] = "000000000000".into();
+            std::fs::write(&path, saved.to_string()).unwrap();
+        }
+    }
+    let compared = run("--baseline");
+    let said = text(&compared.stdout);
+    assert!(compared.status.code() == Some(5) && said.contains("equal"), "{said}");
+}
+
+#[test]
 fn a_program_goes_with_the_last_baseline_that_needs_it() {
     let place = Place::with("s.toml", SCENARIO);
     for name in ["before", "again"] {

@@ -238,8 +238,9 @@ impl Answer {
         let busy = distinct(
             self.cells.iter().filter(|cell| cell.basis == Basis::Busy).map(|cell| cell.column.as_str()),
         );
-        let busy = (!busy.is_empty())
-            .then(|| format!("Left out, because other work took the cores: {}.", busy.join(", ")));
+        let busy = (!busy.is_empty()).then(|| {
+            format!("Left out where a cell has `-`, because other work took the cores: {}.", busy.join(", "))
+        });
         let not_run =
             self.judged.side_by_side.iter().filter_map(|row| Some((&row.name, row.why_not.as_deref()?)));
         let refused = comparison.refused.iter().map(|row| (&row.name, row.reason.as_str()));

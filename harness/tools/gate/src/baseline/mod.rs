@@ -14,7 +14,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_compare::answer::{Answer, Cell};
-use consensus_bench_compare::{ComparedRow, Comparison, JudgedComparison, compare_rows, name_of};
+use consensus_bench_compare::{
+    ComparedRow, Comparison, JudgedComparison, compare_rows, name_of, rows_of_both,
+};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::plan::{RecordedRows, RowOfRun};
 use consensus_bench_data::row::Row;
@@ -101,7 +103,12 @@ pub fn answer(
         subjects.extend(subjects::measured([a, b], &comparison, how));
     }
     comparison.only_in_a.retain(|name| subjects.iter().all(|subject| subject.name != *name));
-    let least_exit_code = if lacking.is_empty() { EXIT_OK } else { EXIT_BASELINE };
+    // Two stored runs may well be of two machines; a baseline that can't judge what ran just now must not pass it.
+    let is_foreign = |(_, old, _): &(String, RowOfRun, RowOfRun)| {
+        !old.row.work.is_virtual() && old.run.manifest.machine.fingerprint != how.store.fingerprint
+    };
+    let is_foreign = b.reference.is_none() && rows_of_both(a.recorded, b.recorded).iter().any(is_foreign);
+    let least_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
     comparison.only_in_b.extend(lacking);
     let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
     let mut answer =

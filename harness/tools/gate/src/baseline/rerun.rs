@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use consensus_bench_compare::answer::{Answer, Basis};
 use consensus_bench_compare::{RanRow, Verdict};
+use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::ProgramError;
 use consensus_bench_data::summary::HIGHEST_RATE;
@@ -118,9 +119,9 @@ impl<'a> Rerun<'a> {
         plan.planted = self.how.planted.unwrap_or_default();
         let plan = if self.has_servers { plan.of_servers() } else { plan };
         if !self.matches.is_empty() {
-            let (count, time) = (self.matches.len(), about(plan.takes(&self.matches)));
+            let (count, time) = (counted(self.matches.len(), "cluster"), about(plan.takes(&self.matches)));
             say(&format!(
-                "running both programs in turn on {count} clusters: {time}, and longer if some look different"
+                "running both programs in turn on {count}: {time}, and longer if some look different"
             ));
         }
         let played = play(&self.matches, &plan, &progress);

@@ -88,11 +88,16 @@ pub(super) struct Output<F = OutputFormat> {
     pub(super) path: PathBuf,
 }
 
-/// Minutes of judging must not end in a report that has nowhere to go.
-pub(super) fn make_folders<F>(outputs: &[Output<F>]) -> Result<(), Failure> {
-    for folder in outputs.iter().filter_map(|output| output.path.parent()) {
-        std::fs::create_dir_all(folder)
-            .map_err(|error| Failure::usage(format!("--write: {}: {error}", folder.display())))?;
+/// Minutes of judging must not end in a report that has nowhere to go, and a failure must not leave an earlier verdict there.
+pub(super) fn make_room<F>(outputs: &[Output<F>]) -> Result<(), Failure> {
+    let refused = |path: &Path, error| Failure::usage(format!("--write: {}: {error}", path.display()));
+    for Output { path, .. } in outputs {
+        if let Some(folder) = path.parent() {
+            std::fs::create_dir_all(folder).map_err(|error| refused(folder, error))?;
+        }
+        if path.symlink_metadata().is_ok_and(|found| found.is_file()) {
+            std::fs::remove_file(path).map_err(|error| refused(path, error))?;
+        }
     }
     Ok(())
 }
@@ -110,6 +115,8 @@ impl<F: ValueEnum> FromStr for Output<F> {
 impl Gate {
     /// Runs the command, and gives its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        // Before the policy is read, which can fail too.
+        make_room(&self.judging.write)?;
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
             return self.judging.of_named([suite.get(base)?, suite.get(head)?]);
         }
@@ -210,7 +217,7 @@ impl Judging {
         &self,
         judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<GateReport, GateError>,
     ) -> Result<u8, Failure> {
-        make_folders(&self.write)?;
+        make_room(&self.write)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will leave worktrees behind: {error}");
         }

@@ -11,7 +11,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
-use super::gate::{Output, make_folders};
+use super::gate::{Output, make_room};
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
@@ -51,7 +51,7 @@ impl Prove {
                 "`prove` needs a Rust adapter with its tests; for a manifest use `conformance`, `explore` and `gate --base`",
             ));
         }
-        make_folders(&self.write)?;
+        make_room(&self.write)?;
         let store = store();
         let (policy, policy_path) = workspace_policy(&store, self.policy.as_deref())?;
         let options = ProveOptions {

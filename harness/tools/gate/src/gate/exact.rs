@@ -46,6 +46,9 @@ impl Gate<'_> {
                     let reason = format!("no counts are committed yet: `{COMMIT_THEM}` writes them");
                     return Ok(not_run(Tier::Exact, reason, false));
                 }
+                Err(missing @ StoreError::File(FileError::Missing { .. })) => {
+                    return Err(GateError::NothingToCompare(format!("{missing}: `{COMMIT_THEM}` writes it")));
+                }
                 reference => reference?,
             },
         };
