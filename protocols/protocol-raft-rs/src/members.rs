@@ -5,15 +5,12 @@
 //! configuration ends.
 
 use protobuf::Message as _;
-use protocol_core::{Change, Members, ReplicaId};
+use protocol_core::{Members, ReplicaId};
 use raft::eraftpb::{
     ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry,
     EntryType,
 };
-use raft::{INVALID_ID, ProgressState, RawNode, StateRole, Storage};
-
-use crate::JOINT_CONSENSUS;
-use crate::setup::RaftSetup;
+use raft::{INVALID_ID, Progress, ProgressState, RawNode, StateRole, Storage};
 
 /// A learner that lacks no more entries than these has caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
@@ -21,17 +18,8 @@ const CAUGHT_UP_ENTRIES: u64 = 1_000;
 /// How members change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
-    is_joint: bool,
-    keeps_learners: bool,
-}
-
-impl Rules {
-    pub(crate) fn of(setup: &RaftSetup) -> Rules {
-        Rules {
-            is_joint: setup.is_on(&JOINT_CONSENSUS),
-            keeps_learners: setup.is_on(&Change::LASTING_LEARNERS),
-        }
-    }
+    pub(crate) is_joint: bool,
+    pub(crate) keeps_learners: bool,
 }
 
 /// Replicas count from 0, the library from 1.
@@ -68,10 +56,13 @@ pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, r
         return propose(node, (ConfChangeType::AddLearnerNode, new));
     }
     let votes = |id: &ReplicaId| raft.prs().conf().voters().contains(node_id(*id));
-    let lags = |&learner: &ReplicaId| {
-        let follows = progress(learner).filter(|progress| progress.state == ProgressState::Replicate);
-        follows.is_none_or(|progress| progress.matched + CAUGHT_UP_ENTRIES < raft.raft_log.committed)
+    // After a lost link only a new entry ends the probing, so a learner that has all entries need not be replicated to.
+    let has_caught_up = |progress: &Progress| {
+        let is_near = progress.matched + CAUGHT_UP_ENTRIES >= raft.raft_log.committed;
+        progress.matched == raft.raft_log.last_index()
+            || progress.state == ProgressState::Replicate && is_near
     };
+    let lags = |&learner: &ReplicaId| !progress(learner).is_some_and(has_caught_up);
     let learners = wanted.iter().copied().filter(|id| !votes(id));
     if learners.clone().take(if rules.is_joint { usize::MAX } else { 1 }).any(|learner| lags(&learner)) {
         return true;

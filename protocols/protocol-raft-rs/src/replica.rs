@@ -93,7 +93,7 @@ impl RaftReplica {
             transfers: Transfers::new(ticks(timing.election_max)),
             reads: Reads::default(),
             wanted: None,
-            rules: Rules::of(setup),
+            rules: setup.rules_of_members(),
             forwarding: Forwarding::of(setup),
             now: Time(0),
             apply_delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3),

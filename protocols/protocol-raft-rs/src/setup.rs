@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use protocol_core::{Operation, ReplicaId, Settings, Timing, Tunable};
+use protocol_core::{Change, Operation, ReplicaId, Settings, Timing, Tunable};
 use raft::{Config, NO_LIMIT, ReadOnlyOption};
 
-use crate::members::node_id;
+use crate::members::{Rules, node_id};
 use crate::{
-    BATCH_APPEND, CHECK_QUORUM, MAX_INFLIGHT, MAX_SIZE_PER_MSG, MAX_UNCOMMITTED, SKIP_BCAST_COMMIT,
-    TICKS_PER_HEARTBEAT, ticks,
+    BATCH_APPEND, CHECK_QUORUM, JOINT_CONSENSUS, MAX_INFLIGHT, MAX_SIZE_PER_MSG, MAX_UNCOMMITTED,
+    SKIP_BCAST_COMMIT, TICKS_PER_HEARTBEAT, ticks,
 };
 
 /// What every replica of a cluster is made with.
@@ -66,6 +66,13 @@ impl RaftSetup {
                 false => ReadOnlyOption::Safe,
             },
             ..Config::default()
+        }
+    }
+
+    pub(crate) fn rules_of_members(&self) -> Rules {
+        Rules {
+            is_joint: self.is_on(&JOINT_CONSENSUS),
+            keeps_learners: self.is_on(&Change::LASTING_LEARNERS),
         }
     }
 

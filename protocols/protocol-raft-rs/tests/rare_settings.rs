@@ -151,3 +151,13 @@ fn without_the_quorum_check_a_leader_alone_goes_on_leading() {
     });
     assert_eq!(leads, [true, false]);
 }
+
+#[test]
+fn a_learner_that_lost_its_link_for_a_while_becomes_a_voter_without_a_new_write() {
+    let mut simulation = cluster(3, &[(Change::LASTING_LEARNERS.name, 1.0)]);
+    keep_members(&mut *simulation, &[0, 1]);
+    isolate(&mut *simulation, ReplicaId(2));
+    run_for(&mut *simulation, SECOND);
+    simulation.inject(Fault::Heal).unwrap();
+    keep_members(&mut *simulation, &[0, 1, 2]);
+}
