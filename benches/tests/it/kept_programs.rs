@@ -44,25 +44,41 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
     assert!(text(&place.run("baseline show before").stdout).contains("brief"));
 }
 
-#[test]
-fn timings_do_not_pass_a_baseline_of_another_machine_although_the_counts_are_equal() {
+/// The exit code and the output of a comparison with a baseline whose files were all changed.
+fn against_changed(scenarios: &str, change: impl Fn(&mut serde_json::Value)) -> (Option<i32>, String) {
     let place = Place::new();
     let run = |flag: &str| {
-        place.run(&format!("run -q --no-history --scenario cost,low_load --protocol abd {flag} b"))
+        place.run(&format!("run -q --no-history --scenario {scenarios} --protocol abd {flag} b"))
     };
     assert_eq!(run("--save").status.code(), Some(0));
     for entry in std::fs::read_dir(place.home().join("baselines/b")).unwrap() {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|extension| extension == "json") {
-            let mut saved: serde_json::Value =
-                serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
-            saved["manifest"]["machine"]["fingerprint"] = "000000000000".into();
+            let mut saved = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+            change(&mut saved);
             std::fs::write(&path, saved.to_string()).unwrap();
         }
     }
     let compared = run("--baseline");
-    let said = text(&compared.stdout);
-    assert!(compared.status.code() == Some(5) && said.contains("equal"), "{said}");
+    (compared.status.code(), text(&compared.stdout) + &text(&compared.stderr))
+}
+
+#[test]
+fn timings_do_not_pass_a_baseline_of_another_machine_although_the_counts_are_equal() {
+    let (code, said) = against_changed("cost,low_load", |saved| {
+        saved["manifest"]["machine"]["fingerprint"] = "000000000000".into();
+    });
+    assert!(code == Some(5) && said.contains("equal"), "{said}");
+}
+
+#[test]
+fn a_row_that_has_lost_its_counts_is_named_although_the_other_rows_are_equal() {
+    let (code, said) = against_changed("cost,wan", |saved| {
+        if saved["results"][0]["scenario"]["name"] == "cost" {
+            saved["results"][0]["metrics"].as_array_mut().unwrap().truncate(1);
+        }
+    });
+    assert!(code == Some(5) && said.contains("lacks the counts of cost abd"), "{said}");
 }
 
 #[test]

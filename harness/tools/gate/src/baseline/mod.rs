@@ -19,6 +19,7 @@ use consensus_bench_compare::{
 };
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::plan::{RecordedRows, RowOfRun};
+use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{Recorded, Store};
 use consensus_bench_data::task::Difference;
@@ -95,7 +96,10 @@ pub fn answer(
     let (mut comparison, is_overview) = (compare_rows(a.recorded, b.recorded), !deferred.is_empty());
     let (counts, outages) = of_virtual_time(a.recorded, &comparison, is_overview);
     let is_simulated = |protocol: &str| outages.iter().any(|cell| cell.line == protocol);
-    let (mut subjects, lacking) = subjects::deferred(a, deferred, how.store, is_simulated);
+    let (mut subjects, mut lacking) = subjects::deferred(a, deferred, how.store, is_simulated);
+    let of_both = rows_of_both(a.recorded, b.recorded);
+    let gutted = of_both.iter().filter(|(_, old, new)| has_lost_counts(old.row, new.row));
+    lacking.extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
     if !lacking.is_empty() {
         say(&format!("baseline `{}` lacks {}: save it again", a.recorded.name, lacking.join(", ")));
     }
@@ -107,7 +111,7 @@ pub fn answer(
     let is_foreign = |(_, old, _): &(String, RowOfRun, RowOfRun)| {
         !old.row.work.is_virtual() && old.run.manifest.machine.fingerprint != how.store.fingerprint
     };
-    let is_foreign = b.reference.is_none() && rows_of_both(a.recorded, b.recorded).iter().any(is_foreign);
+    let is_foreign = b.reference.is_none() && of_both.iter().any(is_foreign);
     let least_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
     comparison.only_in_b.extend(lacking);
     let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
@@ -134,6 +138,12 @@ pub fn answer(
         format!("One protocol of each family was compared. For another, such as {other}, name it in both commands.")
     }));
     Ok(answer)
+}
+
+/// Whether a stored row lacks most of its counts. It may lack some, because later versions count more.
+fn has_lost_counts(old: &Row, new: &Row) -> bool {
+    let are_comparable = old.outcome == Outcome::Completed && old.work.is_virtual() && old.work == new.work;
+    are_comparable && 4 * old.metrics.len() < new.metrics.len()
 }
 
 /// The cells of the counts, and in the overview those of the outage.
