@@ -12,6 +12,8 @@ use consensus_bench::results::{Outcome, ScenarioResult};
 use consensus_bench::run::Limits;
 use consensus_bench::scenario::{self, Measure};
 
+use crate::place::{Place, text};
+
 const COMMITTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../baselines/exact.json");
 const FOR_ALL: &str = "cost";
 const FOR_ONE: [&str; 2] = ["wan", "virtual_fault_tolerance"];
@@ -78,4 +80,13 @@ fn where_no_crash_is_borne_no_recovery_is_counted() {
     };
     // With a quorum of all three replicas none may crash.
     assert_eq!([recovery([2.0, 2.0]), recovery([1.0, 3.0])], [true, false]);
+}
+
+#[test]
+fn a_replica_that_applies_a_batch_for_a_long_time_is_waited_for() {
+    let slow = "[[scenario]]\nname = \"slow\"\ntimeout_ms = 60000\n[scenario.measure]\nkind = \"exact\"\nreplicas = [3]\n\
+                clients = [1]\nwarm_up_commits = 64\ncommits = 128\nrecovery = false\ncosts = { delivery_ns = 400000000 }";
+    let ran = Place::with("slow.toml", slow).run("run --file slow.toml --protocol raft-rs");
+    let said = text(&ran.stdout) + &text(&ran.stderr);
+    assert!(ran.status.success(), "{said}");
 }

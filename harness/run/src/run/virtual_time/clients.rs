@@ -30,6 +30,8 @@ pub(crate) struct VirtualClients {
     registers: Option<Registers>,
     /// Whether all replicas come to apply the same commands in one order.
     is_ordered: bool,
+    /// What a replica takes to apply one command.
+    delivery_ns: f64,
     /// What the simulation took from the heap so far; none where that is not an exact count.
     heap: Option<ThreadHeapCounts>,
 }
@@ -62,6 +64,7 @@ impl VirtualClients {
             registers: workload.registers(),
             workload,
             is_ordered: descriptor.order == Order::Total,
+            delivery_ns: spec.costs.delivery_ns,
             heap: ThreadHeapCounts::now()
                 .filter(|_| !descriptor.particulars.heap_varies)
                 .map(|_| ThreadHeapCounts::default()),
@@ -167,9 +170,11 @@ impl VirtualClients {
     /// Lets replicas catch up for as long as they make progress, and checks what they applied and what clients read. The
     /// last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
-        let mut before = None;
+        let (mut before, mut wait_ns) = (None, SETTLING_NS);
         loop {
-            self.simulation.run_until(Time(self.now().0 + SETTLING_NS));
+            self.simulation.run_until(Time(self.now().0.saturating_add(wait_ns)));
+            // A replica shows no progress while it applies a batch, which may hold all commands.
+            wait_ns = SETTLING_NS.saturating_add((self.submitted as f64 * self.delivery_ns) as u64);
             self.take_answers();
             let now = self.simulation.observe();
             let progress = progress(&now, self.submitted);
