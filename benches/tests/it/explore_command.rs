@@ -20,6 +20,12 @@ fn a_schedule_that_is_cut_off_has_no_verdict() {
 }
 
 #[test]
+fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
+    let said = Place::new().says("explore --protocol openraft --wide --first-seed 320 --seeds 1");
+    assert!(said.contains("no violations"), "{said}");
+}
+
+#[test]
 fn a_panic_is_a_file_that_repeats_it_and_passes_without_its_setting() {
     let place = Place::new();
     let found = place

@@ -25,12 +25,15 @@ impl Search<'_> {
     /// What so many of its seeds leave out, each with the option that covers it if one does.
     pub(super) fn not_covered(&self, seeds: u64) -> Vec<String> {
         let (is_plain, is_wide) = (self.series == Series::Plain, matches!(self.series, Series::Wide(_)));
-        let can_lie = !self.plan.behaviours.is_empty();
+        let has_byzantine_behaviours = !self.plan.behaviours.is_empty();
         let can_run_long = memory::why_unchecked(self.protocol).is_none();
         let ran_long = is_wide && (0..seeds).any(|index| is_long_run(self.plan.seed.wrapping_add(index)));
         let long_run = format!("growth of memory (--wide, seed {FIRST_LONG_RUN})");
         let by_options = [
-            (is_plain && can_lie && self.plan.liars == 0, "Byzantine replicas (--byzantine)"),
+            (
+                is_plain && has_byzantine_behaviours && self.plan.liars == 0,
+                "Byzantine replicas (--byzantine)",
+            ),
             (is_plain, "other sizes and settings, and faults at decisive moments (--varied)"),
             (!is_wide, "rare settings and a bare majority (--wide)"),
             (can_run_long && !ran_long, &long_run),

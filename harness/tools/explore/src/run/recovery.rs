@@ -31,7 +31,9 @@ impl Run<'_> {
         let mut up = Vec::from_iter(ReplicaId::all(schedule.replicas));
         up.rotate_left((schedule.seed % schedule.replicas as u64) as usize);
         let leader = self.look().leader;
-        up.sort_by_key(|id| (byzantine.contains(id), Some(*id) != leader));
+        // Until a cluster has committed something, its first replica may be the only one that knows the members.
+        let founder = self.acknowledged.is_empty().then_some(ReplicaId(0));
+        up.sort_by_key(|id| (byzantine.contains(id), Some(*id) == founder, Some(*id) != leader));
         let away = Vec::from_iter(up.drain(..may_fail.saturating_sub(byzantine.len())));
         if away.is_empty() || self.order == Order::Set {
             return Ok(());
