@@ -38,7 +38,7 @@ use consensus_bench_data::scenario;
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
 use consensus_bench_gate::answer;
-use consensus_bench_gate::command::{block, calibrate_gate, gate, prove};
+use consensus_bench_gate::command::{block, calibrate_gate, coverage, gate, prove};
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
@@ -195,6 +195,12 @@ enum Subcommands {
     #[command(after_help = "Examples: cargo consensus-bench prove --protocol raft-rs, \
                             cargo consensus-bench prove --protocol raft-rs --patch raft=../raft-rs --write markdown=proof.md")]
     Prove(prove::Prove),
+    /// Lists the functions of a library that no fault schedule of the gate executes
+    ///
+    /// Builds the workspace once more with counters, and needs `rustup component add llvm-tools`.
+    #[command(after_help = "Examples: cargo consensus-bench coverage --protocol raft-rs, \
+                            cargo consensus-bench coverage --protocol pbft --library protocol-pbft")]
+    Coverage(coverage::Coverage),
     /// Runs a Model Context Protocol server for AI assistants
     ///
     /// The server uses standard input and output.
@@ -311,6 +317,7 @@ fn run_command(
         Subcommands::Quorums(quorums) => quorums.run(suite),
         Subcommands::Gate(gate) => gate.run(suite),
         Subcommands::Prove(prove) => prove.run(suite),
+        Subcommands::Coverage(coverage) => coverage.run(suite),
         Subcommands::Pair(pair) => pair.run(suite),
         Subcommands::CalibrateGate(calibrate) => calibrate.run(suite),
         Subcommands::Profile(profile) => profile.run(suite),

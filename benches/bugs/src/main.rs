@@ -1,6 +1,8 @@
-//! The track record: puts real bugs back into a checkout, and runs the gate or `prove` on each. `ci/study bugs` calls it.
+//! The track record: puts real bugs back into a checkout, and runs the gate or `prove` on each; or runs the gate on
+//! mechanical mutants. `ci/study bugs` calls it.
 
 mod bug;
+mod mutants;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,6 +18,10 @@ use bug::Bug;
 const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
 const REFUSED_BY_PROOF: [i32; 2] = [3, 6];
 const WRONG_USAGE: i32 = 2;
+/// A mutant may loop for ever, so its gate gets 8 GiB and 5 minutes.
+const LIMITED: &str = r#"ulimit -v 8388608 && timeout --signal=KILL 300 "$@"; exit $?"#;
+/// Those of the gate, and no pass for another reason: a run failed, the memory ran out, or the time did.
+const REFUSED_MUTANT: [i32; 6] = [3, 5, 6, 1, 134, 137];
 
 /// A checkout that may be changed, with copies of the libraries beside it.
 struct Study {
@@ -30,7 +36,7 @@ fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match &arguments[..] {
         [judge, tree, work, names @ ..] => run(judge, tree.into(), work.into(), names),
-        _ => Err(anyhow::anyhow!("call it as `ci/study bugs gate|prove [NAME…]`")),
+        _ => Err(anyhow::anyhow!("call it as `ci/study bugs gate|prove|mutants [NAME…]`")),
     };
     outcome.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
@@ -50,13 +56,14 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
     for (name, folder) in study.libraries.iter().filter(|(name, _)| !study.work.join(name).exists()) {
         succeed(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
     }
-    let (caught, wanted_percent) = match judge {
-        "gate" => (study.gate(&bugs)?, 80),
-        "prove" => (study.prove(&bugs)?, 90),
-        other => bail!("`{other}` is neither `gate` nor `prove`"),
+    let ((caught, all), wanted_percent) = match judge {
+        "gate" => ((study.gate(&bugs)?, bugs.len()), 80),
+        "prove" => ((study.prove(&bugs)?, bugs.len()), 90),
+        "mutants" => (study.mutants()?, 75),
+        other => bail!("`{other}` is none of `gate`, `prove` and `mutants`"),
     };
-    println!("{judge}: {caught} of {} bugs caught", bugs.len());
-    Ok(ExitCode::from(u8::from(100 * caught < wanted_percent * bugs.len())))
+    println!("{judge}: {caught} of {all} caught");
+    Ok(ExitCode::from(u8::from(100 * caught < wanted_percent * all)))
 }
 
 impl Study {
@@ -90,6 +97,36 @@ impl Study {
             }
         }
         Ok(caught)
+    }
+
+    /// Runs the same tiers on each mutant until one refuses it, and gives how many of how many are refused.
+    fn mutants(&self) -> Result<(usize, usize)> {
+        let (original, copy) = (&self.libraries[mutants::LIBRARY], self.work.join(mutants::LIBRARY));
+        let (all, chosen) = (mutants::draw(original)?, self.work.join("mutant"));
+        let sources = mutants::sources(original, &all, &chosen)?;
+        self.plant(&[])?;
+        sources.iter().try_for_each(|(file, text)| fs::write(copy.join(file), text))?;
+        let program = self.compile("mutants");
+        sources.keys().try_for_each(|file| fs::copy(original.join(file), copy.join(file)).map(drop))?;
+        let program = program?;
+        let is_refused = |number: usize| -> Result<bool> {
+            fs::write(&chosen, [u8::try_from(number)?])?;
+            let name = format!("mutant-{number}");
+            let bug = Bug { name, protocol: "raft-rs".into(), kind: String::new(), edit: Vec::new() };
+            let tier = |tier| {
+                let mut gate = Command::new("sh");
+                gate.args(["-c", LIMITED, "sh"]).arg(&program).args(["gate", "--tier", tier]);
+                self.refuses(&bug, &mut gate, tier, &REFUSED_MUTANT)
+            };
+            Ok(tier("safety")? || tier("exact")?)
+        };
+        ensure!(!is_refused(0)?, "the gate refuses the build without any mutant");
+        let mut caught = 0;
+        for (index, mutant) in all.iter().enumerate() {
+            println!("mutant-{}: {}:{}: {}", index + 1, mutant.file, mutant.line, mutant.what);
+            caught += usize::from(is_refused(index + 1)?);
+        }
+        Ok((caught, all.len()))
     }
 
     /// Commits each bug with the libraries that it edits, and proves that commit against the one before.
@@ -166,6 +203,10 @@ impl Study {
     /// Builds the program with these bugs, and gives the path of its copy.
     fn build(&self, bugs: &[&Bug], name: &str) -> Result<PathBuf> {
         self.plant(bugs)?;
+        self.compile(name)
+    }
+
+    fn compile(&self, name: &str) -> Result<PathBuf> {
         let mut cargo = Command::new("cargo");
         cargo.current_dir(&self.tree).args(["build", "--quiet", "--release", "--bin", "consensus-bench"]);
         for library in self.libraries.keys() {

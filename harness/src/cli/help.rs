@@ -8,7 +8,7 @@ const SERVERS: &str = "Servers";
 
 /// Every visible command, in the order of the help.
 pub(super) const GROUPS: [(&str, &[&str]); 6] = [
-    ("Measure", &["list", "run", "report", "explore"]),
+    ("Measure", &["list", "run", "report", "explore", "coverage"]),
     ("Compare", &["compare", "gate", "prove", "baseline", "history"]),
     ("Improve", &["recommend", "explain", "profile", "tune", "model", "quorums"]),
     ("Set up", &["new", "conformance", "calibrate", "completions", "mcp"]),

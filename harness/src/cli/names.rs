@@ -56,6 +56,7 @@ pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
             base.into_iter().chain(&mut gate.head).chain(&mut gate.judging.protocol).collect()
         }
         Subcommands::Conformance(conformance) => vec![&mut conformance.manifest],
+        Subcommands::Coverage(coverage) => vec![&mut coverage.protocol],
         Subcommands::Model(model) => vec![&mut model.protocol],
         Subcommands::Profile(profile) => profile.make.protocol.iter_mut().collect(),
         Subcommands::Prove(prove) => vec![&mut prove.protocol],

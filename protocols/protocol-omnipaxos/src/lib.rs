@@ -41,6 +41,9 @@ const ELECTION_ROUNDS: Tunable = Tunable::linear("election_rounds", (1.0, 6.0), 
 const RESEND: Tunable = Tunable::logarithmic("resend_heartbeats", (1.0, 1_000.0), 6.0)
     .about("heartbeat intervals until a message of an election or a recovery is sent again")
     .trades("how soon a recovery continues after a lost message");
+const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
+    .about("1: a follower passes commands on to the leader; 0: it sends the client there")
+    .trades("the latency of clients that ask a follower");
 
 /// A leader has to see every commit of those before it.
 const MEETING_QUORUMS: Constraint = Constraint {
@@ -84,10 +87,16 @@ impl Protocol for Omnipaxos {
                 StorageSpec::MESSAGES_WAIT,
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::KEYS,
+                // Varied schedules draw in this order, so new tunables come last.
+                FORWARD_WRITES,
             ],
             constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("omnipaxos", Family::Paxos)
         }
+    }
+
+    fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
+        &[(FORWARD_WRITES, &[1.0])]
     }
 
     /// The round in which the leader fell silent still counts, in the next it is missed, and in the one after that

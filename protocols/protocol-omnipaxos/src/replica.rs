@@ -4,6 +4,7 @@
 //! round leaves once the records of that round are durable. That is also what keeps the leader's own
 //! vote honest, since followers answer only what was sent.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use omnipaxos::ballot_leader_election::Ballot;
@@ -12,14 +13,14 @@ use omnipaxos::messages::sequence_paxos::{AcceptSync, PaxosMessage, PaxosMsg, Pr
 use omnipaxos::util::{FlexibleQuorum, LogEntry, NodeId};
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use protocol_core::{
-    Application, Boot, Command, Effects, Input, LaunchError, Rejection, Replica, ReplicaId, Settings, Slot,
-    StorageSpec, SyncToken, Time, TimerId, Timing, View, Wire,
+    Application, Boot, Command, CommandId, Effects, Input, LaunchError, Rejection, Replica, ReplicaId,
+    Settings, Slot, StorageSpec, SyncToken, Time, TimerId, Timing, View, Wire,
 };
 
 use crate::election::{Promises, Stranded, Verdict};
 use crate::messages::{Change, OmniMessage, Proposal, Record, State};
 use crate::storage::LogStore;
-use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, RESEND};
+use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, FORWARD_WRITES, RESEND};
 
 const TICK: TimerId = TimerId(0);
 /// Ticks of the library per heartbeat interval.
@@ -68,6 +69,10 @@ pub struct OmniReplica {
     compaction_bytes: usize,
     /// Whether heartbeats wait for the log, as all other messages do.
     heartbeats_wait: bool,
+    /// How long a follower waits for commands that it passes on to the leader; none if it sends their clients there.
+    patience: Option<Duration>,
+    /// Those commands with the time at which they are overdue, the oldest first.
+    forwarded: VecDeque<(Time, CommandId)>,
     application: Application,
 }
 
@@ -132,6 +137,8 @@ impl OmniReplica {
             bytes_since_checkpoint: 0,
             compaction_bytes: StorageSpec::compaction_bytes(settings),
             heartbeats_wait: settings.get(&StorageSpec::MESSAGES_WAIT) != 0.0,
+            patience: (settings.get(&FORWARD_WRITES) != 0.0).then_some(timing.election_max),
+            forwarded: VecDeque::new(),
             application: boot.application,
         })
     }
@@ -207,14 +214,12 @@ impl OmniReplica {
         self.store.accepted_round() == Some(*n) && end < self.node.get_accepted_idx()
     }
 
-    fn propose(&mut self, commands: Vec<Command>, effects: &mut Effects<Self>) {
-        let leader = self.leader();
-        if leader != Some(self.id) {
-            // The library would send them on to the leader; here clients do that, for every protocol alike.
-            for command in commands {
-                effects.reject(Rejection { command: command.id(), leader });
-            }
-            return;
+    fn propose(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
+        let (leader, ids) = (self.leader(), commands.iter().map(Command::id));
+        match leader.zip(self.patience) {
+            _ if leader == Some(self.id) => effects.proposed(),
+            Some((_, patience)) => self.forwarded.extend(ids.map(|id| (now + patience, id))),
+            None => return ids.for_each(|command| effects.reject(Rejection { command, leader })),
         }
         // The library's own call takes one entry at a time; a forwarded proposal holds many, and is
         // appended as one.
@@ -222,7 +227,14 @@ impl OmniReplica {
         let proposals = commands.into_iter().map(Proposal::new).collect();
         let msg = PaxosMsg::ProposalForward(proposals);
         self.node.handle_incoming(Message::SequencePaxos(PaxosMessage { from: me, to: me, msg }));
-        effects.proposed();
+    }
+
+    /// The library neither repeats nor refuses what it passes on. Refusing a command that was answered does nothing.
+    fn redirect_overdue(&mut self, now: Time, effects: &mut Effects<Self>) {
+        while let Some(&(_, command)) = self.forwarded.front().filter(|(due, _)| *due <= now) {
+            self.forwarded.pop_front();
+            effects.reject(Rejection { command, leader: self.leader() });
+        }
     }
 
     fn persist(&mut self, effects: &mut Effects<Self>) {
@@ -323,15 +335,16 @@ impl Replica for OmniReplica {
     /// The library numbers its messages by session, as over TCP, and takes a gap for a broken one.
     const FIFO: bool = true;
 
-    fn step(&mut self, _now: Time, input: Input<OmniMessage>, effects: &mut Effects<Self>) {
+    fn step(&mut self, now: Time, input: Input<OmniMessage>, effects: &mut Effects<Self>) {
         match input {
             Input::Start => effects.set_timer(TICK, self.tick),
             Input::Timer(_) => {
                 self.tick();
+                self.redirect_overdue(now, effects);
                 effects.set_timer(TICK, self.tick);
             }
             Input::Message { message, .. } => self.receive(message.0),
-            Input::Requests(commands) => self.propose(commands, effects),
+            Input::Requests(commands) => self.propose(now, commands, effects),
             Input::Link { peer, up: true } => self.node.reconnected(node_id(peer, self.replicas)),
             // Whoever is not heard from is missed at the end of a round of heartbeats.
             // All that changes live is the driver's.

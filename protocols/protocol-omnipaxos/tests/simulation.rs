@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use protocol_conformance::conformance::virtual_time::{
-    MILLISECOND, NEVER, assert_agree, closed_loop, quiet, run_for, settings,
+    MILLISECOND, NEVER, assert_agree, closed_loop, command, crash, quiet, run_for, settings,
 };
 use protocol_core::{Command, CommandId, Fault, MessageKind, Protocol, ReplicaId, SimulationSpec, Time};
 use protocol_omnipaxos::Omnipaxos;
@@ -23,6 +23,23 @@ fn a_commit_costs_one_round_trip_and_three_messages_per_follower() {
     // The entry, its acceptance, and the decision.
     assert_eq!(traffic.of(MessageKind::Protocol).messages, 100 * 3 * 4);
     assert_eq!(traffic.of(MessageKind::Heartbeat).messages, 0);
+}
+
+#[test]
+fn a_follower_can_pass_a_command_on_and_sends_its_client_on_if_the_leader_is_gone() {
+    let sent_on = |flag: f64, loses_leader: bool| {
+        let usual = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
+        let spec =
+            SimulationSpec { settings: settings(&Omnipaxos, &[("forward_writes_flag", flag)]), ..usual };
+        let mut simulation = Omnipaxos.simulate(&spec).unwrap();
+        closed_loop(&mut *simulation, 0..10);
+        crash(&mut *simulation, loses_leader.then_some(ReplicaId(0)));
+        let (before, now) = (simulation.observe().resubmissions, simulation.now());
+        simulation.submit_to(ReplicaId(2), now, command(10), NEVER);
+        assert!(simulation.run_until_answer(now + Duration::from_secs(5)));
+        simulation.observe().resubmissions > before
+    };
+    assert_eq!([sent_on(0.0, false), sent_on(1.0, false), sent_on(1.0, true)], [true, false, true]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::output::say;
-use consensus_bench_explore::ExploreError;
+use consensus_bench_explore::{ExploreError, Series};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
@@ -74,10 +74,13 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         Part::Profile { block, seconds } => serde_json::to_string(&sample_block(suite, &block, seconds)?)?,
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         Part::Schedules(asked) => {
-            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, false)?)?
+            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?
         }
         Part::VariedSchedules(asked) => {
-            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, true)?)?
+            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Varied(None))?)?
+        }
+        Part::WideSchedules(asked) => {
+            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Wide(None))?)?
         }
         Part::Turns(asked) => serde_json::to_string(&take_part(suite, *asked)?)?,
         Part::Host(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,

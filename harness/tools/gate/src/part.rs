@@ -26,6 +26,8 @@ pub(crate) enum Part {
     Schedules(Schedules),
     /// The same of varied schedules, which earlier versions refuse.
     VariedSchedules(Schedules),
+    /// The same of wide schedules, likewise.
+    WideSchedules(Schedules),
     /// A whole run in blocks that wait for their turn, as [`Ended`](crate::turns::Ended).
     Turns(Box<InTurns>),
     /// One replica, which is served until the parent is gone.

@@ -2,6 +2,7 @@
 
 pub mod block;
 pub mod calibrate_gate;
+pub mod coverage;
 pub mod gate;
 pub mod prove;
 
@@ -10,7 +11,7 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 
 use crate::gate::output::OutputError;
-use crate::gate::{GateError, ProveError};
+use crate::gate::{CoverageError, GateError, ProveError};
 use crate::pair::{NoiseError, PairError};
 use crate::policy::PolicyError;
 
@@ -18,6 +19,7 @@ exit_codes! {
     PolicyError { _ => EXIT_USAGE }
     OutputError { _ => EXIT_TOOL }
     GateError { error => GateError::exit_code(error) }
+    CoverageError { error => CoverageError::exit_code(error) }
     ProveError { error => ProveError::exit_code(error) }
     NoiseError {
         NoiseError::File(error) => exit_code_of_file(error),

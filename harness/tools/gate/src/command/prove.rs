@@ -29,7 +29,7 @@ pub struct Prove {
     /// Compares HEAD with and without a patched library, as CRATE=PATH; may be repeated
     #[arg(long, value_name = "CRATE=PATH", conflicts_with = "base")]
     patch: Vec<Patch>,
-    /// Number of fault schedules of each kind: plain, varied, and Byzantine if the protocol tolerates that
+    /// Number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates that
     #[arg(long, default_value_t = SCHEDULES, value_parser = clap::value_parser!(u64).range(1..))]
     schedules: u64,
     /// Policy file that defines what is built and counted; by default `ci/policy.toml` of the workspace

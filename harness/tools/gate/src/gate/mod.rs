@@ -13,6 +13,7 @@
 //! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
 
 mod counting;
+mod coverage;
 mod error;
 mod exact;
 pub mod instructions;
@@ -39,6 +40,7 @@ pub use crate::pair::PAIRED_METRICS;
 pub use crate::{policy, report};
 pub use consensus_bench_data::output::as_typed;
 pub use counting::{Counted, Counts, count, counted_plans, scenarios_of};
+pub(crate) use coverage::{CoverageError, cover};
 pub use error::GateError;
 pub use exact::judge_counts;
 pub use named::{false_verdicts, run_named_pair};

@@ -37,7 +37,7 @@ pub(super) use counts::{ChangedCount, Role};
 pub use library::{Library, Patch, PatchError};
 pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 
-/// Plain schedules of faults, as many varied ones, and as many with a Byzantine replica where the protocol tolerates one.
+/// Plain schedules of faults, as many varied and wide ones, and as many with a Byzantine replica where the protocol tolerates one.
 pub const SCHEDULES: u64 = 10_000;
 /// Digits of a commit in commands.
 const SHORT_COMMIT: usize = 12;

@@ -1,15 +1,15 @@
-//! Tier 0: seeded schedules of faults for every protocol: plain ones with and without a Byzantine replica, and varied ones. The
+//! Tier 0: seeded schedules of faults for every protocol: plain ones with and without a Byzantine replica, varied and wide ones. The
 //! same seeds every time, so a change that violates a guarantee under one of them is always reported.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_data::child::{PartError, ask_within};
 use consensus_bench_explore::{
-    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, out_of_reach, survey,
-    survey_varied,
+    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, out_of_reach,
 };
 use consensus_bench_run::run::{stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite};
@@ -66,24 +66,28 @@ impl Gate<'_> {
             };
             let (judged, findings, notes) = judge_seeds(self.suite, policy, Some(&folder), progress)?;
             let findings = [replayed.findings, findings].concat();
-            let gaps = Vec::from_iter(findings.is_empty().then(|| not_covered(self.suite)));
-            Ok(report_of(replayed.judged + judged, findings, [replayed.notes, notes, gaps].concat()))
+            let gaps = findings.is_empty().then(|| not_covered(self.suite)).flatten();
+            Ok(report_of(
+                replayed.judged + judged,
+                findings,
+                [replayed.notes, notes, Vec::from_iter(gaps)].concat(),
+            ))
         };
         // Schedules that were cut off are counted in the report, and Ctrl-C is seen where the tiers are run.
         stoppable(Some(limit), judge).unwrap_or_else(|_| Ok(ran(Tier::Safety)))
     }
 }
 
-/// What the tier leaves to wide schedules, and what the adapters give no schedule a way to try, in one line.
-fn not_covered(suite: &Suite) -> String {
+/// What the adapters give no schedule a way to try, in one line.
+fn not_covered(suite: &Suite) -> Option<String> {
     let mut gaps = BTreeMap::<String, Vec<&str>>::new();
     for registration in suite.all().iter().filter(|one| one.simulates().is_ok()) {
         for gap in out_of_reach(&*registration.protocol) {
             gaps.entry(gap).or_default().push(&registration.name);
         }
     }
-    let gaps = String::from_iter(gaps.iter().map(|(gap, names)| format!("; {gap} ({})", names.join(", "))));
-    format!("not covered: what `explore --wide` tries{gaps}")
+    let gaps = Vec::from_iter(gaps.iter().map(|(gap, names)| format!("{gap} ({})", names.join(", "))));
+    (!gaps.is_empty()).then(|| format!("not covered: {}", gaps.join("; ")))
 }
 
 /// A schedule that was cut off broke no promise, but a change that makes messages storm must not pass for that.
@@ -102,14 +106,15 @@ fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierR
 /// A number of schedules of one kind, from seed 0 on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Batch {
-    pub(super) is_varied: bool,
+    pub(super) series: Series,
     /// Byzantine replicas of plain schedules.
     pub(super) byzantine: usize,
     pub(super) count: u64,
 }
 
 impl Batch {
-    /// Plain schedules without Byzantine replicas, as many with one where the protocol tolerates it, and varied ones.
+    /// Plain schedules without Byzantine replicas, as many with one where the protocol tolerates it, and varied ones. Wide
+    /// ones are as many as the varied if the protocol has rare settings to draw, and else as many as the plain.
     pub(super) fn all(
         registration: &Registration,
         plain: u64,
@@ -119,19 +124,30 @@ impl Batch {
         let settings = Settings::checked(registration.settings.clone(), &protocol)?;
         let tolerates_one = !protocol.particulars.behaviours.is_empty()
             && (protocol.tolerates)(plan_of(registration).replicas, &settings) > 0;
+        let wide = if registration.protocol.rare_settings().is_empty() { plain } else { varied };
         let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
-            is_varied: false,
+            series: Series::Plain,
             byzantine,
             count: plain,
         });
-        Ok(plain.chain([Batch { is_varied: true, byzantine: 0, count: varied }]).collect())
+        let drawn = [(Series::Varied(None), varied), (Series::Wide(None), wide)];
+        Ok(plain.chain(drawn.map(|(series, count)| Batch { series, byzantine: 0, count })).collect())
+    }
+
+    /// Those of the safety tier.
+    pub(super) fn of_policy(
+        registration: &Registration,
+        policy: &SafetyPolicy,
+    ) -> Result<Vec<Batch>, LaunchError> {
+        Batch::all(registration, policy.schedules, policy.schedules.saturating_mul(VARIED_PER_PLAIN))
     }
 
     fn name(self) -> &'static str {
-        match (self.is_varied, self.byzantine) {
-            (true, _) => "varied schedules",
-            (false, 0) => "plain schedules",
-            (false, _) => "schedules with a Byzantine replica",
+        match (self.series, self.byzantine) {
+            (Series::Wide(_), _) => "wide schedules",
+            (Series::Varied(_), _) => "varied schedules",
+            (Series::Plain, 0) => "plain schedules",
+            (Series::Plain, _) => "schedules with a Byzantine replica",
         }
     }
 
@@ -154,7 +170,8 @@ impl Batch {
             })?;
             (first_seed, all.schedules, all.findings) =
                 (first_seed + count, all.schedules + schedules, findings);
-            let is_rare = self.is_varied && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
+            let is_rare = self.series != Series::Plain
+                && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
             let was_stopped = schedules + (undecided.len() as u64) < count;
             if was_stopped || !(undecided.is_empty() || is_rare) {
                 all.undecided = if is_rare { Vec::new() } else { undecided };
@@ -171,16 +188,32 @@ impl Batch {
         protocol: &str,
         progress: impl Fn(&str),
     ) -> Result<Explored, PartError> {
-        let part = if self.is_varied { Part::VariedSchedules } else { Part::Schedules };
-        self.run(protocol, progress, |asked| ask(program, &part(asked), HANGS))
+        self.run_within(|| Command::new(program), protocol, progress)
+    }
+
+    /// The same by a command that starts such a program.
+    pub(super) fn run_within(
+        self,
+        command: impl Fn() -> Command,
+        protocol: &str,
+        progress: impl Fn(&str),
+    ) -> Result<Explored, PartError> {
+        let program = PathBuf::from(command().get_program());
+        let part = match self.series {
+            Series::Plain => Part::Schedules,
+            Series::Varied(_) => Part::VariedSchedules,
+            Series::Wide(_) => Part::WideSchedules,
+        };
+        self.run(protocol, progress, |asked| ask_within(command(), &program, &part(asked), HANGS))
     }
 
     /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
     pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
-        let (kind, flag) = match (self.is_varied, self.byzantine) {
-            (true, _) => ("varied_", " --varied".into()),
-            (false, 0) => ("", String::new()),
-            (false, byzantine) => ("", format!(" --byzantine {byzantine}")),
+        let (kind, flag) = match (self.series, self.byzantine) {
+            (Series::Wide(_), _) => ("wide_", " --wide".into()),
+            (Series::Varied(_), _) => ("varied_", " --varied".into()),
+            (Series::Plain, 0) => ("", String::new()),
+            (Series::Plain, byzantine) => ("", format!(" --byzantine {byzantine}")),
         };
         let row = |seed| format!("safety/{protocol}/{kind}seed={seed}");
         let command = |seed| format!("explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}");
@@ -206,10 +239,9 @@ impl Batch {
             return finding;
         };
         let plan = Plan { seed, liars: self.byzantine, ..plan_of(registration) };
-        let series = if self.is_varied { Series::Varied(None) } else { Series::Plain };
         explained(
             finding,
-            &Search { name, protocol, settings: &settings, plan, series },
+            &Search { name, protocol, settings: &settings, plan, series: self.series },
             registration,
             folder,
         )
@@ -241,19 +273,18 @@ fn judge_seeds(
             notes.push(format!("{}: not explored: {error}", registration.name));
             continue;
         }
-        let all =
-            Batch::all(registration, policy.schedules, policy.schedules.saturating_mul(VARIED_PER_PLAIN))?;
+        let all = Batch::of_policy(registration, policy)?;
         batches.extend(all.into_iter().map(|batch| (registration, batch)));
     }
     // Short ones first: what they leave of their time goes to the long ones.
-    batches.sort_by_key(|(_, batch)| batch.is_varied);
+    batches.sort_by_key(|(_, batch)| batch.series != Series::Plain);
     let mut broken = Vec::new();
     for (index, (registration, batch)) in batches.iter().enumerate() {
         let name = &registration.name;
         if broken.contains(&name) {
             continue;
         }
-        let run = || batch.run(name, &progress, |asked| explore_part(registration, &asked, batch.is_varied));
+        let run = || batch.run(name, &progress, |asked| explore_part(registration, &asked, batch.series));
         let explored =
             stoppable(share_of_time(batches.len() - index), run).unwrap_or(Ok(Explored::default()))?;
         judged += explored.schedules as usize;
@@ -287,16 +318,14 @@ fn plan_of(registration: &Registration) -> Plan {
 pub(crate) fn explore_part(
     registration: &Registration,
     asked: &Schedules,
-    is_varied: bool,
+    series: Series,
 ) -> Result<Explored, ExploreError> {
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
     let plan = Plan { seed: asked.first_seed, liars: asked.byzantine, ..plan_of(registration) };
     let sweep = Sweep { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
-    let Survey { report, undecided, .. } = match is_varied {
-        true => survey_varied(protocol, &settings, &sweep, None, || {}),
-        false => survey(protocol, &settings, &sweep, || {}),
-    }?;
+    let search = Search { name: &registration.name, protocol, settings: &settings, plan, series };
+    let Survey { report, undecided, .. } = search.survey(&sweep, &|| ())?;
     Ok(Explored { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 
@@ -314,7 +343,7 @@ mod tests {
 
     #[test]
     fn a_few_varied_schedules_that_are_cut_off_are_replaced_and_a_storm_is_reported() {
-        let run = |is_varied, one_in: u64| {
+        let run = |series, one_in: u64| {
             let explore = |Schedules { first_seed, count, .. }| {
                 let undecided =
                     Vec::from_iter((first_seed..first_seed + count).filter(|seed| seed % one_in == 1));
@@ -324,10 +353,11 @@ mod tests {
                     undecided,
                 })
             };
-            let explored = Batch { is_varied, byzantine: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
+            let explored = Batch { series, byzantine: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
             (explored.schedules, explored.undecided.len())
         };
-        assert_eq!([run(true, 100), run(true, 10), run(false, 100)], [(1_000, 0), (90, 10), (99, 1)]);
+        let (plain, varied) = (Series::Plain, Series::Varied(None));
+        assert_eq!([run(varied, 100), run(varied, 10), run(plain, 100)], [(1_000, 0), (90, 10), (99, 1)]);
     }
 
     #[test]

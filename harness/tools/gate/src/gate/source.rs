@@ -232,25 +232,38 @@ impl Worktree {
         target: &Path,
         progress: &dyn Fn(&str),
     ) -> Result<PathBuf, SourceError> {
-        let failed = |output: String| SourceError::Build { name: name.into(), output };
         // Cargo would look for one in the folders above, and find that of the working tree.
         let manifest = self.folder.join("Cargo.toml");
         if !manifest.is_file() {
             let place = manifest.strip_prefix(&self.top).unwrap_or(&manifest);
-            return Err(failed(format!("this commit has no {}", place.display())));
+            let output = format!("this commit has no {}", place.display());
+            return Err(SourceError::Build { name: name.into(), output });
         }
-        let mut command = cargo::optimised("build", &self.folder, target);
-        command.args(["--quiet", "--message-format=json-render-diagnostics"]).args(arguments);
-        let made = cargo::programs_of(command, progress)
-            .map_err(|source| SourceError::Io { path: "cargo".into(), source })?;
-        let programs = made.map_err(|printed| {
-            let lines: Vec<&str> = printed.lines().collect();
-            failed(lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"))
-        })?;
-        // It may be elsewhere than expected, as with a `build.target`.
-        let found = programs.into_iter().find(|path| path.ends_with(program));
-        found.ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })
+        program_of(cargo::optimised("build", &self.folder, target), name, arguments, program, progress)
     }
+}
+
+/// Runs a build of what errors call `name`, and gives the path of its program.
+pub(super) fn program_of(
+    mut build: Command,
+    name: &str,
+    arguments: &[String],
+    program: &str,
+    progress: &dyn Fn(&str),
+) -> Result<PathBuf, SourceError> {
+    build.args(["--quiet", "--message-format=json-render-diagnostics"]).args(arguments);
+    let made = cargo::programs_of(build, progress)
+        .map_err(|source| SourceError::Io { path: "cargo".into(), source })?;
+    let programs = made.map_err(|printed| {
+        let lines: Vec<&str> = printed.lines().collect();
+        SourceError::Build {
+            name: name.into(),
+            output: lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"),
+        }
+    })?;
+    // It may be elsewhere than expected, as with a `build.target`.
+    let found = programs.into_iter().find(|path| path.ends_with(program));
+    found.ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })
 }
 
 impl Drop for Worktree {

@@ -65,6 +65,14 @@ pub(in crate::gate) fn optimised(subcommand: &str, folder: &Path, target: &Path)
     command
 }
 
+/// A build whose program counts how often it executes each piece of its code.
+pub(in crate::gate) fn instrumented(folder: &Path, target: &Path) -> Command {
+    let flags = format!("{}{FLAG_ENDS}-Cinstrument-coverage", usual_flags(folder).unwrap_or_default());
+    let mut command = optimised("build", folder, target);
+    command.env("CARGO_ENCODED_RUSTFLAGS", flags.trim_start_matches(FLAG_ENDS));
+    command
+}
+
 /// The flags of a build in a folder, as `CARGO_ENCODED_RUSTFLAGS` takes them: those of a usual build there, and
 /// [`SAME_LAYOUT`]. Cargo takes flags from one of several places and tells them to build scripts alone, so one is asked. None
 /// when that fails: then the build keeps its usual flags.

@@ -52,6 +52,13 @@ impl Metadata {
         Metadata::seen_from(folder, folder, flags)
     }
 
+    /// The same without packages for other platforms, which a build has not downloaded.
+    pub(in crate::gate) fn of_host(folder: &Path) -> Result<Metadata, String> {
+        let host = std::process::Command::new("rustc").args(["--print", "host-tuple"]).output();
+        let host = super::text(&host.map_err(|error| format!("rustc: {error}"))?);
+        Metadata::of(folder, &["--filter-platform", &host])
+    }
+
     /// The same with the toolchain and the configuration of another folder.
     pub(in crate::gate) fn seen_from(
         other: &Path,

@@ -1,0 +1,48 @@
+//! `consensus-bench coverage`: the functions of a library that no schedule of the gate executes.
+
+use clap::Args;
+use clap::builder::StringValueParser;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{step_line, store};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::named_manifests;
+use consensus_bench_data::output::say;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::suite::Suite;
+
+use crate::gate::cover;
+use crate::policy::workspace_policy;
+
+/// The arguments of `coverage`.
+#[derive(Args)]
+pub struct Coverage {
+    /// Protocol whose schedules are run
+    #[arg(long, value_parser = Trimmed(StringValueParser::new()))]
+    pub protocol: String,
+    /// Crates to report on; by default the one that `list` names for the protocol
+    #[arg(long, value_name = "CRATE", value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
+    library: Vec<String>,
+}
+
+impl Coverage {
+    /// Runs the command, and gives its exit code.
+    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        if !named_manifests::all().is_empty() {
+            return Err(Failure::usage(
+                "`coverage` needs a Rust adapter; build a manifest's program with the counters of its own compiler, and run `explore --wide`",
+            ));
+        }
+        let (registration, store) = (suite.get(&self.protocol)?, store());
+        let (policy, _) = workspace_policy(&store, None)?;
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will leave temporary files behind: {error}");
+        }
+        let line = step_line();
+        let report =
+            cover(registration, &self.library, (&store, &policy), |what| line.set_message(what.to_string()));
+        line.finish_and_clear();
+        say!("{}", report?);
+        Ok(EXIT_OK)
+    }
+}

@@ -1,0 +1,121 @@
+//! What the schedules of the safety tier execute of a library. The working tree is built once more, with the compiler's
+//! counters, and that program runs the schedules.
+
+mod instrumented;
+mod lines;
+
+use std::path::PathBuf;
+
+use consensus_bench_data::child::PartError;
+use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNCHECKED, EXIT_USAGE};
+use consensus_bench_data::store::Store;
+use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_run::suite::Registration;
+use protocol_core::LaunchError;
+use thiserror::Error;
+
+use self::instrumented::{Instrumented, Tools};
+use self::lines::Lines;
+use super::options::{FOLDER, target_of};
+use super::safety::Batch;
+use super::source::metadata::{Metadata, Package};
+use super::source::{self, SourceError};
+use crate::policy::Policy;
+
+/// Why there is no list.
+#[derive(Debug, Error)]
+pub(crate) enum CoverageError {
+    #[error(
+        "the toolchain has no `llvm-cov`, which reads the counters; `rustup component add llvm-tools` installs it"
+    )]
+    NoTools,
+    #[error("the policy requests no fault schedules: `[safety]` has `schedules = 0`")]
+    NoSchedules,
+    #[error("no crate `{0}` is part of this workspace's build; name the library's crate with `--library`")]
+    NoCrate(String),
+    #[error("the program has no code of `{0}`; name a crate that the adapter calls with `--library`")]
+    NoCode(String),
+    #[error("the counts are incomplete, because {0}")]
+    Stopped(String),
+    #[error("interrupted")]
+    Interrupted,
+    #[error("{0}")]
+    Tool(String),
+    #[error(transparent)]
+    Launch(#[from] LaunchError),
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error(transparent)]
+    Part(#[from] PartError),
+}
+
+impl CoverageError {
+    pub(crate) fn exit_code(&self) -> u8 {
+        match self {
+            Self::NoSchedules | Self::NoCrate(_) | Self::NoCode(_) | Self::Launch(_) => EXIT_USAGE,
+            Self::Stopped(_) => EXIT_UNCHECKED,
+            Self::Interrupted | Self::Part(PartError::Interrupted) => EXIT_INTERRUPTED,
+            _ => EXIT_TOOL,
+        }
+    }
+}
+
+/// Runs the gate's seeds of a protocol, and gives the report on these crates. Without any, the library is the crate that the
+/// protocol's description names first.
+pub(crate) fn cover(
+    registration: &Registration,
+    libraries: &[String],
+    (store, policy): (&Store, &Policy),
+    progress: impl Fn(&str),
+) -> Result<String, CoverageError> {
+    let name = &registration.name;
+    registration.simulates()?;
+    if policy.safety.schedules == 0 {
+        return Err(CoverageError::NoSchedules);
+    }
+    let batches = Batch::of_policy(registration, &policy.safety)?;
+    let workspace = source::workspace(store);
+    let metadata = Metadata::of_host(&workspace).map_err(CoverageError::Tool)?;
+    let described =
+        registration.protocol.descriptor().implementation.split([' ', ',']).next().map(String::from);
+    let names = if libraries.is_empty() { Vec::from_iter(described) } else { libraries.to_vec() };
+    let packages = packages_named(&metadata, &names)?;
+    let tools = Tools::of(&workspace).ok_or(CoverageError::NoTools)?;
+
+    let built = |package: &str| progress(&format!("building with counters: {package}"));
+    let program = Instrumented::build(&workspace, &policy.build, &target_of(store, "coverage"), &built)
+        .map_err(|error| if interrupt::requested() { CoverageError::Interrupted } else { error })?;
+    let mut schedules = 0;
+    for batch in batches {
+        let explored = batch.run_within(|| program.command(), name, &progress)?;
+        if let Some(found) = batch.findings(name, &explored, policy.safety.effect).into_iter().next() {
+            let reason = found.reason.unwrap_or_default();
+            return Err(CoverageError::Stopped(format!("a schedule did not pass: {reason}")));
+        }
+        schedules += explored.schedules;
+    }
+
+    progress("reading the counters");
+    let lcov = program.lcov(&tools, packages.iter().map(|package| package.folder()))?;
+    let lines = Lines::of_lcov(&lcov);
+    let mut report = String::new();
+    for package in packages {
+        let own = lines.within(package.folder());
+        let list = own.report().ok_or_else(|| CoverageError::NoCode(package.name.clone()))?;
+        let (library, version) = (&package.name, &package.version);
+        report += &format!("{library} {version}, under {schedules} schedules of {name}: {list}\n");
+    }
+    let path: PathBuf = store.home.join(FOLDER).join("coverage.lcov");
+    consensus_bench_data::files::write_atomically(&path, lcov.as_bytes())
+        .map_err(|error| CoverageError::Tool(error.to_string()))?;
+    Ok(format!("{report}The count of each line, for editors and `genhtml`: {}", path.display()))
+}
+
+/// Every version of these crates. Cargo does not tell `-` from `_` in a name.
+fn packages_named<'a>(metadata: &'a Metadata, names: &[String]) -> Result<Vec<&'a Package>, CoverageError> {
+    let is = |package: &Package, name: &str| package.name.replace('_', "-") == name.replace('_', "-");
+    match names.iter().find(|name| !metadata.packages.iter().any(|package| is(package, name))) {
+        Some(unknown) => Err(CoverageError::NoCrate(unknown.clone())),
+        None => Ok(metadata.packages.iter().filter(|one| names.iter().any(|name| is(one, name))).collect()),
+    }
+}

@@ -1,0 +1,145 @@
+//! A program that counts how often it executes each piece of its code, and the tools of LLVM that read its counters.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use super::CoverageError;
+use crate::gate::source::{self, cargo};
+use crate::policy::BuildPolicy;
+
+/// The folder of `llvm-cov` and `llvm-profdata`. Only those of the compiler's own LLVM read its counters.
+pub(super) struct Tools(PathBuf);
+
+impl Tools {
+    /// Those of the toolchain of a workspace, if they are installed.
+    pub(super) fn of(workspace: &Path) -> Option<Tools> {
+        let mut rustc = Command::new("rustc");
+        let libraries = printed_by(rustc.current_dir(workspace).args(["--print", "target-libdir"])).ok()?;
+        let tools = Tools(Path::new(libraries.trim()).parent()?.join("bin"));
+        printed_by(tools.command("llvm-cov").arg("--version")).is_ok().then_some(tools)
+    }
+
+    fn command(&self, name: &str) -> Command {
+        Command::new(self.0.join(name))
+    }
+}
+
+pub(super) struct Instrumented {
+    program: PathBuf,
+    /// Where each run leaves its counters.
+    runs: TempDir,
+}
+
+impl Instrumented {
+    pub(super) fn build(
+        workspace: &Path,
+        build: &BuildPolicy,
+        target: &Path,
+        progress: &dyn Fn(&str),
+    ) -> Result<Instrumented, CoverageError> {
+        let folder = || tempfile::tempdir().map_err(|error| CoverageError::Tool(error.to_string()));
+        let (runs, of_build_scripts) = (folder()?, folder()?);
+        let mut command = cargo::instrumented(workspace, target);
+        // Build scripts and macros count too, and would leave their files among the sources.
+        command.env("LLVM_PROFILE_FILE", of_build_scripts.path().join("%m.profraw"));
+        let program =
+            source::program_of(command, "the working tree", &build.arguments, &build.program, progress)?;
+        Ok(Instrumented { program, runs })
+    }
+
+    /// The program writes its counters into its working folder.
+    pub(super) fn command(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        command.current_dir(self.runs.path()).env_remove("LLVM_PROFILE_FILE");
+        command
+    }
+
+    /// The counts of all runs so far for the sources in these folders, in the format of lcov.
+    pub(super) fn lcov<'a>(
+        &self,
+        tools: &Tools,
+        folders: impl Iterator<Item = &'a Path>,
+    ) -> Result<String, CoverageError> {
+        let files = fs::read_dir(self.runs.path()).map_err(|error| CoverageError::Tool(error.to_string()))?;
+        let runs = files
+            .flatten()
+            .map(|file| file.path())
+            .filter(|path| path.extension() == Some("profraw".as_ref()));
+        let merged = self.runs.path().join("all.profdata");
+        printed_by(tools.command("llvm-profdata").args(["merge", "-sparse", "-o"]).arg(&merged).args(runs))?;
+        let mut export = tools.command("llvm-cov");
+        export
+            .args(["export", "-format=lcov", "-instr-profile"])
+            .arg(&merged)
+            .arg(&self.program)
+            .args(folders);
+        printed_by(&mut export)
+    }
+}
+
+fn printed_by(command: &mut Command) -> Result<String, CoverageError> {
+    let output = command.stdin(Stdio::null()).output();
+    let failed = |why: &str| CoverageError::Tool(format!("{}: {why}", command.get_program().display()));
+    let output = output.map_err(|error| failed(&error.to_string()))?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(failed(String::from_utf8_lossy(&output.stderr).trim())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::lines::Lines;
+    use super::*;
+
+    const SOURCE: &str = "\
+fn main() {
+    match std::env::args().nth(1) {
+        Some(_) => twice(1u8),
+        None => first(),
+    }
+}
+fn first() {}
+fn twice<T>(_: T) {
+    if std::env::args().count() > 5 {
+        reachable();
+        twice(2u16);
+    }
+}
+pub(crate) fn reachable() {
+    (0..3).for_each(|_| {
+        first();
+    });
+}
+#[allow(dead_code)]
+fn unused<T>() {}
+";
+
+    #[test]
+    fn the_functions_that_no_run_executed_are_listed() {
+        let package = tempfile::tempdir().unwrap();
+        let root = package.path().canonicalize().unwrap();
+        let Some(tools) = Tools::of(&root) else { return eprintln!("skipped: {}", CoverageError::NoTools) };
+        let manifest = "[package]\nname = \"a\"\nedition = \"2021\"\n[[bin]]\nname = \"a\"\npath = \"a.rs\"\n[workspace]\n";
+        for (file, text) in [("Cargo.toml", manifest), ("a.rs", SOURCE), ("build.rs", "fn main() {}")] {
+            fs::write(root.join(file), text).unwrap();
+        }
+        printed_by(Command::new("cargo").current_dir(&root).args(["generate-lockfile", "--offline"]))
+            .unwrap();
+        let build = BuildPolicy { arguments: Vec::new(), program: "a".into() };
+        let program = Instrumented::build(&root, &build, &root.join("target"), &|_| {}).unwrap();
+        printed_by(&mut program.command()).unwrap();
+        printed_by(program.command().arg("generic")).unwrap();
+
+        let lcov = program.lcov(&tools, [root.as_path()].into_iter()).unwrap();
+        let report = Lines::of_lcov(&lcov).within(&root).report().unwrap();
+        let expected = "10 of 18 lines were executed (55.6 %), and 3 of 5 functions. These were not:\n\
+                        a.rs: 10 of 18 lines\n     14  reachable\n     20  unused\n";
+        assert_eq!(report, expected);
+        let is_counters = |file: fs::DirEntry| file.path().extension() == Some("profraw".as_ref());
+        assert!(!fs::read_dir(&root).unwrap().flatten().any(is_counters));
+    }
+}

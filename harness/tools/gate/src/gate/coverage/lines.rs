@@ -1,0 +1,87 @@
+//! Which lines and functions were executed, as a file in the format of lcov has it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Path, PathBuf};
+
+/// The counts of source files.
+#[derive(Default)]
+pub(super) struct Lines(BTreeMap<PathBuf, File>);
+
+#[derive(Clone, Default)]
+struct File {
+    /// Of each line with code, whether it was executed.
+    lines: BTreeMap<usize, bool>,
+    /// The same of functions and closures, by their first line. All instances of a generic function are one.
+    functions: BTreeMap<usize, bool>,
+}
+
+/// The counts of the files of one crate, whose sources are in this folder.
+pub(super) struct Library<'a> {
+    folder: &'a Path,
+    files: Vec<(&'a Path, &'a File)>,
+}
+
+impl Lines {
+    pub(super) fn of_lcov(lcov: &str) -> Lines {
+        let mut all = Lines::default();
+        for record in lcov.split("end_of_record") {
+            let fields = |tag: &'static str| record.lines().filter_map(move |line| line.strip_prefix(tag));
+            let pairs = |tag| fields(tag).filter_map(|field| field.split_once(','));
+            let Some(path) = fields("SF:").next() else { continue };
+            let file = all.0.entry(path.into()).or_default();
+            let line_of: HashMap<&str, &str> = pairs("FN:").map(|(line, name)| (name, line)).collect();
+            let calls = pairs("FNDA:").filter_map(|(count, name)| Some((*line_of.get(name)?, count)));
+            calls.for_each(|(line, count)| note(&mut file.functions, line, count));
+            pairs("DA:").for_each(|(line, count)| note(&mut file.lines, line, count));
+        }
+        all
+    }
+
+    pub(super) fn within<'a>(&'a self, folder: &'a Path) -> Library<'a> {
+        let own = self.0.iter().filter_map(|(path, file)| Some((path.strip_prefix(folder).ok()?, file)));
+        Library { folder, files: own.collect() }
+    }
+}
+
+fn note(executed: &mut BTreeMap<usize, bool>, line: &str, count: &str) {
+    if let Ok(line) = line.parse() {
+        *executed.entry(line).or_default() |= count != "0";
+    }
+}
+
+impl Library<'_> {
+    /// The totals, and by file the functions that were never executed. None if the crate has no line with code.
+    pub(super) fn report(&self) -> Option<String> {
+        let (mut executed, mut lines, mut functions, mut missed, mut list) = (0, 0, 0, 0, String::new());
+        for (path, file) in &self.files {
+            let own = file.lines.values().filter(|was_executed| **was_executed).count();
+            (executed, lines) = (executed + own, lines + file.lines.len());
+            let source = std::fs::read_to_string(self.folder.join(path)).unwrap_or_default();
+            let source = Vec::from_iter(source.lines());
+            let mut heading = Some(format!("{}: {own} of {} lines\n", path.display(), file.lines.len()));
+            for (&line, was_executed) in &file.functions {
+                let Some(name) = source.get(line.wrapping_sub(1)).and_then(|text| function_in(text)) else {
+                    continue;
+                };
+                functions += 1;
+                if !was_executed {
+                    missed += 1;
+                    list += &format!("{}{line:7}  {name}\n", heading.take().unwrap_or_default());
+                }
+            }
+        }
+        let percent = 100.0 * executed as f64 / lines as f64;
+        let (called, these) = (functions - missed, if missed > 0 { " These were not:" } else { "" });
+        (lines > 0).then(|| {
+            format!(
+                "{executed} of {lines} lines were executed ({percent:.1} %), and {called} of {functions} functions.{these}\n{list}"
+            )
+        })
+    }
+}
+
+/// The name of the function that begins in a line; none for a closure. The counters know only mangled names of instances.
+fn function_in(line: &str) -> Option<&str> {
+    let name = line.split_whitespace().skip_while(|word| *word != "fn").nth(1)?;
+    name.split(['(', '<']).next().filter(|name| !name.is_empty())
+}
