@@ -31,9 +31,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use protocol_core::{
-    Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation, Particulars,
-    Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec, Timing,
-    Tunable, check_size,
+    Application, Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation,
+    Particulars, Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec,
+    Timing, Tunable, check_size,
 };
 
 use network::Carriage;
@@ -121,6 +121,7 @@ impl Protocol for Openraft {
                 // Varied schedules draw in this order, so new tunables come last.
                 Timing::PRE_VOTE,
                 Change::LASTING_LEARNERS,
+                Application::DELAY,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
             // Its assertions allocate.
@@ -137,6 +138,7 @@ impl Protocol for Openraft {
         &[
             (Timing::PRE_VOTE, &[0.0, 1.0]),
             (Change::LASTING_LEARNERS, &[1.0]),
+            (Application::DELAY, &[2.0, 20.0, 200.0]),
             (KEPT_ENTRIES, &[0.0, 3.0]),
             (PROMPT_STEP_DOWN, &[1.0]),
         ]

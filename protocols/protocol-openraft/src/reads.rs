@@ -1,11 +1,17 @@
 //! Reads that the leader answers without an entry in the log: after a round of heartbeats, or by its lease.
 
+use std::time::Duration;
+
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use protocol_core::{Application, ClientRule, CommandId, Mix, Operation, ReplicaId, Settings};
 
 use crate::environment::{Environment, Ticket};
 use crate::types::Raft;
+
+/// How long a read waits for a slow state machine beyond two of its delays. The library wakes every waiting read at each of its
+/// steps, so reads that their clients have long sent again must not pile up.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How commands that read are answered.
 #[derive(Clone, Debug)]
@@ -14,6 +20,8 @@ pub(crate) struct Reads {
     pub(crate) mix: Option<Mix>,
     /// None when reads are entries of the log.
     policy: Option<ReadPolicy>,
+    /// None when the state machine is not slowed down.
+    patience: Option<Duration>,
 }
 
 impl Reads {
@@ -21,7 +29,9 @@ impl Reads {
         let is_set = |flag| settings.get(flag) != 0.0;
         let by_leader =
             if is_set(&Operation::LEASE_READS) { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
+        let delay = Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3);
         Reads {
+            patience: (!delay.is_zero()).then(|| PATIENCE + 2 * delay),
             mix: Mix::of_log(settings),
             policy: Some(by_leader).filter(|_| !is_set(&Operation::LOG_READS)),
         }
@@ -44,7 +54,7 @@ impl Reads {
         raft: Raft<E>,
         reads: Vec<E::Ticket>,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let policy = self.policy.clone().unwrap_or(ReadPolicy::ReadIndex);
+        let (policy, patience) = (self.policy.clone().unwrap_or(ReadPolicy::ReadIndex), self.patience);
         async move {
             let linearizer = match raft.get_read_linearizer(policy).await {
                 Ok(linearizer) => linearizer,
@@ -59,8 +69,8 @@ impl Reads {
                     return reads.into_iter().for_each(|read| read.refuse(leader));
                 }
             };
-            // When the library stopped, tickets are dropped unused, and that hands the reads back.
-            if linearizer.await_ready(&raft).await.is_ok() {
+            // When the library stopped or the time is over, tickets are dropped unused, and that hands the reads back.
+            if let Ok(Ok(_)) = linearizer.try_await_ready(&raft, patience).await {
                 reads.into_iter().for_each(Ticket::read);
             }
         }

@@ -158,7 +158,7 @@ impl Life {
         log.commit_in_groups(origin.group_commit);
         let new = log.is_pristine();
         let application = origin.reads.application();
-        let machine = StateMachine::new(application.clone(), log.clone());
+        let machine = StateMachine::new(application.clone(), log.clone()).slowed(&origin.settings);
         let tasks = GatedTasks::on_current_runtime();
         let endpoint =
             Arc::new(Endpoint::<RealTime>::new(id, origin.network.clone(), tasks, origin.carriage.clone()));

@@ -1,13 +1,14 @@
 //! The application above one replica, as the library sees it.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::{AsyncRuntime, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use protocol_core::simulation::Step;
-use protocol_core::{Application, ReplicaId, Slot};
+use protocol_core::{Application, ReplicaId, Settings, Slot};
 
 use crate::environment::{Environment, RealTime};
 use crate::log_store::{LogStore, SavedSnapshot};
@@ -21,6 +22,8 @@ pub struct StateMachine<E: Environment = RealTime> {
     log: LogStore<E>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
+    /// How long each call of `apply` waits first.
+    delay: Duration,
 }
 
 /// The responder of an applied entry, and when that was if applying took time.
@@ -29,7 +32,13 @@ type Applied<E> = (ApplyResponder<TypeConfig<E>>, Option<<E as Environment>::Mom
 impl<E: Environment> StateMachine<E> {
     /// A state machine for an empty application, with snapshots kept in `log`.
     pub fn new(application: Application, log: LogStore<E>) -> Self {
-        StateMachine { application, log, last_applied: None, membership: StoredMembership::default() }
+        let membership = StoredMembership::default();
+        StateMachine { application, log, last_applied: None, membership, delay: Duration::ZERO }
+    }
+
+    /// The same, as slow as the settings ask.
+    pub(crate) fn slowed(self, settings: &Settings) -> Self {
+        StateMachine { delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3), ..self }
     }
 
     fn note_members(&self) {
@@ -87,6 +96,9 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig<E>>, io::Error>> + Unpin + OptionalSend,
     {
+        if !self.delay.is_zero() {
+            E::Runtime::sleep(self.delay).await;
+        }
         let mut entries = entries.fuse();
         let mut applied = Vec::new();
         while let Some(first) = entries.try_next().await? {

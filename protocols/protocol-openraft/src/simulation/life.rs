@@ -59,7 +59,7 @@ impl Life {
         let log = log_of(&here, &origin.world)?;
         let new = log.is_pristine();
         let application = origin.reads.application();
-        let machine = StateMachine::new(application.clone(), log.clone());
+        let machine = StateMachine::new(application.clone(), log.clone()).slowed(&origin.settings);
         let endpoint = Arc::new(Endpoint::<VirtualTime>::new(
             id,
             origin.world.clone(),

@@ -43,7 +43,7 @@ impl Run<'_> {
         up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Resume(id))))?;
         let mut end = self.simulation.now() + RECOVERY;
         let (mut probe_at, mut pause) = (self.simulation.now() + CALM, CALM);
-        let (mut rounds, mut answered) = (Vec::new(), self.acknowledged.len());
+        let (mut rounds, mut progress) = (Vec::new(), self.progress());
         while !self.is_at_limit() && self.watch.violations.is_empty() {
             // Those that hear only now that a flush had failed.
             up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Restart(id))))?;
@@ -60,8 +60,8 @@ impl Run<'_> {
                 // A replica that was removed would send clients to the crashed leader for ever.
                 (0..PROBES).for_each(|_| self.submit_to(leader, now));
             }
-            // With tiny batches on bad links, earlier commands can take longer.
-            if now >= end && std::mem::replace(&mut answered, self.acknowledged.len()) != answered {
+            // With tiny batches on bad links, earlier commands can take longer, and clients repeat them faster than they commit.
+            if now >= end && std::mem::replace(&mut progress, self.progress()) != progress {
                 end = now + RECOVERY;
             } else if now >= end {
                 let down = Vec::from_iter(away.iter().map(ReplicaId::to_string)).join(", ");
@@ -72,6 +72,12 @@ impl Run<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Commands that are acknowledged, and the most that a replica has applied.
+    fn progress(&mut self) -> (u64, Option<u64>) {
+        let applied = self.look().replicas.iter().map(|replica| replica.delivered).max();
+        (self.acknowledged.len(), applied)
     }
 
     /// Ends all faults, and waits until commands are answered and replicas stand at the same point. Returns
