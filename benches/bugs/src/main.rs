@@ -36,7 +36,7 @@ fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match &arguments[..] {
         [judge, tree, work, names @ ..] => run(judge, tree.into(), work.into(), names),
-        _ => Err(anyhow::anyhow!("call it as `ci/study bugs gate|prove|mutants [NAME…]`")),
+        _ => Err(anyhow::anyhow!("call it as `ci/study bugs gate|prove|stories|mutants [NAME…]`")),
     };
     outcome.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
@@ -59,8 +59,12 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
     let ((caught, all), wanted_percent) = match judge {
         "gate" => ((study.gate(&bugs)?, bugs.len()), 80),
         "prove" => ((study.prove(&bugs)?, bugs.len()), 90),
+        "stories" => {
+            bugs.retain(|bug| bug.kind == "safety");
+            ((study.stories(&bugs)?, bugs.len()), 80)
+        }
         "mutants" => (study.mutants()?, 75),
-        other => bail!("`{other}` is none of `gate`, `prove` and `mutants`"),
+        other => bail!("`{other}` is none of `gate`, `prove`, `stories` and `mutants`"),
     };
     println!("{judge}: {caught} of {all} caught");
     Ok(ExitCode::from(u8::from(100 * caught < wanted_percent * all)))
@@ -69,16 +73,8 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
 impl Study {
     /// Runs the gate's tiers that need no second commit, and the paired tier for slow-downs that they miss.
     fn gate(&self, bugs: &[Bug]) -> Result<usize> {
-        let (mut left, mut caught) = (Vec::from_iter(bugs), 0);
-        let base = self.build(&[], "base")?;
-        while !left.is_empty() {
-            // Bugs of different protocols share a build.
-            let mut planted: Vec<&Bug> = Vec::new();
-            left.retain(|bug| {
-                let waits = planted.iter().any(|other| other.protocol == bug.protocol);
-                planted.extend((!waits).then_some(bug));
-                waits
-            });
+        let (mut base, mut caught) = (None, 0);
+        for planted in sharing_builds(bugs) {
             let head = self.build(&planted, "head")?;
             for bug in planted {
                 let tier = |tier| {
@@ -89,14 +85,44 @@ impl Study {
                         &REFUSED_BY_GATE,
                     )
                 };
-                let paired = || {
-                    self.refuses(bug, Command::new(&base).arg("pair").args([&base, &head]), "paired", &[3, 6])
-                };
                 let (by_safety, by_counts) = (tier("safety")?, tier("exact")?);
-                caught += usize::from(by_safety || by_counts || bug.kind == "performance" && paired()?);
+                let mut is_caught = by_safety || by_counts;
+                if !is_caught && bug.kind == "performance" {
+                    let base = match &base {
+                        Some(base) => base,
+                        None => base.insert(self.build(&[], "base")?),
+                    };
+                    is_caught = self.refuses(
+                        bug,
+                        Command::new(base).arg("pair").args([base, &head]),
+                        "paired",
+                        &[3, 6],
+                    )?;
+                }
+                caught += usize::from(is_caught);
             }
         }
         Ok(caught)
+    }
+
+    /// Keeps what `explore` prints of each bug under the gate's seeds, and gives how many bugs have a story.
+    fn stories(&self, bugs: &[Bug]) -> Result<usize> {
+        const SERIES: [&str; 3] = ["--seeds=100", "--varied", "--wide"];
+        let mut told = 0;
+        for planted in sharing_builds(bugs) {
+            let head = self.build(&planted, "head")?;
+            for bug in planted {
+                for (index, series) in SERIES.into_iter().enumerate() {
+                    let mut explore = Command::new(&head);
+                    explore.args(["explore", series]).args((index > 0).then_some("--seeds=1000"));
+                    if self.refuses(bug, &mut explore, "story", &[1, 6])? {
+                        told += 1;
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(told)
     }
 
     /// Runs the same tiers on each mutant until one refuses it, and gives how many of how many are refused.
@@ -109,16 +135,25 @@ impl Study {
         let program = self.compile("mutants");
         sources.keys().try_for_each(|file| fs::copy(original.join(file), copy.join(file)).map(drop))?;
         let program = program?;
+        // The first of the gate's own seeds find most mutants in a twentieth of the time.
+        let first_seeds = self.work.join("first-seeds.toml");
+        fs::write(&first_seeds, "[safety]\nschedules = 5\n")?;
         let is_refused = |number: usize| -> Result<bool> {
             fs::write(&chosen, [u8::try_from(number)?])?;
             let name = format!("mutant-{number}");
             let bug = Bug { name, protocol: "raft-rs".into(), kind: String::new(), edit: Vec::new() };
-            let tier = |tier| {
+            let tier = |tier, policy: Option<&Path>| {
                 let mut gate = Command::new("sh");
                 gate.args(["-c", LIMITED, "sh"]).arg(&program).args(["gate", "--tier", tier]);
-                self.refuses(&bug, &mut gate, tier, &REFUSED_MUTANT)
+                gate.args(policy.map(|policy| format!("--policy={}", policy.display())));
+                self.refuses(
+                    &bug,
+                    &mut gate,
+                    if policy.is_some() { "first-seeds" } else { tier },
+                    &REFUSED_MUTANT,
+                )
             };
-            Ok(tier("safety")? || tier("exact")?)
+            Ok(tier("safety", Some(&first_seeds))? || tier("exact", None)? || tier("safety", None)?)
         };
         ensure!(!is_refused(0)?, "the gate refuses the build without any mutant");
         let mut caught = 0;
@@ -255,6 +290,18 @@ impl Study {
     fn git(&self, arguments: &[&str]) -> Result<()> {
         succeed(Command::new("git").current_dir(&self.tree).args(arguments)).map(drop)
     }
+}
+
+/// The bugs in groups that can share a build, because each is in another protocol.
+fn sharing_builds(bugs: &[Bug]) -> Vec<Vec<&Bug>> {
+    let mut builds: Vec<Vec<&Bug>> = Vec::new();
+    for bug in bugs {
+        match builds.iter_mut().find(|planted| planted.iter().all(|other| other.protocol != bug.protocol)) {
+            Some(planted) => planted.push(bug),
+            None => builds.push(vec![bug]),
+        }
+    }
+    builds
 }
 
 /// Each library that a bug edits, once.

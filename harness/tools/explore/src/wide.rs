@@ -3,7 +3,7 @@
 //!
 //! They are a series of their own, so that the seeds of varied schedules keep their meaning.
 
-use protocol_core::{Change, FaultModel, Protocol, ReplicaId, Settings, StorageSpec};
+use protocol_core::{Change, FaultModel, Operation, Protocol, ReplicaId, Settings, StorageSpec};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use super::event::{Event, Timed};
 use super::memory;
 use super::operator::Task;
-use super::strike::Blow;
+use super::strike::{Blow, Moment};
 use super::timeline::{Ending, Plan, Timeline, Variation};
 
 /// The stream of random numbers that other schedules do not use.
@@ -23,6 +23,8 @@ pub(super) const FIRST_LONG_RUN: u64 = 99;
 const FEWEST_VOTERS: usize = 3;
 /// When replicas become learners: after the first election.
 const LEARNERS_FROM_US: u64 = 100_000;
+/// Long enough for the other voters to elect a leader and to commit, while reads still reach the old one.
+const LONG_CUT_US: u64 = 900_000;
 
 pub(super) fn is_long_run(seed: u64) -> bool {
     seed % ONE_LONG_RUN_IN == FIRST_LONG_RUN
@@ -64,6 +66,11 @@ impl Timeline {
             drawn.insert(Change::LASTING_LEARNERS.name.into(), 1.0);
             let learners = random.random_range(1..=timeline.replicas - FEWEST_VOTERS);
             timeline.keep_learners(learners as u32);
+            if descriptor.lists(&Operation::READ_PERCENT_OF_LOG) && random.random_bool(0.5) {
+                drawn.insert(Operation::READ_PERCENT_OF_LOG.name.into(), 50.0);
+                drawn.remove(Operation::LOG_READS.name);
+                timeline.outlast_elections();
+            }
         }
         drawn.retain(|name, _| !settings.values().contains_key(name));
         timeline.try_settings(protocol, settings, drawn);
@@ -86,5 +93,14 @@ impl Timeline {
             .skip(1)
             .step_by(2)
             .for_each(|strike| strike.blow = Blow::IsolateWithLast(learners));
+    }
+
+    /// Keeps only the strikes that cut a replica off with the learners, aims them at the leader, and lets each last.
+    fn outlast_elections(&mut self) {
+        self.strikes.retain(|strike| matches!(strike.blow, Blow::IsolateWithLast(_)));
+        for (index, strike) in self.strikes.iter_mut().enumerate() {
+            let after_us = if index == 0 { 2 * LEARNERS_FROM_US } else { LONG_CUT_US };
+            (strike.wait_us, strike.moment, strike.lasts_us) = (after_us, Moment::Commit, Some(LONG_CUT_US));
+        }
     }
 }
