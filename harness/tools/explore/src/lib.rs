@@ -32,6 +32,7 @@ pub use case::{Case, EXTENSION, Explained, FINDINGS, Written};
 pub use gaps::out_of_reach;
 pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
 pub use outcome::{ExploreError, Outcome, Promise, Violation};
+pub use page::page_of_finding;
 pub use repeat::{not_deterministic, varied_differs_again};
 pub use sweep::{Effort, Finding, Search, Series, Survey, Sweep, SweepReport, survey, survey_varied, sweep};
 pub use timeline::{Conditions, Plan};

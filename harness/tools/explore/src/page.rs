@@ -38,6 +38,30 @@ pub(super) fn page(
     schedule: &str,
 ) -> String {
     let diagram = Diagram::of(replicas, history, story);
+    let content = html! {
+        h2 { "What happened" }
+        p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }
+        pre.story tabindex="0" {
+            @for (index, line) in story.told.iter().zip(story.lines(history)) {
+                a href={ "#s" (index) } { (line) } "\n"
+            }
+        }
+        h2 { "Diagram" }
+        p {
+            "Time runs downwards, a row for each step. A thick line is a leader, a dashed one a replica that is down, \
+             and a dotted one a paused replica. × is a message that was not received, and red is the causal path. "
+            (diagram.rows.len()) " of " (history.len()) " steps are drawn; the file of the trace has all."
+        }
+        div.diagram tabindex="0" { (diagram.picture()) }
+        @for &index in &diagram.rows { (diagram.details(index)) }
+        h2 { "Schedule" }
+        pre tabindex="0" { (schedule) }
+    };
+    page_of_finding(title, content)
+}
+
+/// A whole page around diagrams that use the classes of `page.css`.
+pub fn page_of_finding(title: &str, content: Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -48,28 +72,7 @@ pub(super) fn page(
                 title { (title) }
                 style { (PreEscaped(include_str!("page.css"))) }
             }
-            body {
-                main {
-                    h1 { (title) }
-                    h2 { "What happened" }
-                    p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }
-                    pre.story tabindex="0" {
-                        @for (index, line) in story.told.iter().zip(story.lines(history)) {
-                            a href={ "#s" (index) } { (line) } "\n"
-                        }
-                    }
-                    h2 { "Diagram" }
-                    p {
-                        "Time runs downwards, a row for each step. A thick line is a leader, a dashed one a replica that is down, \
-                         and a dotted one a paused replica. × is a message that was not received, and red is the causal path. "
-                        (diagram.rows.len()) " of " (history.len()) " steps are drawn; the file of the trace has all."
-                    }
-                    div.diagram tabindex="0" { (diagram.picture()) }
-                    @for &index in &diagram.rows { (diagram.details(index)) }
-                    h2 { "Schedule" }
-                    pre tabindex="0" { (schedule) }
-                }
-            }
+            body { main { h1 { (title) } (content) } }
         }
     };
     page.into_string()

@@ -2,11 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::import::{Imported, Known, Options, import_with, imported_table, put_beside, put_files_beside};
+use crate::import::{
+    Finding, Imported, Known, Options, import_with_findings, imported_table, page, put_beside,
+    put_files_beside,
+};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
-use consensus_bench_data::files::FileError;
+use consensus_bench_data::files::{self, FileError};
 use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_explore::FINDINGS;
 use consensus_bench_run::safety::transactions::Promise;
 
 use consensus_bench_command::failure::Failure;
@@ -28,7 +32,7 @@ pub struct Import {
     /// Unit of the times in a history, if they are numbers and the name of their field has no unit
     #[arg(long, value_enum, default_value_t = Unit::Ns)]
     time_unit: Unit,
-    /// Initial value of the registers in a history, such as 0 or nil; by default it is inferred from the responses and
+    /// Initial value of the registers or counters in a history, such as 0 or nil; by default it is inferred from the responses and
     /// shown with the verdict. For sets and queues, a list such as [1 2]; empty by default
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
@@ -86,9 +90,12 @@ impl Import {
         options.initial = self.initial.clone();
         // Where they go is known before they are read, which may take long.
         let folder = self.beside.as_deref().map(folder_of).transpose()?;
-        let imported: Vec<Imported> =
-            self.files.iter().map(|file| import_with(file, &options)).collect::<Result<_, _>>()?;
-        let tables: Vec<String> = imported.iter().map(imported_table).collect();
+        let read = self.files.iter().map(|file| import_with_findings(file, &options));
+        let (imported, findings): (Vec<Imported>, Vec<Vec<Finding>>) = read.collect::<Result<_, _>>()?;
+        let told = |(imported, findings): (&Imported, &Vec<Finding>)| {
+            imported_table(imported) + &explained(imported, findings)
+        };
+        let tables: Vec<String> = imported.iter().zip(&findings).map(told).collect();
         say!(
             "{}\n\nNot ranked against results of consensus-bench: loads and machines differ.",
             tables.join("\n\n")
@@ -116,6 +123,22 @@ impl Import {
             None => put_files_beside(folder, self.files.iter().cloned().zip(imported).collect()),
         }
     }
+}
+
+/// The operations of the first violation, and where the diagrams of all are written. A page that can't be written costs no verdict.
+fn explained(imported: &Imported, findings: &[Finding]) -> String {
+    let Some(first) = findings.first() else { return String::new() };
+    let page = page(&imported.name, findings);
+    // Histories of different runs are all called `history`.
+    let name = format!("history-{}.html", &files::digest(page.as_bytes())[..8]);
+    let path = store().home.join(FINDINGS).join(name);
+    // The write says what is wrong with a folder that can't be made.
+    path.parent().map(std::fs::create_dir_all);
+    let diagram = match files::write_atomically(&path, page.as_bytes()) {
+        Ok(()) => format!("diagram: {}", path.display()),
+        Err(error) => format!("no diagram: {error}"),
+    };
+    format!("\n{}\n{}", first.story().trim_end(), printable(&diagram))
 }
 
 fn folder_of(run: &str) -> Result<PathBuf, Failure> {

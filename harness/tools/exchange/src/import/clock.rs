@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use super::moment::date_ns;
 use super::notation::Form;
+use super::place::Place;
 use super::values::Value;
 
 /// What the field of times may be called, without capitals and separators. A unit may follow.
@@ -68,14 +69,12 @@ impl Clock {
         other.unwrap_or(Clock { field: "time".into(), ns_per_time })
     }
 
-    /// The time of entry `number`, if it has one.
-    pub(super) fn time_of(&self, number: usize, entry: &Form) -> Result<Option<Time>, String> {
+    /// The time of an entry, if it has one.
+    pub(super) fn time_of(&self, place: Place, entry: &Form) -> Result<Option<Time>, String> {
         let read = |time| {
             Time::of(time, self.ns_per_time).ok_or_else(|| {
                 let field = &self.field;
-                format!(
-                    "entry {number}: its `{field}` is neither a number nor a date like 2026-12-23T18:00:00Z"
-                )
+                format!("{place}: its `{field}` is neither a number nor a date like 2026-12-23T18:00:00Z")
             })
         };
         entry.field(&self.field).filter(|time| **time != Form::Nil).map(read).transpose()

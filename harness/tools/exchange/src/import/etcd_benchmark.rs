@@ -1,15 +1,28 @@
 //! The text that etcd's `benchmark` prints at the end of a run: a summary, a histogram, percentiles, and errors if there were any.
 
-use super::{Found, Options, PERCENTILES, Row};
+use super::{Found, Options, PERCENTILES, Row, rows_of_results};
 
 /// What the tool writes behind a time, with the nanoseconds in it.
 const UNITS: [(&str, f64); 2] = [("secs", 1e9), ("ms", 1e6)];
 const SUMMARY: &str = "Summary:";
 const ERRORS: &str = "Error distribution:";
 
-/// One summary and what follows it.
+/// Lines that announce a report, with the name of its requests. A result may have two.
+const HEADINGS: [(&str, &str); 4] = [
+    ("Total Read Ops:", "reads"),
+    ("Total Write Ops:", "writes"),
+    ("Watch creation summary:", "watch creations"),
+    ("Watch events summary:", "watch events"),
+];
+
+/// One summary and what follows it. If no request succeeded, it has only errors.
 #[derive(Default)]
 struct Report {
+    /// None without a heading.
+    requests: Option<&'static str>,
+    has_summary: bool,
+    /// Whether the progress bar of another run has followed the summary.
+    is_over: bool,
     total_ns: Option<f64>,
     /// Of requests that succeeded, like all times.
     per_s: Option<f64>,
@@ -22,7 +35,7 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
     let has = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
     // `hey` prints nearly the same without this line, but counts failed requests in its rate.
     if has(SUMMARY) && has("Stddev:") {
-        return Some(rows(text).map(|rows| Found { rows, verdict: None }));
+        return Some(rows(text).map(Found::from));
     }
     (has(ERRORS) && !has(SUMMARY)).then(|| Err("it lists only errors: no request succeeded".into()))
 }
@@ -30,23 +43,42 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
 fn rows(text: &str) -> Result<Vec<Row>, String> {
     let mut reports: Vec<Report> = Vec::new();
     for (index, line) in text.lines().map(str::trim).enumerate() {
-        if line == SUMMARY {
-            reports.push(Report::default());
-        } else if let Some(report) = reports.last_mut() {
+        let requests =
+            HEADINGS.iter().find(|(heading, _)| line.contains(heading)).map(|(_, requests)| *requests);
+        let goes_on = match (line, reports.last()) {
+            _ if requests.is_some() => false,
+            (SUMMARY, last) => last.is_some_and(|last| !last.has_summary && last.errors.is_none()),
+            (ERRORS, last) => last.is_some_and(|last| last.errors.is_none() && !last.is_over),
+            _ => true,
+        };
+        if !goes_on {
+            reports.push(Report { requests, ..Report::default() });
+        }
+        if let Some(report) = reports.last_mut() {
             report.take(line).ok_or_else(|| format!("line {} is damaged or truncated", index + 1))?;
         }
     }
-    let row = |(index, report): (usize, Report)| match index {
-        0 => report.row("requests".into()),
-        _ => report.row(format!("requests, result {}", index + 1)),
-    };
-    reports.into_iter().enumerate().map(row).collect()
+    let mut results: Vec<Vec<Row>> = Vec::new();
+    for report in reports.into_iter().filter(|report| report.has_summary || report.errors.is_some()) {
+        let is_second = HEADINGS.chunks(2).any(|pair| Some(pair[1].1) == report.requests);
+        let row = report.row()?;
+        match results
+            .last_mut()
+            .filter(|rows| is_second && rows.iter().all(|other| other.requests != row.requests))
+        {
+            Some(rows) => rows.push(row),
+            None => results.push(vec![row]),
+        }
+    }
+    Ok(rows_of_results(results))
 }
 
 impl Report {
     /// Notes what a line says; none if it is one of the tool's, and damaged.
     fn take(&mut self, line: &str) -> Option<()> {
-        if line == ERRORS {
+        if line == SUMMARY {
+            self.has_summary = true;
+        } else if line == ERRORS {
             self.errors = Some(0.0);
         } else if let Some(errors) = &mut self.errors {
             // Messages of errors may have several lines.
@@ -62,11 +94,23 @@ impl Report {
             && let Some(percent) = amount(percent)
         {
             self.ns.push((percent, ns_of(time)?));
+        } else {
+            self.is_over |= self.has_summary && line.contains(" / ") && line.contains('%');
         }
         Some(())
     }
 
-    fn row(mut self, requests: String) -> Result<Row, String> {
+    fn row(mut self) -> Result<Row, String> {
+        let requests = self.requests.unwrap_or("requests").into();
+        if !self.has_summary {
+            return Ok(Row {
+                requests,
+                with_waiting: Some(false),
+                per_s: Some(0.0),
+                success: Some(0.0),
+                ns: Vec::new(),
+            });
+        }
         let (Some(total_ns), Some(per_s)) = (self.total_ns, self.per_s) else {
             return Err("a summary lacks `Total` or `Requests/sec`: is the file truncated?".into());
         };

@@ -68,7 +68,7 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
             ns: percentiles(&histogram, ns_per_unit),
         }
     };
-    Ok(Found { rows: tags.into_iter().map(row).collect(), verdict: None })
+    Ok(Vec::from_iter(tags.into_iter().map(row)).into())
 }
 
 /// A histogram that grows with what it is given.

@@ -6,8 +6,9 @@ use std::collections::HashMap;
 use super::clock::{Clock, Suspects, Time};
 use super::histograms::{no_times, percentiles};
 use super::lines::{self, FAULTS};
-use super::notation::{Entries, Form};
+use super::notation::{Entries, Form, InLine};
 use super::operation::{Action, Operation, Outcome};
+use super::place::Place;
 use super::values::{Value, Values};
 use super::verdict::{Verdict, judge};
 use super::{Found, Options, Row};
@@ -21,8 +22,8 @@ enum Kind {
 }
 
 struct Entry {
-    /// Its place in the file, from 1.
-    number: usize,
+    place: Place,
+    is_final: bool,
     process: Option<Value>,
     kind: Kind,
     what: Value,
@@ -39,7 +40,7 @@ const BEGINNING: usize = 1_000;
 
 pub(super) fn read(text: &str, options: &Options) -> Option<Result<Found, String>> {
     let is_entry = match Entries::new(text).next()? {
-        Ok(form) => FIELDS.iter().filter(|name| form.field(name).is_some()).count() >= 2,
+        Ok((_, form)) => FIELDS.iter().filter(|name| form.field(name).is_some()).count() >= 2,
         Err(_) => {
             let begins: String = text.trim_start().chars().take(BEGINNING).collect();
             begins.starts_with(['{', '[', '('])
@@ -52,18 +53,17 @@ pub(super) fn read(text: &str, options: &Options) -> Option<Result<Found, String
     lines::entries(text).map(|entries| found(entries, options))
 }
 
-fn found<'a>(
-    forms: impl Iterator<Item = Result<Form<'a>, String>>,
-    options: &Options,
-) -> Result<Found, String> {
+fn found<'a>(forms: impl Iterator<Item = InLine<'a>>, options: &Options) -> Result<Found, String> {
     let mut values = Values::new();
     let mut entries: Vec<Entry> = Vec::new();
     let (mut clock, mut suspects) = (None, Suspects::default());
-    for (index, form) in forms.enumerate() {
-        let form = form?;
-        let Some(mut entry) = entry(index + 1, &form, &mut values)? else { continue };
+    let mut place = Place::default();
+    for form in forms {
+        let (line, form) = form?;
+        place = place.next(line);
+        let Some(mut entry) = entry(place, &form, &mut values)? else { continue };
         let clock = clock.get_or_insert_with(|| Clock::of(&form, options.ns_per_time));
-        entry.at = clock.time_of(entry.number, &form)?;
+        entry.at = clock.time_of(entry.place, &form)?;
         if entry.at.is_none() {
             suspects.add(&form, entry.process, entry.kind == Kind::Invoke);
         }
@@ -77,14 +77,14 @@ fn found<'a>(
     if let Some(doubt) = suspects.doubt() {
         let operations = ordered.iter().filter(|operation| operation.is_done()).count() as u64;
         let verdict = Verdict { operations, undecided: vec![doubt], ..Verdict::default() };
-        return Ok(Found { rows, verdict: Some(verdict) });
+        return Ok(Found { rows, verdict: Some(verdict), findings: Vec::new() });
     }
-    let (mut verdict, values) = judge(ordered, options, values);
+    let (mut verdict, mut findings, values) = judge(ordered, options, values);
     if !verdict.violations.is_empty() && !is_order_certain {
         // A violation counts only if no order within a tick of the clock removes it.
         let mut overlapping = operations(&entries, &values)?;
         widen_to_ticks(&mut overlapping, &entries);
-        verdict = judge(overlapping, options, values).0;
+        (verdict, findings, _) = judge(overlapping, options, values);
         if verdict.violations.is_empty() {
             verdict.undecided.push(format!(
                 "the history: its verdict depends on the order of entries with equal times. Record finer times, or remove \
@@ -92,7 +92,7 @@ fn found<'a>(
             ));
         }
     }
-    Ok(Found { rows, verdict: Some(verdict) })
+    Ok(Found { rows, verdict: Some(verdict), findings })
 }
 
 fn kind_of(form: &Form) -> Option<Kind> {
@@ -107,25 +107,25 @@ fn kind_of(form: &Form) -> Option<Kind> {
 }
 
 /// An entry without its time; none if it is of what disturbs the system, and not of a client.
-fn entry(number: usize, form: &Form, values: &mut Values) -> Result<Option<Entry>, String> {
-    let Form::Map(_) = form else { return Err(format!("entry {number} is not an operation")) };
+fn entry(place: Place, form: &Form, values: &mut Values) -> Result<Option<Entry>, String> {
+    let Form::Map(_) = form else { return Err(format!("{place} is not an operation")) };
     let process = form.field("process").filter(|process| **process != Form::Nil);
     if matches!(process, Some(Form::Text(name)) if name.trim_start_matches(':').eq_ignore_ascii_case(FAULTS))
     {
         return Ok(None);
     }
-    let kind = form.field("type").ok_or(format!("entry {number} has no `type`"))?;
-    let kind =
-        kind_of(kind).ok_or(format!("entry {number}: its `type` is none of invoke, ok, fail and info"))?;
+    let kind = form.field("type").ok_or(format!("{place} has no `type`"))?;
+    let kind = kind_of(kind).ok_or(format!("{place}: its `type` is none of invoke, ok, fail and info"))?;
     let value = form.field("value");
     let what = match form.field("f") {
         Some(Form::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
         // Files of Elle have nothing but transactions.
         None | Some(Form::Nil) if value.is_some_and(is_list_of_lists) => "txn".into(),
-        _ => return Err(format!("entry {number} has no `f`, which names the operation")),
+        _ => return Err(format!("{place} has no `f`, which names the operation")),
     };
     Ok(Some(Entry {
-        number,
+        place,
+        is_final: matches!(form.field("final?").or(form.field("final")), Some(Form::Text(word)) if word == "true"),
         process: process.map(|process| values.add(process)),
         kind,
         action: Action::of(&what),
@@ -147,8 +147,8 @@ fn order_by_time(entries: &mut [Entry], field: &str) -> Result<Option<i64>, Stri
     }
     if let Some(entry) = entries.iter().find(|entry| entry.at.is_none()) {
         return Err(format!(
-            "entry {} has no `{field}`, but other entries do: add it to all entries or to none",
-            entry.number
+            "{} has no `{field}`, but other entries do: add it to all entries or to none",
+            entry.place
         ));
     }
     entries.sort_by_key(|entry| entry.at);
@@ -168,18 +168,18 @@ fn is_same_tick(one: &Entry, other: &Entry) -> bool {
 fn overlap_ties(entries: &mut [Entry]) -> bool {
     let mut is_certain = true;
     for tick in entries.chunk_by_mut(is_same_tick).filter(|tick| tick.len() > 1) {
-        // By process, the numbers of its first and last entry.
-        let mut ends: HashMap<Option<Value>, (usize, usize)> = HashMap::new();
+        // By process, the places of its first and last entry.
+        let mut ends: HashMap<Option<Value>, (Place, Place)> = HashMap::new();
         for entry in &*tick {
-            ends.entry(entry.process).or_insert((entry.number, entry.number)).1 = entry.number;
+            ends.entry(entry.process).or_insert((entry.place, entry.place)).1 = entry.place;
         }
-        let place = |entry: &Entry| match (entry.kind == Kind::Invoke, ends[&entry.process]) {
-            (true, (first, _)) if first == entry.number => Ordering::Less,
-            (false, (_, last)) if last == entry.number => Ordering::Greater,
+        let side = |entry: &Entry| match (entry.kind == Kind::Invoke, ends[&entry.process]) {
+            (true, (first, _)) if first == entry.place => Ordering::Less,
+            (false, (_, last)) if last == entry.place => Ordering::Greater,
             _ => Ordering::Equal,
         };
-        tick.sort_by_key(place);
-        let mut chained = tick.iter().filter(|entry| place(entry).is_eq()).map(|entry| entry.process);
+        tick.sort_by_key(side);
+        let mut chained = tick.iter().filter(|entry| side(entry).is_eq()).map(|entry| entry.process);
         let first = chained.next();
         is_certain &= chained.all(|process| Some(process) == first);
     }
@@ -202,28 +202,30 @@ fn operations(entries: &[Entry], values: &Values) -> Result<Vec<Operation>, Stri
     let has_answers_only =
         entries.iter().all(|entry| entry.kind != Kind::Invoke && entry.action == Action::Transact);
     let mut operations: Vec<Operation> = Vec::with_capacity(entries.len() / 2);
-    // By process, its open operation: its place, when it began, and its entry's number.
-    let mut open: HashMap<Option<Value>, (usize, Option<i64>, usize)> = HashMap::new();
-    for (place, entry) in entries.iter().enumerate() {
-        let &Entry { number, process, kind, what, action, key, value, at } = entry;
+    // By process, its open operation: its index, when it began, and where.
+    let mut open: HashMap<Option<Value>, (usize, Option<i64>, Place)> = HashMap::new();
+    for (position, entry) in entries.iter().enumerate() {
+        let &Entry { place, is_final, process, kind, what, action, key, value, at } = entry;
         let at_ns = at.map(|at| at.ns);
         if kind == Kind::Invoke || has_answers_only {
-            let known = open.insert(process, (operations.len(), at_ns, number));
+            let known = open.insert(process, (operations.len(), at_ns, place));
             if let Some((.., before)) = known.filter(|_| !has_answers_only) {
-                let name = name_of(process, number, values)?;
+                let name = name_of(process, place, values)?;
                 return Err(format!(
-                    "entry {number}: {name} invokes another operation before entry {before} has completed"
+                    "{place}: {name} invokes another operation before that of {before} has completed"
                 ));
             }
             let (outcome, ended, ns) = (Outcome::Unknown, None, None);
             operations.push(Operation {
-                entry: number,
+                entry: place,
+                process,
+                is_final,
                 what,
                 action,
                 key,
                 asked: value,
                 outcome,
-                began: place,
+                began: position,
                 ended,
                 ns,
             });
@@ -232,41 +234,42 @@ fn operations(entries: &[Entry], values: &Values) -> Result<Vec<Operation>, Stri
             }
         }
         let Some((index, began_ns, _)) = open.remove(&process) else {
-            return Err(without_question(entries, entry, &name_of(process, number, values)?));
+            return Err(without_question(entries, entry, &name_of(process, place, values)?));
         };
         let operation = &mut operations[index];
+        operation.is_final |= is_final;
         operation.outcome = match kind {
             Kind::Ok => Outcome::Done(value),
             Kind::Fail => Outcome::Refused,
             Kind::Info | Kind::Invoke => continue,
         };
         if !has_answers_only {
-            operation.ended = Some(place);
+            operation.ended = Some(position);
             operation.ns = at_ns.zip(began_ns).map(|(ended, began)| ended.saturating_sub(began));
         }
     }
     Ok(operations)
 }
 
-fn name_of(process: Option<Value>, number: usize, values: &Values) -> Result<String, String> {
-    let process = process.ok_or(format!("entry {number} has no `process`, which identifies the client"))?;
+fn name_of(process: Option<Value>, place: Place, values: &Values) -> Result<String, String> {
+    let process = process.ok_or(format!("{place} has no `process`, which identifies the client"))?;
     Ok(format!("process {}", values.name(process)))
 }
 
 /// Why an answer has no question before it.
 fn without_question(entries: &[Entry], answer: &Entry, name: &str) -> String {
-    let number = answer.number;
+    let place = answer.place;
     // In the file it stands before the answer, but its time is later.
-    let mut later = entries.iter().filter(|entry| entry.at > answer.at && entry.number < number);
+    let mut later = entries.iter().filter(|entry| entry.at > answer.at && entry.place < place);
     match later.find(|entry| entry.process == answer.process && entry.kind == Kind::Invoke) {
         Some(question) => format!(
-            "entry {number} completes entry {}, but has an earlier time: the clock was set back, or the times come \
+            "{place} completes the operation of {}, but has an earlier time: the clock was set back, or the times come \
              from two clocks. Without `time`, the order in the file is used",
-            question.number
+            question.place
         ),
-        None => format!(
-            "entry {number}: {name} completes an operation that it never invoked: is the beginning missing?"
-        ),
+        None => {
+            format!("{place}: {name} completes an operation that it never invoked: is the beginning missing?")
+        }
     }
 }
 

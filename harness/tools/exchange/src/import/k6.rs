@@ -1,7 +1,7 @@
 //! Results of k6: its summary as JSON, in the form of `--summary-export`, of `handleSummary` or of k6 2, and the points of
 //! `--out json`. Times are in milliseconds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hdrhistogram::Histogram;
 use serde::Deserialize;
@@ -9,24 +9,27 @@ use serde_json::{Map, Value};
 
 use super::histograms::{no_times, percentiles};
 use super::moment::date_ns;
-use super::{Found, Options, PERCENTILES, Row, number, summary};
+use super::{Found, Options, PERCENTILES, Row, number, rows_of_results, summary};
 
 const NS_PER_MS: f64 = 1e6;
 /// Ends of the names of what times requests. The other times are parts of these.
 const TIMED: &str = "_req_duration";
+const ITERATIONS: &str = "iterations";
+const DROPPED: &str = "dropped_iterations";
+const CHECKS: &str = "checks";
 
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
     // The first line of `--out json` is a whole document, and that of a summary is not.
     let first = text.lines().find(|line| !line.trim().is_empty())?;
     if serde_json::from_str::<Line>(first).is_ok() {
-        return Some(points(text));
+        return Some(runs(text));
     }
     let summary = summary(text)?;
     let listed = summary.get("results").and_then(|results| by_name(results.get("metrics")?));
     let metrics = listed.as_ref().or_else(|| summary.get("metrics")?.as_object())?;
     let length_s = summary.get("config").and_then(|config| number(config.get("duration")?));
     let is_one = metrics.contains_key("iterations") || metrics.keys().any(|name| name.contains(TIMED));
-    is_one.then(|| Ok(Found { rows: rows(metrics, length_s), verdict: None }))
+    is_one.then(|| Ok(rows(metrics, length_s).into()))
 }
 
 /// Since k6 2 metrics are a list, and each has its name in a field.
@@ -71,7 +74,37 @@ fn rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
             ns: PERCENTILES.into_iter().filter_map(ns).collect(),
         }
     };
-    timed.map(row).collect()
+    let counted = |name: &str| {
+        let count = of(name, "count").unwrap_or_default();
+        (
+            count,
+            of(name, "rate").or(length_s.filter(|length_s| *length_s > 0.0).map(|length_s| count / length_s)),
+        )
+    };
+    let passed = of(CHECKS, "rate").or(of(CHECKS, "value")).or(of("checks_succeeded", "rate"));
+    // A rate without samples is printed as 0.
+    let has_checks = !matches!((of(CHECKS, "passes"), of(CHECKS, "fails")), (Some(0.0), Some(0.0)));
+    timed
+        .map(row)
+        .chain(failures(counted(ITERATIONS), counted(DROPPED), passed.filter(|_| has_checks)))
+        .collect()
+}
+
+/// What the times of requests do not show: iterations that were due but never started, and checks that failed. Iterations come as
+/// a count and a rate.
+fn failures(done: (f64, Option<f64>), dropped: (f64, Option<f64>), passed: Option<f64>) -> Vec<Row> {
+    let row = |name: &str, per_s, success| Row {
+        requests: name.into(),
+        per_s,
+        success: Some(success),
+        ..Row::default()
+    };
+    let mut rows = Vec::new();
+    if dropped.0 > 0.0 {
+        rows.extend([row(ITERATIONS, done.1, done.0 / (done.0 + dropped.0)), row(DROPPED, dropped.1, 0.0)]);
+    }
+    rows.extend(passed.filter(|passed| *passed < 1.0).map(|passed| row(CHECKS, None, passed)));
+    rows
 }
 
 /// A line of `--out json`.
@@ -95,16 +128,37 @@ struct Data {
     value: Option<f64>,
 }
 
-fn points(text: &str) -> Result<Found, String> {
+/// A run announces each metric once.
+fn runs(text: &str) -> Result<Found, String> {
+    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
+    let mut lines = lines
+        .map(|(index, line)| {
+            serde_json::from_str::<Line>(line)
+                .map_err(|error| format!("line {} is damaged or truncated: {error}", index + 1))
+        })
+        .peekable();
+    let mut results = Vec::new();
+    while lines.peek().is_some() {
+        let mut announced = BTreeSet::new();
+        let mut is_of_run = |line: &Line| line.kind == Kind::Point || announced.insert(line.metric.clone());
+        results.push(points(std::iter::from_fn(|| {
+            lines.next_if(|line| line.as_ref().map_or(true, &mut is_of_run))
+        }))?);
+    }
+    Ok(rows_of_results(results).into())
+}
+
+fn points(lines: impl Iterator<Item = Result<Line, String>>) -> Result<Vec<Row>, String> {
     let mut times: BTreeMap<String, Histogram<u64>> = BTreeMap::new();
     let mut span: Option<(i64, i64)> = None;
-    let (mut requests, mut failed) = (0.0, 0.0);
-    for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-        let line: Line = serde_json::from_str(line)
-            .map_err(|error| format!("line {} is damaged or truncated: {error}", index + 1))?;
+    // The number of points and their sum.
+    let mut sums =
+        BTreeMap::from(["http_req_failed", ITERATIONS, DROPPED, CHECKS].map(|name| (name, (0.0, 0.0))));
+    for line in lines {
+        let line = line?;
         let (Kind::Point, Some(value)) = (line.kind, line.data.value) else { continue };
-        if line.metric == "http_req_failed" {
-            (requests, failed) = (requests + 1.0, failed + value);
+        if let Some((points, sum)) = sums.get_mut(line.metric.as_str()) {
+            (*points, *sum) = (*points + 1.0, *sum + value);
         }
         if line.metric.ends_with(TIMED) {
             times.entry(line.metric).or_insert_with(no_times).record((value * NS_PER_MS) as u64).ok();
@@ -115,6 +169,7 @@ fn points(text: &str) -> Result<Found, String> {
         }
     }
     let length_s = span.map(|(first, last)| (last - first) as f64 / 1e9).filter(|length_s| *length_s > 0.0);
+    let ((requests, failed), (checks, passed)) = (sums["http_req_failed"], sums[CHECKS]);
     let row = |(requests_timed, histogram): (String, Histogram<u64>)| Row {
         success: (requests > 0.0 && requests_timed.starts_with("http")).then(|| 1.0 - failed / requests),
         requests: requests_timed,
@@ -122,5 +177,7 @@ fn points(text: &str) -> Result<Found, String> {
         per_s: length_s.map(|length_s| histogram.len() as f64 / length_s),
         ns: percentiles(&histogram, 1.0),
     };
-    Ok(Found { rows: times.into_iter().map(row).collect(), verdict: None })
+    let counted = |name: &str| (sums[name].1, length_s.map(|length_s| sums[name].1 / length_s));
+    let failures = failures(counted(ITERATIONS), counted(DROPPED), (checks > 0.0).then(|| passed / checks));
+    Ok(Vec::from_iter(times.into_iter().map(row).chain(failures)))
 }

@@ -1,7 +1,7 @@
 //! Histories with an entry in each line, as Jepsen prints them: process, type, operation and value, and behind them what went
 //! wrong, in any words and on any number of lines. Its logs have such lines among others.
 
-use super::notation::{Entries, Form};
+use super::notation::{Entries, Form, InLine};
 
 /// What an entry has, in this order.
 const FIELDS: [&str; 4] = ["process", "type", "f", "value"];
@@ -10,7 +10,7 @@ pub(super) const FAULTS: &str = "nemesis";
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 /// The entries of a text; none if it has no such lines.
-pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = Result<Form<'_>, String>>> {
+pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = InLine<'_>>> {
     let first = text.lines().find_map(entry_in)?;
     let is_log = first.is_after_other_words;
     // Whether the last entry may have an error, whose text may go on.
@@ -22,7 +22,7 @@ pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = Result<Form<'_>
         match entry_in(line).filter(|entry| is_log || !is_in_error || !is_quoted(entry)) {
             Some(entry) => {
                 is_in_error = entry.may_have_error;
-                fields(entry.text).map(Ok).or_else(damaged)
+                fields(entry.text).map(|form| Ok((index + 1, form))).or_else(damaged)
             }
             None if is_log || line.is_empty() || line.starts_with(';') => None,
             None if is_in_error && !begins_as_entry(line) => None,

@@ -7,6 +7,8 @@ mod beside;
 mod clock;
 mod etcd_benchmark;
 mod file;
+mod finding;
+mod go_ycsb;
 mod histograms;
 mod history;
 mod k6;
@@ -16,6 +18,7 @@ mod notation;
 mod old_histogram;
 mod open_messaging;
 mod operation;
+mod place;
 mod text;
 mod values;
 mod verdict;
@@ -31,6 +34,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 pub use beside::{beside, put_beside, put_files_beside};
+pub(crate) use finding::{Finding, page};
 pub use text::{HEADS, cells, imported_table, safety};
 pub use verdict::Verdict;
 
@@ -158,17 +162,40 @@ type Reader = fn(&str, &Options) -> Option<Result<Found, String>>;
 struct Found {
     rows: Vec<Row>,
     verdict: Option<Verdict>,
+    /// The first violations of the verdict.
+    findings: Vec<Finding>,
+}
+
+impl From<Vec<Row>> for Found {
+    fn from(rows: Vec<Row>) -> Found {
+        Found { rows, ..Found::default() }
+    }
+}
+
+/// The rows of all results in a file. If there are several results, each row says which one it belongs to.
+fn rows_of_results(results: impl IntoIterator<Item = Vec<Row>>) -> Vec<Row> {
+    let results = Vec::from_iter(results.into_iter().filter(|rows| !rows.is_empty()));
+    let are_several = results.len() > 1;
+    let numbered = |(index, rows): (usize, Vec<Row>)| {
+        let number = if are_several { format!(", result {}", index + 1) } else { String::new() };
+        rows.into_iter().map(move |row| Row { requests: row.requests + &number, ..row })
+    };
+    results.into_iter().enumerate().flat_map(numbered).collect()
 }
 
 /// By tool, in the order in which they are asked. A history may be far larger than results, and is known by its first entry.
-const READERS: [(&str, Reader); 6] = [
+const READERS: [(&str, Reader); 7] = [
     ("history of operations", history::read),
     ("YCSB", ycsb::read),
+    ("YCSB", go_ycsb::read),
     ("etcd benchmark", etcd_benchmark::read),
     ("k6", k6::read),
     ("OpenMessaging Benchmark", open_messaging::read),
     ("HdrHistogram log", histograms::read),
 ];
+
+/// The readers that pick their lines among others, and so would pass over one another's.
+const IN_LINES: std::ops::Range<usize> = 1..4;
 
 /// Reads a file of any known tool.
 pub fn import(path: &Path, known: &Known) -> Result<Imported, ImportError> {
@@ -177,7 +204,15 @@ pub fn import(path: &Path, known: &Known) -> Result<Imported, ImportError> {
 
 /// Reads a file of any known tool, also a compressed one.
 pub fn import_with(path: &Path, options: &Options) -> Result<Imported, ImportError> {
-    parse_with(path, &file::text_of(path)?, options)
+    import_with_findings(path, options).map(|(imported, _)| imported)
+}
+
+/// The same, with the operations that show its first violations.
+pub(crate) fn import_with_findings(
+    path: &Path,
+    options: &Options,
+) -> Result<(Imported, Vec<Finding>), ImportError> {
+    read(path, &file::text_of(path)?, options)
 }
 
 /// Reads the text of one; `path` names it.
@@ -187,26 +222,32 @@ pub fn parse(path: &Path, text: &str, known: &Known) -> Result<Imported, ImportE
 
 /// Reads the text of one; `path` names it.
 pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported, ImportError> {
+    read(path, text, options).map(|(imported, _)| imported)
+}
+
+fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Finding>), ImportError> {
     let stem = || path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    for (tool, read) in READERS {
+    for (index, (tool, read)) in READERS.into_iter().enumerate() {
         let Some(found) = read(text, options) else { continue };
         let damaged = |reason: String| {
             // It may repeat words of the file.
             ImportError::Damaged { path: path.into(), tool, reason: printable(&reason) }
         };
-        let Found { rows, verdict } = found.map_err(damaged)?;
+        let mut later_summaries = READERS.iter().take(IN_LINES.end).skip(index + 1);
+        if IN_LINES.contains(&index) && later_summaries.any(|(_, read)| read(text, options).is_some()) {
+            return Err(damaged(
+                "it also has results of another tool: put each tool's output into a file of its own".into(),
+            ));
+        }
+        let Found { rows, verdict, findings } = found.map_err(damaged)?;
         if rows.is_empty() && verdict.is_none() {
             return Err(damaged("it has no numbers".into()));
         }
         if !rows.iter().all(Row::is_finite) {
             return Err(damaged("a number is too large".into()));
         }
-        return Ok(Imported {
-            name: options.known.name.clone().unwrap_or_else(stem),
-            tool: tool.into(),
-            rows,
-            verdict,
-        });
+        let name = options.known.name.clone().unwrap_or_else(stem);
+        return Ok((Imported { name, tool: tool.into(), rows, verdict }, findings));
     }
     let unusable = |reason: &str| Err(ImportError::Unusable { path: path.into(), reason: printable(reason) });
     if text.trim().is_empty() {

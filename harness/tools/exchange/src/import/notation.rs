@@ -38,6 +38,8 @@ pub(super) struct Entries<'a> {
     at: usize,
     /// Where the last entry begins.
     began: usize,
+    /// The line of that entry, from 1.
+    line: usize,
     is_json: bool,
     in_list: bool,
 }
@@ -51,7 +53,7 @@ impl<'a> Entries<'a> {
     }
 
     pub(super) fn of_edn(text: &'a str) -> Entries<'a> {
-        Entries { text, at: 0, began: 0, is_json: false, in_list: false }
+        Entries { text, at: 0, began: 0, line: 1, is_json: false, in_list: false }
     }
 
     /// The next value, lists as a whole; none at the end.
@@ -229,6 +231,7 @@ impl<'a> Entries<'a> {
                 None if self.in_list => return Some(Err("the text ends within a list".into())),
                 None => return None,
                 Some(_) => {
+                    self.line += self.text[self.began..self.at].matches('\n').count();
                     self.began = self.at;
                     return Some(self.form(0));
                 }
@@ -238,15 +241,17 @@ impl<'a> Entries<'a> {
     }
 }
 
+/// An entry with the line in which it begins, or why the text can't be read on.
+pub(super) type InLine<'a> = Result<(usize, Form<'a>), String>;
+
 impl<'a> Iterator for Entries<'a> {
-    type Item = Result<Form<'a>, String>;
+    type Item = InLine<'a>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let entry = self.entry()?;
-        Some(entry.map_err(|problem| {
-            let line = 1 + self.text[..self.began].matches('\n').count();
+        Some(entry.map(|form| (self.line, form)).map_err(|problem| {
             (self.at, self.in_list) = (self.text.len(), false);
-            format!("line {line} is damaged or truncated: {problem}")
+            format!("line {} is damaged or truncated: {problem}", self.line)
         }))
     }
 }

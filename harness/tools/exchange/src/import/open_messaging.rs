@@ -20,11 +20,11 @@ const PERCENTILES: [(f64, &str); 5] =
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
     let results = summary(text)?;
     results.get("aggregatedPublishLatency50pct")?;
-    Some(Ok(Found { rows: TIMED.iter().filter_map(|timed| row(&results, timed)).collect(), verdict: None }))
+    Some(Ok(Vec::from_iter(TIMED.iter().filter_map(|timed| row(&results, timed))).into()))
 }
 
 fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Option<Row> {
-    let ns: Vec<(f64, f64)> = PERCENTILES
+    let mut ns: Vec<(f64, f64)> = PERCENTILES
         .iter()
         .filter_map(|(percent, end)| {
             Some((*percent, results.get(format!("{key}{end}")).and_then(number)? * ns_per_unit))
@@ -36,8 +36,11 @@ fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Op
         "end to end" => (rate("consumeRate"), None),
         _ => (None, None),
     };
-    // Without a consumer all its times are zero.
-    (ns.iter().any(|(_, ns)| *ns > 0.0)).then(|| Row {
+    // All times are zero without a consumer, or if every message failed.
+    if ns.iter().all(|(_, ns)| *ns == 0.0) {
+        ns.clear();
+    }
+    (!ns.is_empty() || failed.is_some_and(|failed| failed > 0.0)).then(|| Row {
         requests: requests.into(),
         with_waiting: Some(false),
         per_s,

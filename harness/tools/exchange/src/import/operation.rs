@@ -1,12 +1,16 @@
 //! What a client of a history did, and what became of it.
 
+use super::place::Place;
 use super::values::Value;
 
 /// One operation of a client.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    /// Where the file has it: its entry's number, from 1.
-    pub(super) entry: usize,
+    /// Where the file has its invocation.
+    pub(super) entry: Place,
+    pub(super) process: Option<Value>,
+    /// Whether the history marks it as `final?`: a read after the system had time to converge.
+    pub(super) is_final: bool,
     /// What it does, as the file calls it.
     pub(super) what: Value,
     pub(super) action: Action,
@@ -36,6 +40,10 @@ pub(super) enum Outcome {
 impl Operation {
     pub(super) fn is_done(&self) -> bool {
         matches!(self.outcome, Outcome::Done(_))
+    }
+
+    pub(super) fn is_done_before(&self, moment: usize) -> bool {
+        self.is_done() && self.ended.is_some_and(|ended| ended < moment)
     }
 
     /// What came back; none if it is not known.

@@ -21,7 +21,7 @@ pub const HEADS: [&str; 9] = [
 
 const NOTHING: &str = "-";
 /// Violations, and objects that were not checked, that are told when there are many.
-const MOST_TOLD: usize = 5;
+pub(super) const MOST_TOLD: usize = 5;
 
 /// The rows of one file, as words.
 pub fn cells(imported: &Imported) -> Vec<Vec<String>> {

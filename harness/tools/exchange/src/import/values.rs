@@ -78,6 +78,11 @@ impl Values {
         }
     }
 
+    /// A whole number of up to 64 bits.
+    pub(super) fn whole(&self, value: Value) -> Option<i64> {
+        if let Kept::Whole(number) = self.0[value.0 as usize] { Some(number) } else { None }
+    }
+
     /// The elements of a list.
     pub(super) fn list(&self, value: Value) -> Option<&[Value]> {
         match &self.0[value.0 as usize] {

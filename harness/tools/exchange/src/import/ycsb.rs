@@ -1,9 +1,9 @@
-//! The results that YCSB writes at its end, as text or JSON, and those of its port to Go.
+//! The results that YCSB writes at its end, as text or JSON.
 
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Found, Options, Row, number};
+use super::{Found, Options, Row, number, rows_of_results};
 
 const NS_PER_US: f64 = 1e3;
 
@@ -23,12 +23,9 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
         return Some(rows(lines));
     }
     let begins = |line: &str| line.get(..9).is_some_and(|begins| begins.eq_ignore_ascii_case("[overall]"));
-    if text.lines().any(|line| begins(line.trim_matches(['"', ' ']))) {
-        return Some(rows(
-            text.lines().enumerate().filter_map(|(index, text)| line(index + 1, text).transpose()),
-        ));
-    }
-    text.lines().any(|line| go_line(line).is_some()).then(|| Ok(Found { rows: go_rows(text), verdict: None }))
+    let is_one = text.lines().any(|line| begins(line.trim_matches(['"', ' '])));
+    is_one
+        .then(|| rows(text.lines().enumerate().filter_map(|(index, text)| line(index + 1, text).transpose())))
 }
 
 /// What its exporters for JSON write, one after the other or in a list.
@@ -108,16 +105,7 @@ fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<Fou
         }
         runs.push(run);
     }
-    let mut rows: Vec<Row> = Vec::new();
-    for (index, run) in runs.into_iter().enumerate() {
-        for mut row in run.rows() {
-            if rows.iter().any(|other| other.requests == row.requests) {
-                row.requests += &format!(", result {}", index + 1);
-            }
-            rows.push(row);
-        }
-    }
-    Ok(Found { rows, verdict: None })
+    Ok(rows_of_results(runs.into_iter().map(|run| run.rows().collect())).into())
 }
 
 impl Run {
@@ -133,8 +121,8 @@ impl Run {
             "operations" => counts.operations = Some(value),
             _ if what.starts_with("return=") => {
                 counts.answered += value;
-                // What is sent in batches is acknowledged before.
-                let is_ok = matches!(&what["return=".len()..], "ok" | "batched_ok");
+                // What is sent in batches is acknowledged before. Old versions print a code, which is 0 for success.
+                let is_ok = matches!(&what["return=".len()..], "ok" | "batched_ok" | "0");
                 counts.succeeded += if is_ok { value } else { 0.0 };
             }
             _ => row.ns.extend(percentile(what).map(|(percent, ns)| (percent, value * ns))),
@@ -147,7 +135,8 @@ impl Run {
             per_s: counts.operations.zip(length_s).map(|(operations, length_s)| operations / length_s),
             // Requests that failed are not among the operations, but among the answers.
             success: (counts.answered > 0.0)
-                .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default())),
+                .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default()))
+                .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
             ..row
         })
     }
@@ -167,51 +156,4 @@ fn percentile(what: &str) -> Option<(f64, f64)> {
     }
     let percent = name.strip_suffix("percentilelatency")?.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     Some((percent.parse().ok().filter(|percent| (0.0..=100.0).contains(percent))?, ns))
-}
-
-/// `READ   - Takes(s): 10.0, Count: 500, OPS: 50.5, …`: the requests, and the rest.
-fn go_line(line: &str) -> Option<(&str, &str)> {
-    let (name, values) = line.trim().split_once(" - Takes(s): ")?;
-    Some((name.trim(), values))
-}
-
-/// What the port counts apart: requests that failed.
-const FAILED: &str = "_ERROR";
-
-fn go_rows(text: &str) -> Vec<Row> {
-    let mut rows: Vec<(Row, f64)> = Vec::new();
-    for (name, values) in text.lines().filter_map(go_line) {
-        // It prints one for each interval, and the sum of all last.
-        rows.retain(|(row, _)| row.requests != name);
-        rows.push(go_row(name, values));
-    }
-    let failed: Vec<(String, f64)> = rows.iter().map(|(row, count)| (row.requests.clone(), *count)).collect();
-    let with_success = |(row, count): (Row, f64)| {
-        let failed = failed.iter().find(|(name, _)| name.strip_suffix(FAILED) == Some(&row.requests));
-        Row { success: failed.map(|(_, failed)| count / (count + failed)), ..row }
-    };
-    rows.into_iter().map(with_success).collect()
-}
-
-/// A row, and how many requests it is of.
-fn go_row(name: &str, values: &str) -> (Row, f64) {
-    let value = |wanted: &str| {
-        let mut pairs = values.split(',').filter_map(|pair| pair.split_once(':'));
-        pairs.find(|(name, _)| name.trim() == wanted).and_then(|(_, value)| value.trim().parse::<f64>().ok())
-    };
-    let ns = [
-        (50.0, "50th(us)"),
-        (95.0, "95th(us)"),
-        (99.0, "99th(us)"),
-        (99.9, "99.9th(us)"),
-        (100.0, "Max(us)"),
-    ];
-    let row = Row {
-        requests: name.into(),
-        with_waiting: Some(false),
-        per_s: value("OPS"),
-        success: None,
-        ns: ns.iter().filter_map(|(percent, name)| Some((*percent, value(name)? * NS_PER_US))).collect(),
-    };
-    (row, value("Count").unwrap_or_default())
 }

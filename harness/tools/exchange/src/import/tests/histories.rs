@@ -4,7 +4,7 @@ use super::super::*;
 
 /// What is said, with some of its words.
 #[derive(Clone, Copy, Debug)]
-enum Said {
+pub(super) enum Said {
     Safe(&'static str),
     Unsafe(&'static str),
     Unchecked(&'static str),
@@ -12,12 +12,12 @@ enum Said {
 }
 use Said::{Refused, Safe, Unchecked, Unsafe};
 
-fn options() -> Options {
+pub(super) fn options() -> Options {
     Known { name: None, ns_per_unit: 1.0, promise: Promise::StrictlySerializable }.into()
 }
 
 #[track_caller]
-fn says_with(options: &Options, text: &str, expected: Said) {
+pub(super) fn says_with(options: &Options, text: &str, expected: Said) {
     let imported = parse_with(Path::new("history"), text, options);
     let shown = imported.as_ref().map(safety).unwrap_or_else(ToString::to_string);
     let (fits, words) = match (expected, &imported) {
@@ -31,7 +31,7 @@ fn says_with(options: &Options, text: &str, expected: Said) {
 }
 
 #[track_caller]
-fn says(text: &str, expected: Said) {
+pub(super) fn says(text: &str, expected: Said) {
     says_with(&options(), text, expected);
 }
 
@@ -95,7 +95,7 @@ fn a_verdict_rests_on_what_was_read() {
     says(&one_read(",\"output\":1"), Unchecked("no response has a `value`"));
     says(
         &one_read(",\"value\":1").replacen("\"value\":1", "\"input\":1", 1),
-        Unchecked("entry 1 has no `value`"),
+        Unchecked("line 1 has no `value`"),
     );
     says(
         "0 :invoke :write 1\n0 :fail :write 1\n1 :invoke :read nil\n1 :info :read nil",
@@ -110,8 +110,8 @@ fn a_verdict_rests_on_what_was_read() {
         "0 :invoke :txn [[:append x 1]]\n0 :ok :txn [[:append x 1]]",
         Unchecked("no successful transaction read anything"),
     );
-    says("{:type :ok, :f :txn, :process 0}", Unchecked("entry 1 has no `value`"));
-    says("0 :invoke :cas 5\n0 :ok :cas 5", Unchecked("has to be [old, new], and in entry 1 it is not"));
+    says("{:type :ok, :f :txn, :process 0}", Unchecked("line 1 has no `value`"));
+    says("0 :invoke :cas 5\n0 :ok :cas 5", Unchecked("has to be [old, new], and in line 1 it is not"));
 }
 
 #[test]
@@ -133,11 +133,7 @@ fn what_a_register_held_at_first_is_said_or_given() {
     says_with(&with("nil"), late, Unsafe("not linearizable"));
     let unknown = "0 :invoke :read [x nil]\n0 :ok :read [x 77]\n0 :invoke :write [x 1]\n0 :ok :write [x 1]\n";
     says(unknown, Safe("if at first register x held 77"));
-    says_with(
-        &with("0"),
-        unknown,
-        Unsafe("the read invoked in entry 1 returned 77, which was never written"),
-    );
+    says_with(&with("0"), unknown, Unsafe("the read invoked in line 1 returned 77, which was never written"));
     says("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the operations read"));
 }
 
@@ -148,7 +144,7 @@ fn a_lock_may_be_held_at_first() {
     says(&format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2), Safe("the lock was held"));
     says(
         &format!("{entries}0 :invoke :acquire nil\n0 :ok :acquire nil"),
-        Unsafe("`release`, invoked in entry 1"),
+        Unsafe("`release`, invoked in line 1"),
     );
 }
 
@@ -156,11 +152,11 @@ fn a_lock_may_be_held_at_first() {
 fn sets_and_queues_may_hold_something_at_first() {
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
     let set = "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :read nil\n0 :ok :read [1 5]";
-    says(set, Unsafe("the set contains elements that were never added, in the read in entry 3: 5"));
+    says(set, Unsafe("the set contains elements that were never added, in the read in line 3: 5"));
     says_with(&with("[5]"), set, Safe("1 set"));
-    says_with(&with("[5 6]"), set, Unsafe("the set lost 6: acknowledged"));
+    says_with(&with("[5 6]"), set, Unsafe("the set lost 6: known"));
     let queue = "0 :invoke :enqueue 1\n0 :ok :enqueue 1\n0 :invoke :drain nil\n0 :ok :drain [5 1]";
-    says(queue, Unsafe("the queue returned elements that were never enqueued: 5 (entry 3)"));
+    says(queue, Unsafe("the queue returned elements that were never enqueued: 5 (line 3)"));
     says_with(&with("[5]"), queue, Safe("1 queue"));
 }
 
@@ -177,7 +173,7 @@ fn an_answer_without_a_value_is_nothing_or_not_known() {
         ])
     };
     says(&with("", ",\"value\":1"), Safe("safe (linearizable):"));
-    says(&with(",\"value\":null", ""), Unchecked("the answer to entry 5 has no `value`"));
+    says(&with(",\"value\":null", ""), Unchecked("the answer to the read of line 5 has no `value`"));
     says(&with(",\"value\":null", ",\"value\":null"), Unsafe("nothing came back, which it held before 1"));
 }
 
@@ -211,7 +207,7 @@ fn a_compare_and_set_may_name_its_values() {
     says(&of(",\"value\":{\"old\":1,\"new\":2}"), Safe("to 3 operations"));
     says(
         &of(",\"value\":{\"old\":3,\"new\":2}"),
-        Unsafe("no order explains the answer to `cas {old: 3, new: 2}`, invoked in entry 3"),
+        Unsafe("no order explains the answer to `cas {old: 3, new: 2}`, invoked in line 3"),
     );
 }
 
@@ -234,23 +230,20 @@ fn at(times: [&str; 6]) -> String {
 fn times_are_dates_or_numbers_and_all_entries_have_one() {
     says(
         &at([""; 6]),
-        Unsafe("1 and 2 each replaced the other, as the operations invoked in entries 1, 3, 5 show"),
+        Unsafe("1 and 2 each replaced the other, as the operations invoked in line 1, line 3, line 5 show"),
     );
     says(&at(["100", "300", "500", "600", "350", "400"]), Safe(""));
     let date = ["00.1Z", "00.3Z", "00.5Z", "00.6Z", "00.35Z", "00.4Z"]
         .map(|second| format!("\"2026-12-23T18:00:{second}\""));
     says(&at(date.each_ref().map(String::as_str)), Safe(""));
-    says(
-        &at(["100", "300", "500", "600", "350", ""]),
-        Refused("entry 6 has no `time`, but other entries do"),
-    );
+    says(&at(["100", "300", "500", "600", "350", ""]), Refused("line 6 has no `time`, but other entries do"));
     says(
         &at(["100", "300", "500", "600", "350", "\"late\""]),
-        Refused("entry 6: its `time` is neither a number nor a date"),
+        Refused("line 6: its `time` is neither a number nor a date"),
     );
     says(
         &at(["100", "300", "500", "600", "700", "650"]),
-        Refused("entry 6 completes entry 5, but has an earlier time"),
+        Refused("line 6 completes the operation of line 5, but has an earlier time"),
     );
     let in_ms = Options { ns_per_time: 1e6, ..options() };
     let epoch = [
@@ -285,7 +278,7 @@ fn times_may_have_other_usual_names() {
     }
     says(
         &at(["100", "300", "500", "600", "350", ""]).replace("\"time\"", "\"timestamp\""),
-        Refused("entry 6 has no `timestamp`"),
+        Refused("line 6 has no `timestamp`"),
     );
 }
 
@@ -400,11 +393,11 @@ fn text_histories_have_faults_errors_and_numbers() {
     );
     says(
         "     1\t0 :invoke :write 1\n     2\t0 :ok :write 1\n     3\t1 :invoke :read nil\n     4\t1 :ok :read 2",
-        Unsafe("invoked in entry 3 returned 2, which was never written"),
+        Unsafe("invoked in line 3 returned 2, which was never written"),
     );
     says(
         "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 6\n1 :fail :write 6 :timeout\n2 :invoke :read nil\n2 :ok :read 6",
-        Unsafe("returned 6, whose write was refused (entry 3)"),
+        Unsafe("returned 6, whose write was refused (line 3)"),
     );
     says(
         "0 :invoke :write 1\n0\u{a0}:ok :write 1\n0 :invoke :read nil\n0 :o",
@@ -430,9 +423,7 @@ fn logs_of_all_versions_have_their_history() {
         says(&log(before, "1\t:ok\t:read\t#{4}"), Safe("1 set"));
         says(
             &log(before, "1\t:ok\t:read\t#{}"),
-            Unsafe(
-                "the set lost 4 (entry 1): acknowledged additions that are missing from the read in entry 3",
-            ),
+            Unsafe("the set lost 4 (line 3): known to be there, but missing from the read in line 5"),
         );
     }
 }
@@ -448,13 +439,13 @@ fn transactions_show_lost_updates_and_reads_from_the_future() {
         &snapshots,
         lost,
         Unsafe(
-            "not snapshot isolation, by the entries of the transactions: 3 did not see what 4 appended to b, 4 did not see",
+            "not snapshot isolation, by where the transactions are invoked: line 3 did not see what line 4 appended to b, line 4 did not see",
         ),
     );
     says(
         "{:type :invoke, :f :txn, :process 0, :value [[:r :x nil] [:append :x 1]]}\n\
           {:type :ok, :f :txn, :process 0, :value [[:r :x [1]] [:append :x 1]]}",
-        Unsafe("the transaction of entry 1 read an element of x that it appended only later"),
+        Unsafe("the transaction of line 1 read an element of x that it appended only later"),
     );
     let answers = "{:type :ok, :value [[:append :x 1] [:r :y [1]]]}\n{:type :ok, :value [[:append :x 2] [:append :y 1]]}\n";
     says(
@@ -473,7 +464,7 @@ fn what_is_not_a_history_that_is_known_says_so() {
     says(&"[".repeat(100_000), Refused("history"));
     says(
         &json(&[(0, "asked", "read", "")]),
-        Refused("entry 1: its `type` is none of invoke, ok, fail and info"),
+        Refused("line 1: its `type` is none of invoke, ok, fail and info"),
     );
     says("{\"a\": 1}\n{\"b\": 2}", Refused("not a file that can be imported"));
     says(

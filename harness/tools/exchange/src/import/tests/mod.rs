@@ -1,5 +1,7 @@
 mod histories;
+mod sets_and_counters;
 mod tools;
+mod violations;
 
 use super::*;
 
@@ -166,8 +168,7 @@ fn a_stale_read_is_found_in_both_notations() {
         assert_eq!(
             verdict.violations,
             [
-                "the register is not linearizable: 1 and 2 each replaced the other, as the operations invoked in entries \
-                 1, 3, 7 show"
+                "the register is not linearizable: 1 and 2 each replaced the other, as the operations invoked in line 1, line 3, line 7 show"
             ]
         );
     }
@@ -255,7 +256,7 @@ fn a_lock_has_one_holder_at_a_time() {
     for verdict in verdicts(&entries) {
         assert_eq!(
             verdict.violations,
-            ["the lock is not linearizable: no order explains the answer to `acquire`, invoked in entry 7"]
+            ["the lock is not linearizable: no order explains the answer to `acquire`, invoked in line 7"]
         );
     }
 }
@@ -301,9 +302,9 @@ fn transactions_keep_what_the_system_promises() {
     let imported = of(Promise::StrictlySerializable);
     let shown = imported_table(&imported);
     assert!(
-        shown.contains("withheld: not serializable, by the entries of the transactions: ")
-            && shown.contains("1 did not see what 2 appended to x")
-            && shown.contains("2 did not see what 1 appended to y"),
+        shown.contains("withheld: not serializable, by where the transactions are invoked: ")
+            && shown.contains("line 1 did not see what line 2 appended to x")
+            && shown.contains("line 2 did not see what line 1 appended to y"),
         "{shown}"
     );
     let shown = imported_table(&of(Promise::SnapshotIsolation));
@@ -355,11 +356,11 @@ fn the_log_of_a_test_has_its_history() {
 fn histories_that_are_not_whole_ones_are_refused() {
     let error = |entries: &[_]| history(entries).map(|text| import_text(&text).unwrap_err());
     for error in error(&[(0, "invoke", "read", "nil"), (3, "ok", "read", "1")]) {
-        assert!(error.contains("entry 2: process 3 completes an operation that it never invoked"), "{error}");
+        assert!(error.contains("line 2: process 3 completes an operation that it never invoked"), "{error}");
     }
     for error in error(&[(0, "invoke", "read", "nil"), (0, "invoke", "read", "nil")]) {
         assert!(
-            error.contains("entry 2: process 0 invokes another operation before entry 1 has completed"),
+            error.contains("line 2: process 0 invokes another operation before that of line 1 has completed"),
             "{error}"
         );
     }

@@ -30,7 +30,11 @@ fn each_result_of_ycsb_has_its_own_run_time() {
     let rates = imported.rows.iter().map(|row| (row.requests.as_str(), row.per_s)).collect::<Vec<_>>();
     assert_eq!(
         rates,
-        [("INSERT", Some(10_000.0)), ("READ", Some(5_000.0)), ("READ, result 3", Some(2_500.0))]
+        [
+            ("INSERT, result 1", Some(10_000.0)),
+            ("READ, result 2", Some(5_000.0)),
+            ("READ, result 3", Some(2_500.0))
+        ]
     );
     let unnamed = import_text(&text.replacen("RunTime(ms)", "Run time", 1)).unwrap();
     assert_eq!((unnamed.rows[0].per_s, unnamed.rows[1].per_s), (None, Some(5_000.0)));
@@ -139,4 +143,102 @@ fn files_of_one_name_are_told_apart_beside_a_run() {
     assert_eq!(put(vec![of("two")]), ["two/file"], "the same file again");
     let names: Vec<String> = beside(folder.path()).unwrap().into_iter().map(|one| one.name).collect();
     assert_eq!(names, ["file", "three/file", "two/file"]);
+}
+
+/// The name, the rate and the share of successes of each row.
+fn outline(text: &str) -> Vec<String> {
+    let row = |row: &Row| format!("{} {:?} {:?}", row.requests, row.per_s, row.success).replace("Some", "");
+    import_text(text).unwrap().rows.iter().map(row).collect()
+}
+
+#[test]
+fn old_versions_of_ycsb_answer_with_a_code() {
+    let text = "[OVERALL], RunTime(ms), 1000\n[READ], Operations, 100\n[READ], Return=0, 75\n[READ], Return=-1, 25\n";
+    assert_eq!(outline(text), ["READ (100.0) (0.75)"]);
+}
+
+#[test]
+fn runs_of_go_ycsb_stay_apart() {
+    let line = |name: &str, count: u32| {
+        format!("{name} - Takes(s): 1.0, Count: {count}, OPS: {count}.0, Avg(us): 5\n")
+    };
+    let end = "Run finished, takes 1s\n".to_string();
+    let text = [
+        end.clone(),
+        line("READ_ERROR", 9),
+        end.clone(),
+        line("READ", 30),
+        line("TOTAL", 30),
+        line("UPDATE_ERROR", 10),
+        line("READ", 2),
+        line("READ", 4),
+        end,
+        line("READ", 5),
+    ];
+    assert_eq!(
+        outline(&text.concat()),
+        [
+            "READ_ERROR, result 1 (9.0) (0.0)",
+            "READ, result 2 (30.0) (1.0)",
+            "TOTAL, result 2 (30.0) (0.75)",
+            "UPDATE_ERROR, result 2 (10.0) (0.0)",
+            "READ, result 3 (5.0) (1.0)"
+        ]
+    );
+    let unfinished = [line("READ", 2), line("READ", 4), line("READ", 1)].concat();
+    assert_eq!(outline(&unfinished), ["READ, result 1 (4.0) (1.0)", "READ, result 2 (1.0) (1.0)"]);
+}
+
+#[test]
+fn k6_shows_dropped_iterations_and_failed_checks() {
+    let summary = r#"{"metrics": {"http_req_duration": {"med": 4.0}, "checks": {"passes": 1, "fails": 1, "value": 0.5},
+        "iterations": {"count": 10, "rate": 1.0}, "dropped_iterations": {"count": 90, "rate": 9.0}}}"#;
+    assert_eq!(
+        outline(summary)[1..],
+        ["iterations (1.0) (0.1)", "dropped_iterations (9.0) (0.0)", "checks None (0.5)"]
+    );
+    let point = |metric: &str, value: u32| {
+        format!(r#"{{"metric":"{metric}","type":"Point","data":{{"value":{value}}}}}"#)
+    };
+    let points = [point("iterations", 1), point("dropped_iterations", 3), point("checks", 1)].join("\n");
+    assert_eq!(outline(&points), ["iterations None (0.25)", "dropped_iterations None (0.0)"]);
+}
+
+#[test]
+fn errors_of_etcd_belong_to_their_own_requests() {
+    let summary = "Summary:\n  Total:\t1.0 secs.\n  Stddev:\t0.1 secs.\n  Requests/sec:\t90.0\n\n";
+    let errors = "Error distribution:\n  [10]\tthe store is full\n";
+    let mixed = format!("Total Read Ops: 90\nDetails:\n{summary}Total Write Ops: 10\nDetails:\n{errors}");
+    assert_eq!(outline(&mixed), ["reads (90.0) (1.0)", "writes (0.0) (0.0)"]);
+    let runs = format!("{errors}{summary} 10 / 10 [===] 100.00% 0s\n\n{errors}");
+    assert_eq!(
+        outline(&runs),
+        [
+            "requests, result 1 (0.0) (0.0)",
+            "requests, result 2 (90.0) (1.0)",
+            "requests, result 3 (0.0) (0.0)"
+        ]
+    );
+}
+
+#[test]
+fn messages_that_all_failed_are_shown() {
+    let text = r#"{"publishRate": [0.0], "publishErrorRate": [50.0], "aggregatedPublishLatency50pct": 0.0}"#;
+    assert_eq!(outline(text), ["publish (0.0) (0.0)"]);
+}
+
+#[test]
+fn a_run_that_was_cut_short_and_another_tools_result_are_not_passed_over() {
+    let line = |name: &str| format!("{name} - Takes(s): 1.0, Count: 5, OPS: 5.0\n");
+    let text = line("INSERT_ERROR") + "***** properties *****\nRun finished\n" + &line("READ");
+    assert_eq!(outline(&text), ["INSERT_ERROR, result 1 (5.0) (0.0)", "READ, result 2 (5.0) (1.0)"]);
+    assert!(
+        import_text(&(text + "Summary:\nStddev: 1 secs.")).unwrap_err().contains("results of another tool")
+    );
+    let run = "{\"type\":\"Metric\",\"data\":{},\"metric\":\"http_req_duration\"}\n\
+               {\"type\":\"Point\",\"data\":{\"value\":1},\"metric\":\"http_req_duration\"}\n";
+    assert_eq!(
+        outline(&run.repeat(2)),
+        [1, 2].map(|run| format!("http_req_duration, result {run} None None"))
+    );
 }

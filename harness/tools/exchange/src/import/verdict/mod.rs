@@ -1,18 +1,25 @@
 //! What the answers in a history say about the system that gave them.
 
-mod collections;
+mod counter;
+mod elements;
 mod keys;
+mod queue;
 mod register;
+mod set;
 mod timeline;
 mod transactions;
 
 use std::collections::BTreeSet;
 
+use consensus_bench_table::quantity::counted;
 use serde::{Deserialize, Serialize};
 
 use super::Options;
+use super::finding::{Finding, Shown};
 use super::notation::Entries;
 use super::operation::{Action, Operation, Outcome};
+use super::place::Place;
+use super::text::MOST_TOLD;
 use super::values::{NIL, Value, Values};
 
 /// The safety check of a history.
@@ -55,14 +62,37 @@ const OBJECTS: [Object; 4] = [
         changes: &[Action::Acquire, Action::Release],
         check: register::check_lock,
     },
-    Object { name: "set", promise: NOTHING_LOST, changes: &[Action::Add], check: collections::check_set },
+    Object { name: "set", promise: NOTHING_LOST, changes: &[Action::Add], check: set::check },
     Object {
         name: "queue",
         promise: NOTHING_LOST,
         changes: &[Action::Enqueue, Action::Dequeue, Action::Drain],
-        check: collections::check_queue,
+        check: queue::check,
     },
 ];
+
+/// What looks like a set, but whose reads return numbers.
+const COUNTER: Object = Object {
+    name: "counter",
+    promise: "within the bounds of the acknowledged and the attempted additions",
+    changes: &[Action::Add],
+    check: counter::check,
+};
+
+/// What no order of the operations explains.
+struct Violation {
+    why: String,
+    /// The operations that show it.
+    named: Vec<Place>,
+    /// Others that a reader needs to see that.
+    around: Vec<Place>,
+}
+
+impl Violation {
+    fn new(why: String, named: impl IntoIterator<Item = Place>) -> Violation {
+        Violation { why, named: named.into_iter().collect(), around: Vec::new() }
+    }
+}
 
 /// What is found out on the way to a verdict.
 struct Judge {
@@ -73,7 +103,12 @@ struct Judge {
     supposed: Vec<String>,
     /// Whether an answer was held against another.
     has_compared: bool,
+    /// Reads that missed an acknowledged addition without showing a loss.
+    stale: Vec<Place>,
+    /// Acknowledged additions that no read began after.
+    unread: usize,
     verdict: Verdict,
+    findings: Vec<Finding>,
 }
 
 /// Why nothing is compared if nothing that was read was ever written.
@@ -83,14 +118,27 @@ const OTHERWISE: &str = "reads and writes use different notations for their valu
 const MOST_SUPPOSED: usize = 3;
 
 /// Checks what the operations are about, if it is known. The values come back for another check.
-pub(super) fn judge(operations: Vec<Operation>, options: &Options, mut values: Values) -> (Verdict, Values) {
+pub(super) fn judge(
+    operations: Vec<Operation>,
+    options: &Options,
+    mut values: Values,
+) -> (Verdict, Vec<Finding>, Values) {
     let initial = options.initial.as_deref().map(|text| match Entries::of_edn(text).value() {
         Some(Ok(form)) => values.add(&form),
         _ => values.add_text(text),
     });
     let done = operations.iter().filter(|operation| operation.is_done()).count() as u64;
     let verdict = Verdict { operations: done, ..Verdict::default() };
-    let mut judge = Judge { values, initial, supposed: Vec::new(), has_compared: false, verdict };
+    let mut judge = Judge {
+        values,
+        initial,
+        supposed: Vec::new(),
+        has_compared: false,
+        stale: Vec::new(),
+        unread: 0,
+        verdict,
+        findings: Vec::new(),
+    };
     if done == 0 {
         judge.leave("the answers: no operation succeeded");
     } else if operations.iter().all(|operation| operation.action == Action::Transact) {
@@ -98,13 +146,45 @@ pub(super) fn judge(operations: Vec<Operation>, options: &Options, mut values: V
     } else {
         judge.objects(operations);
     }
-    (judge.verdict, judge.values)
+    (judge.verdict, judge.findings, judge.values)
 }
 
 impl Judge {
     /// Notes what is not checked, and why.
     fn leave(&mut self, what_and_why: impl Into<String>) {
         self.verdict.undecided.push(what_and_why.into());
+    }
+
+    /// Notes a violation among these operations.
+    fn refute(&mut self, Violation { why, named, around }: Violation, operations: &[Operation]) {
+        /// Operations that a finding shows. A cycle of transactions may be longer.
+        const MOST_SHOWN: usize = 40;
+        if self.findings.len() < MOST_TOLD {
+            let wanted = BTreeSet::from_iter(named.iter().chain(&around).take(MOST_SHOWN));
+            let shown = operations.iter().filter(|operation| wanted.contains(&operation.entry));
+            let shown = shown.map(|one| Shown::of(one, named.contains(&one.entry), &self.values));
+            self.findings.push(Finding::new(&why, shown.collect()));
+        }
+        self.verdict.violations.push(why);
+    }
+
+    /// Notes the additions to a set or counter that no read can show. A load may end with a few of them, but most are no check.
+    fn note_unread(&mut self, name: &str, operations: &[Operation]) {
+        let of = |action| operations.iter().filter(move |one| one.action == action);
+        let last = of(Action::Read).filter(|read| read.is_done()).filter_map(|read| read.ended).max();
+        let added = || of(Action::Add).filter(|add| add.is_done());
+        let (unread, all) = (added().filter(|add| Some(add.began) > last).count(), added().count());
+        let failed = of(Action::Read).find(|read| read.is_final && Some(read.began) > last);
+        match failed.filter(|_| unread > 0) {
+            Some(read) => self.leave(format!(
+                "{name}: the final read in {} did not succeed, so {unread} of {all} acknowledged additions were never read",
+                read.entry
+            )),
+            None if 2 * unread > all => {
+                self.leave(format!("{name}: {unread} of {all} acknowledged additions came after the last read"));
+            }
+            None => self.unread += unread,
+        }
     }
 
     fn objects(&mut self, operations: Vec<Operation>) {
@@ -118,15 +198,21 @@ impl Judge {
             let names: BTreeSet<String> =
                 operations.iter().map(|operation| self.values.name(operation.what)).collect();
             return self.leave(format!(
-                "the operations {}: the checker supports only operations on registers, locks, sets, queues, and transactions that append to lists",
+                "the operations {}: the checker supports only operations on registers, locks, sets, counters, queues, and transactions that append to lists",
                 names.into_iter().collect::<Vec<_>>().join(", ")
             ));
         };
+        let not_told = not_told(&operations);
+        let keys = keys::by_key(operations, &mut self.values);
+        let mut answers =
+            keys.values().flatten().filter(|one| one.action == Action::Read).filter_map(Operation::answer);
+        let counts = object.changes == COUNTER.changes
+            && answers.find(|answer| *answer != NIL).is_some_and(|answer| !self.values.has_parts(answer));
+        let object = if counts { &COUNTER } else { object };
         (self.verdict.checked, self.verdict.promise) = (object.name.into(), object.promise.into());
-        if let Some(why) = not_told(&operations) {
+        if let Some(why) = not_told {
             return self.leave(format!("the {}: {why}", object.name));
         }
-        let keys = keys::by_key(operations, &mut self.values);
         self.verdict.keys = keys.len() as u64;
         for (key, operations) in &keys {
             let name = match key {
@@ -136,7 +222,17 @@ impl Judge {
             (object.check)(self, &name, operations);
         }
         if !self.has_compared && self.verdict.undecided.is_empty() {
-            self.leave(format!("the {}: no element was added or read", object.name));
+            self.leave(format!("the {}: no element was added before a read, and none was read", object.name));
+        }
+        if self.unread > 0 {
+            self.verdict.promise +=
+                &format!(", leaving out {} after the last read", counted(self.unread, "addition"));
+        }
+        if let Some(first) = self.stale.iter().min() {
+            self.verdict.promise += &match self.stale.len() {
+                1 => format!(", but the read invoked in {first} was stale"),
+                count => format!(", but {count} reads were stale, the first in {first}"),
+            };
         }
         if !self.supposed.is_empty() {
             let more = self.supposed.len().saturating_sub(MOST_SUPPOSED);
@@ -153,13 +249,11 @@ fn not_told(operations: &[Operation]) -> Option<String> {
     let shown = || operations.iter().filter(is_shown);
     if let Some(first) = shown().next().filter(|_| shown().all(|operation| operation.answer().is_none())) {
         let entry = first.entry;
-        return Some(format!(
-            "no response has a `value` with the result of the read (invoked in entry {entry})"
-        ));
+        return Some(format!("no response has a `value` with the result of the read (invoked in {entry})"));
     }
     let without = |operation: &&Operation| operation.action.has_arguments() && operation.asked.is_none();
     if let Some(Operation { entry, .. }) = operations.iter().find(without) {
-        return Some(format!("entry {entry} has no `value` to write"));
+        return Some(format!("{entry} has no `value` to write"));
     }
     let compares = |operation: &Operation| {
         operation.is_done() && !matches!(operation.action, Action::Write | Action::Add | Action::Enqueue)

@@ -4,21 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_run::safety::search::Effect;
 
-use super::timeline::{Finding, Refused, Timeline, Touch};
-use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Value, Values};
+use super::timeline::{Order, Refused, Timeline, Touch};
+use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Value, Values, Violation};
 
 impl Judge {
-    fn find(&mut self, name: &str, finding: Finding) {
+    fn find(&mut self, name: &str, order: Order, operations: &[Operation]) {
         self.has_compared = true;
-        match finding {
-            Finding::Explained => {}
-            Finding::Undecided => {
+        match order {
+            Order::Explained => {}
+            Order::Undecided => {
                 self.leave(format!(
                     "{name}: there are too many concurrent operations to search all their orders"
                 ));
             }
-            Finding::Broken(why) => {
-                self.verdict.violations.push(format!("{name} is not linearizable: {why}"));
+            Order::Broken(violation) => {
+                let why = format!("{name} is not linearizable: {}", violation.why);
+                self.refute(Violation { why, ..violation }, operations);
             }
         }
     }
@@ -41,24 +42,24 @@ pub(super) fn check_register(judge: &mut Judge, name: &str, operations: &[Operat
         .filter_map(|operation| Some((operation.asked?, operation)))
         .collect();
     let explain = |touches| explain(touches, judge.initial, &refused, &judge.values);
-    let (finding, initial) = explain(touches.clone());
+    let (order, initial) = explain(touches.clone());
     // Some programs leave out fields that hold nothing, and others call them otherwise.
     let is_told = |operation: &Operation| operation.action != Action::Read || operation.answer().is_some();
     let untold =
         touches.iter().find(|(operation, _)| !is_told(operation)).map(|(operation, _)| operation.entry);
-    if let (Finding::Broken(_), Some(entry)) = (&finding, untold) {
+    if let (Order::Broken(_), Some(entry)) = (&order, untold) {
         touches.retain(|(operation, _)| is_told(operation));
-        if matches!(explain(touches).0, Finding::Explained) {
+        if matches!(explain(touches).0, Order::Explained) {
             return judge.leave(format!(
-                "{name}: the answer to entry {entry} has no `value`, and is wrong if that means an empty register"
+                "{name}: the answer to the read of {entry} has no `value`, and is wrong if that means an empty register"
             ));
         }
     }
-    if judge.initial.is_none() && initial != NIL && matches!(finding, Finding::Explained) {
+    if judge.initial.is_none() && initial != NIL && matches!(order, Order::Explained) {
         let supposed = format!("{name} held {}", judge.values.name(initial));
         judge.supposed.push(supposed);
     }
-    judge.find(name, finding);
+    judge.find(name, order, operations);
 }
 
 /// Whether reads returned nothing but lists or maps where others were written, or the other way round.
@@ -78,17 +79,17 @@ fn explain(
     initial: Option<Value>,
     refused: &Refused,
     values: &Values,
-) -> (Finding, Value) {
+) -> (Order, Value) {
     let (first, others) = match initial {
         Some(known) => (known, Vec::new()),
         None => initial_values(&touches, refused),
     };
     let timeline = Timeline::new(touches);
-    let finding = timeline.explain(first, refused, values);
-    let explains = |other: &Value| matches!(timeline.explain(*other, refused, values), Finding::Explained);
-    match others.into_iter().find(|other| !matches!(finding, Finding::Explained) && explains(other)) {
-        Some(other) => (Finding::Explained, other),
-        None => (finding, first),
+    let order = timeline.explain(first, refused, values);
+    let explains = |other: &Value| matches!(timeline.explain(*other, refused, values), Order::Explained);
+    match others.into_iter().find(|other| !matches!(order, Order::Explained) && explains(other)) {
+        Some(other) => (Order::Explained, other),
+        None => (order, first),
     }
 }
 
@@ -109,7 +110,7 @@ fn touch(operation: &Operation, values: &Values) -> Result<Option<Touch>, String
             let (Some(old), Some(new)) = (old, new) else {
                 let entry = operation.entry;
                 return Err(format!(
-                    "the value of a compare-and-set has to be [old, new], and in entry {entry} it is not"
+                    "the value of a compare-and-set has to be [old, new], and in {entry} it is not"
                 ));
             };
             Touch::Compare(old, new)
@@ -168,10 +169,10 @@ pub(super) fn check_lock(judge: &mut Judge, name: &str, operations: &[Operation]
             timeline.operations.iter().map(|(_, acquires)| effect(*acquires)).collect();
         timeline.search(&effects, &judge.values)
     };
-    let mut finding = search(0, 1);
-    if matches!(finding, Finding::Broken(_)) && matches!(search(1, 0), Finding::Explained) {
-        finding = Finding::Explained;
+    let mut order = search(0, 1);
+    if matches!(order, Order::Broken(_)) && matches!(search(1, 0), Order::Explained) {
+        order = Order::Explained;
         judge.supposed.push(format!("{name} was held"));
     }
-    judge.find(name, finding);
+    judge.find(name, order, operations);
 }

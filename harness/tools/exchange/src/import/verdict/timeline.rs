@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_run::safety::linearizable::{Broken, Register};
 use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
 
-use super::{Action, NIL, Operation, Value, Values};
+use super::{Action, NIL, Operation, Place, Value, Values, Violation};
 
 /// What an operation did to a register, or saw there.
 #[derive(Clone, Copy)]
@@ -63,43 +63,55 @@ impl<'a, T: Copy> Timeline<'a, T> {
     }
 
     /// Looks for an order of all of them.
-    pub(super) fn search(&self, effects: &[Effect], values: &Values) -> Finding {
+    pub(super) fn search(&self, effects: &[Effect], values: &Values) -> Order {
         match search(effects, &self.moments.iter().map(|(_, moment)| *moment).collect::<Vec<_>>()) {
-            Found::Linearizable => Finding::Explained,
-            Found::Undecided => Finding::Undecided,
+            Found::Linearizable => Order::Explained,
+            Found::Undecided => Order::Undecided,
             Found::Broken(operation) => {
                 let operation = self.operations[operation].0;
                 let shown =
                     if operation.action == Action::Read { operation.answer() } else { operation.asked };
                 let shown = shown.filter(|value| *value != NIL || operation.action == Action::Read);
                 let shown = shown.map(|value| format!(" {}", values.name(value))).unwrap_or_default();
-                Finding::Broken(format!(
-                    "no order explains the answer to `{}{shown}`, invoked in entry {}",
-                    values.name(operation.what),
-                    operation.entry
-                ))
+                let (what, entry) = (values.name(operation.what), operation.entry);
+                let why = format!("no order explains the answer to `{what}{shown}`, invoked in {entry}");
+                Order::Broken(Violation { why, named: vec![entry], around: self.around(operation) })
             }
         }
     }
+
+    /// The last changes that were complete when an operation began, and the latest of those that may have met it.
+    fn around(&self, operation: &Operation) -> Vec<Place> {
+        const BEFORE: usize = 3;
+        const BESIDE: usize = 12;
+        let latest_first = || self.operations.iter().rev().map(|(other, _)| *other);
+        let is_before = |other: &&Operation| other.ended.is_some_and(|ended| ended < operation.began);
+        let before =
+            latest_first().filter(is_before).filter(|other| other.action != Action::Read).take(BEFORE);
+        let last = latest_first().filter(is_before).take(1);
+        let beside = latest_first().filter(|other| !is_before(other) && Some(other.began) < operation.ended);
+        before.chain(last).chain(beside.take(BESIDE)).map(|other| other.entry).collect()
+    }
 }
 
-pub(super) enum Finding {
+/// Whether an order of the operations explains their answers.
+pub(super) enum Order {
     Explained,
     Undecided,
     /// What shows that no order explains the answers.
-    Broken(String),
+    Broken(Violation),
 }
 
 impl Timeline<'_, Touch> {
-    pub(super) fn explain(&self, initial: Value, refused: &Refused, values: &Values) -> Finding {
+    pub(super) fn explain(&self, initial: Value, refused: &Refused, values: &Values) -> Order {
         let effects: Vec<Effect> = self.operations.iter().map(|(_, touch)| touch.effect(initial)).collect();
         if !each_writes_its_own(&effects) {
             return self.search(&effects, values);
         }
         match self.explain_by_values(&effects) {
-            None => Finding::Explained,
+            None => Order::Explained,
             Some(Broken::NoSuchValue { value }) => {
-                Finding::Broken(self.unwritten(&effects, value, refused, values))
+                Order::Broken(self.unwritten(&effects, value, refused, values))
             }
             Some(Broken::BothBeforeEachOther { values: both }) => {
                 let name = |one: u64| values.name(self.value(&effects, one).unwrap_or(initial));
@@ -109,12 +121,12 @@ impl Timeline<'_, Touch> {
                     }
                     [one, other] => format!("{} and {} each replaced the other", name(one), name(other)),
                 };
-                let entries: BTreeSet<usize> =
+                let entries: BTreeSet<Place> =
                     both.iter().flat_map(|one| self.ends(&effects, *one)).flatten().collect();
-                let entries: Vec<String> = entries.iter().map(usize::to_string).collect();
-                Finding::Broken(format!(
-                    "{what}, as the operations invoked in entries {} show",
-                    entries.join(", ")
+                let places = Vec::from_iter(entries.iter().map(Place::to_string)).join(", ");
+                Order::Broken(Violation::new(
+                    format!("{what}, as the operations invoked in {places} show"),
+                    entries,
                 ))
             }
         }
@@ -157,7 +169,7 @@ impl Timeline<'_, Touch> {
     }
 
     /// The entries of the operation that first showed a value to be there, and of the last one that needs it to be.
-    fn ends(&self, effects: &[Effect], value: u64) -> [Option<usize>; 2] {
+    fn ends(&self, effects: &[Effect], value: u64) -> [Option<Place>; 2] {
         let ended = self.of(effects, value).filter(|(operation, _)| operation.ended.is_some());
         let first = ended.min_by_key(|(operation, _)| operation.ended);
         let last = self.of(effects, value).max_by_key(|(operation, _)| operation.began);
@@ -165,19 +177,22 @@ impl Timeline<'_, Touch> {
     }
 
     /// Tells of the read that returned a value before anyone wrote it.
-    fn unwritten(&self, effects: &[Effect], value: u64, refused: &Refused, values: &Values) -> String {
+    fn unwritten(&self, effects: &[Effect], value: u64, refused: &Refused, values: &Values) -> Violation {
         let reads = self.of(effects, value).filter(|(_, touch)| touch.seen().is_some());
         let Some((read, touch)) = reads.min_by_key(|(operation, _)| operation.ended) else {
-            return "a read returned a value that was never written".into();
+            return Violation::new("a read returned a value that was never written".into(), []);
         };
         let value = touch.seen().unwrap_or(NIL);
-        let is_written = self.operations.iter().any(|(_, touch)| touch.written() == Some(value));
-        let why = match refused.get(&value) {
-            _ if is_written => "which was not yet written".into(),
-            Some(write) => format!("whose write was refused (entry {})", write.entry),
-            None => "which was never written".into(),
+        let written = self.operations.iter().find(|(_, touch)| touch.written() == Some(value));
+        let (why, write) = match (written, refused.get(&value)) {
+            (Some((write, _)), _) => {
+                (format!("which was not yet written ({})", write.entry), Some(write.entry))
+            }
+            (_, Some(write)) => (format!("whose write was refused ({})", write.entry), Some(write.entry)),
+            _ => ("which was never written".into(), None),
         };
-        format!("the read invoked in entry {} returned {}, {why}", read.entry, values.name(value))
+        let why = format!("the read invoked in {} returned {}, {why}", read.entry, values.name(value));
+        Violation { around: self.around(read), ..Violation::new(why, write.into_iter().chain([read.entry])) }
     }
 }
 

@@ -6,7 +6,7 @@ use consensus_bench_run::safety::transactions::{
     Anomaly, AppendedTwice, Fate, Link, Promise, Step, Transaction, Why, check as check_all,
 };
 
-use super::{Action, Judge, NIL, Operation, Outcome, Value, Values};
+use super::{Action, Judge, NIL, Operation, Outcome, Place, Value, Values, Violation};
 
 pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promise) {
     let leave = |judge: &mut Judge, why: String| judge.leave(format!("the transactions: {why}"));
@@ -32,11 +32,12 @@ pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promis
     if !committed.flat_map(|transaction| &transaction.steps).any(|step| matches!(step, Step::Read(..))) {
         return leave(judge, "no successful transaction read anything, so nothing could be checked".into());
     }
-    let told = |anomaly| told(anomaly, operations, &judge.values);
     match check_all(&transactions) {
         Ok(anomalies) => {
-            let broken = anomalies.iter().filter(|anomaly| anomaly.breaks() <= promise).map(told).collect();
-            judge.verdict.violations = broken;
+            for anomaly in anomalies.iter().filter(|anomaly| anomaly.breaks() <= promise) {
+                let named = involved(anomaly).into_iter().map(|one| operations[one].entry);
+                judge.refute(Violation::new(told(anomaly, operations, &judge.values), named), operations);
+            }
         }
         Err(AppendedTwice { key, element }) => {
             let [key, element] = [key, element].map(|one| judge.values.name(Value::of_number(one)));
@@ -58,16 +59,13 @@ fn transaction(operation: &Operation, values: &Values) -> Result<Transaction, St
     };
     let steps = steps.and_then(|steps| values.list(steps));
     let steps = steps.ok_or_else(|| {
-        format!(
-            "the transaction invoked in entry {} has no `value` that lists its operations",
-            operation.entry
-        )
+        format!("the transaction invoked in {} has no `value` that lists its operations", operation.entry)
     })?;
     let step = |step: &Value| {
         let understood = values.list(*step).and_then(|words| step_of(words, values));
         understood.ok_or_else(|| {
             let entry = operation.entry;
-            format!("`{}` in entry {entry} is neither an append nor a read of a list", values.name(*step))
+            format!("`{}` in {entry} is neither an append nor a read of a list", values.name(*step))
         })
     };
     let steps = steps.iter().map(step).collect::<Result<_, _>>()?;
@@ -99,55 +97,64 @@ fn name(promise: Promise) -> &'static str {
     }
 }
 
+/// The transactions that show an anomaly.
+fn involved(anomaly: &Anomaly) -> Vec<usize> {
+    match anomaly {
+        Anomaly::NeverAppended { reader, .. }
+        | Anomaly::Repeated { reader, .. }
+        | Anomaly::NotItsOwn { reader, .. } => vec![*reader],
+        Anomaly::Half { reader, writer, .. } => vec![*reader, *writer],
+        Anomaly::Disagree { readers, .. } => readers.to_vec(),
+        Anomaly::Cycle { links, .. } => links.iter().map(|link| link.from).collect(),
+    }
+}
+
 /// What is wrong, with the entries that show it.
 fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String {
     let entry = |one: &usize| operations[*one].entry;
     let value = |number: &u64| values.name(Value::of_number(*number));
     match anomaly {
         Anomaly::NeverAppended { reader, key, element } => format!(
-            "the transaction of entry {} read {} in {}, which no committed transaction had appended",
+            "the transaction of {} read {} in {}, which no committed transaction had appended",
             entry(reader),
             value(element),
             value(key)
         ),
-        Anomaly::Repeated { reader, key, element } => format!(
-            "the transaction of entry {} read {} twice in {}",
-            entry(reader),
-            value(element),
-            value(key)
-        ),
+        Anomaly::Repeated { reader, key, element } => {
+            format!("the transaction of {} read {} twice in {}", entry(reader), value(element), value(key))
+        }
         Anomaly::Half { reader, key, writer } => format!(
-            "the transaction of entry {} read an intermediate state of {} from the transaction of entry {}",
+            "the transaction of {} read an intermediate state of {} from the transaction of {}",
             entry(reader),
             value(key),
             entry(writer)
         ),
         Anomaly::NotItsOwn { reader, key } => format!(
-            "the transaction of entry {} did not see what it had appended to {} itself",
+            "the transaction of {} did not see what it had appended to {} itself",
             entry(reader),
             value(key)
         ),
         Anomaly::Disagree { readers: [one, other], key } => format!(
-            "the transactions of entries {} and {} saw {} in different orders",
+            "the transactions of {} and {} saw {} in different orders",
             entry(one),
             entry(other),
             value(key)
         ),
         Anomaly::Cycle { links, breaks } => match &links[..] {
             [Link { from, to, why: Why::SeenBy(key) }] if from == to => format!(
-                "the transaction of entry {} read an element of {} that it appended only later",
+                "the transaction of {} read an element of {} that it appended only later",
                 entry(from),
                 value(key)
             ),
             links => {
                 let links: Vec<String> = links.iter().map(|link| link_told(link, entry, value)).collect();
-                format!("not {}, by the entries of the transactions: {}", name(*breaks), links.join(", "))
+                format!("not {}, by where the transactions are invoked: {}", name(*breaks), links.join(", "))
             }
         },
     }
 }
 
-fn link_told(link: &Link, entry: impl Fn(&usize) -> usize, value: impl Fn(&u64) -> String) -> String {
+fn link_told(link: &Link, entry: impl Fn(&usize) -> Place, value: impl Fn(&u64) -> String) -> String {
     let (from, to) = (entry(&link.from), entry(&link.to));
     match &link.why {
         Why::AppendedBefore(key) => format!("{from} appended to {} before {to}", value(key)),

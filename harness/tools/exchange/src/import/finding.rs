@@ -1,0 +1,146 @@
+//! A violation in a history with the operations that show it: a few lines for the terminal, and a space-time diagram.
+
+use consensus_bench_data::output::printable;
+use consensus_bench_explore::page_of_finding;
+use consensus_bench_table::Table;
+use maud::{Markup, html};
+
+use super::operation::{Action, Operation, Outcome};
+use super::place::Place;
+use super::values::{NIL, Value, Values};
+
+const ROW: usize = 20;
+const TOP: usize = 34;
+/// Where the first process's line is, and how far the lines are apart.
+const LEFT: usize = 170;
+const LANE: usize = 48;
+const WORDS_WIDTH: usize = 900;
+/// Characters of a value that are shown.
+const LONGEST: usize = 100;
+
+/// A violation, and its operations in the order of their invocations.
+#[derive(Debug)]
+pub(crate) struct Finding {
+    violation: String,
+    operations: Vec<Shown>,
+}
+
+/// An operation in words.
+#[derive(Debug)]
+pub(super) struct Shown {
+    place: Place,
+    process: String,
+    call: String,
+    answer: String,
+    began: usize,
+    ended: Option<usize>,
+    /// Whether the violation names it. The others happened around it.
+    is_named: bool,
+}
+
+impl Shown {
+    pub(super) fn of(operation: &Operation, is_named: bool, values: &Values) -> Shown {
+        let name = |value: Value| {
+            let name = printable(&values.name(value));
+            name.char_indices().nth(LONGEST).map(|(end, _)| format!("{}…", &name[..end])).unwrap_or(name)
+        };
+        let asked = operation.asked.filter(|asked| *asked != NIL).map(|asked| format!(" {}", name(asked)));
+        let has_result = operation.action.shows_value() || operation.action == Action::Transact;
+        Shown {
+            place: operation.entry,
+            process: operation.process.map_or_else(|| "?".into(), name),
+            call: name(operation.what) + &asked.unwrap_or_default(),
+            answer: match operation.outcome {
+                Outcome::Done(Some(value)) if has_result => format!("returned {}", name(value)),
+                Outcome::Done(_) => "succeeded".into(),
+                Outcome::Refused => "failed".into(),
+                Outcome::Unknown => "has no known outcome".into(),
+            },
+            began: operation.began,
+            ended: operation.ended,
+            is_named,
+        }
+    }
+}
+
+impl Finding {
+    pub(super) fn new(violation: &str, mut operations: Vec<Shown>) -> Finding {
+        operations.sort_by_key(|operation| operation.began);
+        Finding { violation: printable(violation), operations }
+    }
+
+    /// A line for each operation; `>` marks those that the violation names.
+    pub(crate) fn story(&self) -> String {
+        let row = |one: &Shown| {
+            let mark = if one.is_named { ">" } else { "" };
+            vec![
+                mark.into(),
+                one.place.to_string(),
+                one.process.clone(),
+                one.call.clone(),
+                one.answer.clone(),
+            ]
+        };
+        let rows: Vec<Vec<String>> = self.operations.iter().map(row).collect();
+        Table::new(&["", "invoked in", "process", "operation", "outcome"]).with_rows(rows).terminal()
+    }
+
+    fn picture(&self) -> Markup {
+        let mut processes: Vec<&str> = Vec::new();
+        // When, which operation, and whether it is its end.
+        let mut moments: Vec<(usize, usize, bool)> = Vec::new();
+        for (index, operation) in self.operations.iter().enumerate() {
+            if !processes.contains(&operation.process.as_str()) {
+                processes.push(&operation.process);
+            }
+            moments.push((operation.began, index, false));
+            moments.extend(operation.ended.map(|ended| (ended, index, true)));
+        }
+        moments.sort_unstable();
+        let x = |process: &str| LEFT + LANE * processes.iter().position(|one| *one == process).unwrap_or(0);
+        let y = |at: usize| TOP + ROW * moments.partition_point(|(moment, ..)| *moment <= at);
+        let (words_x, height) = (LEFT + LANE * processes.len(), TOP + ROW * (moments.len() + 1));
+        html! {
+            svg width=(words_x + WORDS_WIDTH) height=(height) role="group" aria-label="Space-time diagram" {
+                text x="0" y=(TOP - 14) { "process" }
+                @for &(at, index, is_end) in &moments {
+                    @let one = &self.operations[index];
+                    g.row.path[one.is_named] {
+                        rect x="0" y=(y(at) - ROW / 2) width=(words_x + WORDS_WIDTH) height=(ROW) {}
+                        @if !is_end { text x="0" y=(y(at) + 4) { (one.place) } }
+                        text x=(words_x) y=(y(at) + 4) {
+                            (one.process) ": " @if !is_end { "invokes " } (one.call)
+                            @if is_end { " " (one.answer) } @else if one.ended.is_none() { ", which " (one.answer) }
+                        }
+                    }
+                }
+                @for process in &processes {
+                    text x=(x(process)) y=(TOP - 14) text-anchor="middle" { (String::from_iter(process.chars().take(6))) }
+                    line.lane x1=(x(process)) y1=(TOP - 8) x2=(x(process)) y2=(height) {}
+                }
+                @for one in &self.operations {
+                    @let (here, from) = (x(&one.process), y(one.began));
+                    g.marks.path[one.is_named] {
+                        line.operation.open[one.ended.is_none()] x1=(here) y1=(from) x2=(here) y2=(one.ended.map_or(height, y)) {}
+                        @for at in [one.began].into_iter().chain(one.ended) { circle cx=(here) cy=(y(at)) r="4.5" {} }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The page of a history's violations.
+pub(crate) fn page(name: &str, findings: &[Finding]) -> String {
+    let content = html! {
+        p {
+            "Time runs downwards, with a line for each process. A bar lasts from an invocation to its answer, and a dotted one has no \
+             known end. Red operations show the violation, and blue ones happened around them. All other operations are left out."
+        }
+        @for finding in findings {
+            h2 { (finding.violation) }
+            div.diagram tabindex="0" { (finding.picture()) }
+        }
+    };
+    page_of_finding(&format!("{name}: safety violation"), content)
+}

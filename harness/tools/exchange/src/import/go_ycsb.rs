@@ -1,0 +1,94 @@
+//! What go-ycsb prints in its plain style: the sums so far at each interval, then `Run finished` and the sums of the whole run.
+
+use indexmap::IndexMap;
+
+use super::{Found, Options, Row, rows_of_results};
+
+const NS_PER_US: f64 = 1e3;
+const FINISHED: &str = "Run finished";
+/// Ends the name of the requests that failed, which are counted apart.
+const FAILED: &str = "_ERROR";
+/// All requests that succeeded.
+const TOTAL: &str = "TOTAL";
+const PERCENTILES: [(f64, &str); 5] =
+    [(50.0, "50th(us)"), (95.0, "95th(us)"), (99.0, "99th(us)"), (99.9, "99.9th(us)"), (100.0, "Max(us)")];
+
+/// The latest row of each kind of request in one run, with its count.
+#[derive(Default)]
+struct Run<'a> {
+    rows: IndexMap<&'a str, (Row, f64)>,
+    /// For how long each kind has run.
+    seconds: IndexMap<&'a str, f64>,
+    is_finished: bool,
+}
+
+pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
+    text.lines()
+        .any(|line| name_and_values(line).is_some())
+        .then(|| runs(text).map(|runs| rows_of_results(runs.into_iter().map(Run::rows)).into()))
+}
+
+/// `READ   - Takes(s): 10.0, Count: 500, OPS: 50.5, …`: the requests, and the rest.
+fn name_and_values(line: &str) -> Option<(&str, &str)> {
+    let (name, values) = line.trim().split_once(" - Takes(s): ")?;
+    Some((name.trim(), values))
+}
+
+fn runs(text: &str) -> Result<Vec<Run<'_>>, String> {
+    let (mut runs, mut run) = (Vec::new(), Run::default());
+    for (index, line) in text.lines().enumerate() {
+        let Some((name, values)) = name_and_values(line) else {
+            let is_finish = line.contains(FINISHED);
+            // A run begins with its properties, between lines of asterisks.
+            if (run.is_finished && is_finish) || line.contains("* properties *") {
+                runs.push(std::mem::take(&mut run));
+            }
+            if is_finish {
+                run = Run { is_finished: true, ..Run::default() };
+            }
+            continue;
+        };
+        let (row, count) = row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
+        let seconds = values.split(',').next().and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0.0);
+        // The summary has each kind once, and within a run neither a count nor a time falls.
+        let has_fallen = |(_, before): &(Row, f64)| count < *before || seconds < run.seconds[name];
+        if run.rows.get(name).is_some_and(|before| run.is_finished || has_fallen(before)) {
+            runs.push(std::mem::take(&mut run));
+        }
+        run.seconds.insert(name, seconds);
+        run.rows.insert(name, (row, count));
+    }
+    runs.push(run);
+    Ok(runs)
+}
+
+/// A row, and how many requests it is of.
+fn row(name: &str, values: &str) -> Option<(Row, f64)> {
+    let value = |wanted: &str| {
+        let mut pairs = values.split(',').filter_map(|pair| pair.split_once(':'));
+        pairs.find(|(name, _)| name.trim() == wanted).and_then(|(_, value)| value.trim().parse::<f64>().ok())
+    };
+    let ns = PERCENTILES.iter().filter_map(|(percent, name)| Some((*percent, value(name)? * NS_PER_US)));
+    let row = Row {
+        requests: name.into(),
+        with_waiting: Some(false),
+        per_s: Some(value("OPS")?),
+        success: None,
+        ns: ns.collect(),
+    };
+    Some((row, value("Count")?))
+}
+
+impl Run<'_> {
+    fn rows(self) -> Vec<Row> {
+        let failures = self.rows.iter().filter(|(name, _)| name.ends_with(FAILED));
+        let all_failed: f64 = failures.map(|(_, (_, count))| count).sum();
+        let with_success = |(name, (row, count)): (&&str, &(Row, f64))| {
+            let failed = self.rows.get(format!("{name}{FAILED}").as_str()).map_or(0.0, |(_, failed)| *failed);
+            let failed = if *name == TOTAL { all_failed } else { failed };
+            let succeeded = if name.ends_with(FAILED) { 0.0 } else { *count };
+            Row { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }
+        };
+        self.rows.iter().map(with_success).collect()
+    }
+}

@@ -1,0 +1,71 @@
+//! Queues: whether they gave back what they acknowledged, and nothing else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Action, Judge, OTHERWISE, Operation, Outcome, Place, Value, Violation};
+
+/// Whether all that came out was put in, and once the queue was emptied, whether all came out whose addition was acknowledged.
+/// Elements may come out in another order, and more than once: most queues promise no more.
+pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
+    // What came out, with the entry of the question.
+    let mut came_out: BTreeMap<Value, Place> = BTreeMap::new();
+    // When the queue was emptied last, and how often something may have come out that no one knows of.
+    let (mut emptied, mut unknown) = (None, 0);
+    for operation in operations {
+        match (operation.action, operation.outcome) {
+            (Action::Drain, Outcome::Unknown | Outcome::Done(None)) => {
+                return judge.leave(format!(
+                    "{name}: the elements removed by the `drain` in {} are unknown",
+                    operation.entry
+                ));
+            }
+            (Action::Drain, Outcome::Done(_)) => {
+                let elements =
+                    operation.answer().and_then(|value| judge.values.list(value)).unwrap_or_default();
+                came_out.extend(elements.iter().map(|element| (*element, operation.entry)));
+                emptied = emptied.max(Some((operation.began, operation.entry)));
+            }
+            // Nothing stands for an empty queue.
+            (Action::Dequeue, Outcome::Done(element)) => {
+                came_out.extend(
+                    element.filter(|element| *element != super::NIL).map(|one| (one, operation.entry)),
+                );
+            }
+            (Action::Dequeue, Outcome::Unknown) => unknown += 1,
+            _ => {}
+        }
+    }
+    let puts = || operations.iter().filter(|operation| operation.action == Action::Enqueue);
+    let tried = puts().filter(|put| put.outcome != Outcome::Refused).filter_map(|put| put.asked);
+    let tried = BTreeSet::from_iter(tried.chain(judge.there_at_first().iter().copied()));
+    if !came_out.is_empty() && came_out.keys().all(|element| !tried.contains(element)) {
+        return judge.leave(format!("{name}: {OTHERWISE}"));
+    }
+    let invented = came_out.iter().filter(|(element, _)| !tried.contains(element));
+    let invented: Vec<_> = invented.map(|(element, entry)| (*element, Some(*entry))).collect();
+    if !invented.is_empty() {
+        let (named, places) = judge.named(invented.len(), invented);
+        let why = format!("{name} returned elements that were never enqueued: {named}");
+        judge.refute(Violation::new(why, places), operations);
+    }
+    let Some((emptied, drain)) = emptied else {
+        return judge.leave(format!(
+            "{name}: without a `drain`, lost elements can't be distinguished from remaining ones"
+        ));
+    };
+    judge.has_compared |= !came_out.is_empty() || puts().any(|put| put.is_done_before(emptied));
+    let lost: BTreeMap<Value, Option<Place>> = puts()
+        .filter(|put| put.is_done_before(emptied))
+        .filter_map(|put| Some((put.asked?, Some(put.entry))))
+        .chain(judge.there_at_first().iter().map(|element| (*element, None)))
+        .filter(|(element, _)| !came_out.contains_key(element))
+        .collect();
+    // What took no one knows what may have taken as many.
+    if lost.len() > unknown {
+        let at_least =
+            if unknown > 0 { format!(" at least {} of", lost.len() - unknown) } else { String::new() };
+        let (named, places) = judge.named(lost.len(), lost);
+        let why = format!("{name} lost{at_least} {named}: acknowledged additions that were never dequeued");
+        judge.refute(Violation::new(why, places.into_iter().chain([drain])), operations);
+    }
+}

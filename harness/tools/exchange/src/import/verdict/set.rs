@@ -1,0 +1,166 @@
+//! Sets: whether every read has only what was added, and whether anything that was known to be there is gone.
+//!
+//! Many sets converge only eventually. A read that misses an element is therefore stale, and shows a loss only if it is the last
+//! read or is marked as final.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Place, Value, Violation};
+
+/// From which moment an element is known to be there, and the addition or read that shows it. None is from the beginning.
+type Since = Option<(usize, Place)>;
+
+pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
+    let mut reads =
+        Vec::from_iter(operations.iter().filter(|one| one.action == Action::Read && one.is_done()));
+    reads.sort_by_key(|read| read.began);
+    let is_list = |read: &&Operation| read.answer().is_some_and(|answer| judge.values.list(answer).is_some());
+    if !reads.iter().any(is_list) {
+        return judge.leave(format!("{name}: no read returned its elements"));
+    }
+    if let Some(read) = reads.iter().find(|read| !is_list(read) && read.answer() != Some(NIL)) {
+        judge.leave(format!("{name}: the read invoked in {} did not return a list", read.entry));
+        reads.retain(|read| {
+            read.answer().is_some_and(|answer| answer == NIL || judge.values.list(answer).is_some())
+        });
+    }
+    let set = Set::of(judge, operations, &reads);
+    let mut all_read = reads.iter().flat_map(|read| elements_of(judge, read)).peekable();
+    let has_read = all_read.peek().is_some();
+    if has_read && all_read.all(|element| !set.tried.contains_key(element)) && !set.is_alike(judge, &reads) {
+        return judge.leave(format!("{name}: {OTHERWISE}"));
+    }
+    judge.has_compared |= has_read || reads.last().is_some_and(|last| set.known_before(last) > 0);
+
+    judge.note_unread(name, operations);
+
+    let adds = operations.iter().filter(|one| one.action == Action::Add);
+    let settled = adds.filter_map(|add| add.ended).max().unwrap_or(0);
+    let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.entry)));
+    let (mut invention, mut losses, mut doubt) = (None, Vec::new(), None);
+    for (index, read) in reads.iter().enumerate() {
+        invention = invention.or_else(|| set.invention(judge, name, read));
+        let Some((missing, places)) = set.missing(judge, read) else { continue };
+        if read.is_final || index + 1 == reads.len() {
+            let why = format!(
+                "{name} lost {missing}: known to be there, but missing from the read in {}",
+                read.entry
+            );
+            losses.push(Violation::new(why, places.into_iter().chain([read.entry])));
+        } else if read.began > settled && last_of_process[&read.process] == read.entry {
+            doubt = doubt.or(Some((missing, read.entry)));
+        } else {
+            judge.stale.push(read.entry);
+        }
+    }
+    losses.into_iter().chain(invention).for_each(|violation| judge.refute(violation, operations));
+    if let Some((missing, read)) = doubt {
+        judge.leave(format!(
+            "{name}: the last read of a process, in {read}, lacks {missing}, which is a loss unless that replica was still catching \
+             up. Mark the reads after convergence with `final?`"
+        ));
+    }
+}
+
+/// What a read returned; nothing stands for an empty set.
+fn elements_of<'a>(judge: &'a Judge, read: &Operation) -> &'a [Value] {
+    read.answer().and_then(|answer| judge.values.list(answer)).unwrap_or_default()
+}
+
+struct Set {
+    /// Elements that may be there: when the first addition of each began, and how many additions there are.
+    tried: BTreeMap<Value, (Since, usize)>,
+    refused: BTreeMap<Value, Place>,
+    known: BTreeMap<Value, Since>,
+    /// The same, the earliest first.
+    by_time: Vec<(Since, Value)>,
+}
+
+impl Set {
+    fn of(judge: &Judge, operations: &[Operation], reads: &[&Operation]) -> Set {
+        let at_first = || judge.there_at_first().iter().copied();
+        let mut tried = BTreeMap::from_iter(at_first().map(|element| (element, (None, 1))));
+        let mut known = BTreeMap::from_iter(at_first().map(|element| (element, None)));
+        let mut refused = BTreeMap::new();
+        let mut note = |element: Value, by: &Operation| {
+            let since = by.ended.map(|ended| (ended, by.entry));
+            known.entry(element).and_modify(|known: &mut Since| *known = since.min(*known)).or_insert(since);
+        };
+        for add in operations.iter().filter(|one| one.action == Action::Add) {
+            let Some(element) = add.asked else { continue };
+            if add.outcome == Outcome::Refused {
+                refused.insert(element, add.entry);
+                continue;
+            }
+            let began = Some((add.began, add.entry));
+            let (first, count) = tried.entry(element).or_insert((began, 0));
+            (*first, *count) = (began.min(*first), *count + 1);
+            if add.is_done() {
+                note(element, add);
+            }
+        }
+        for read in reads {
+            let elements = elements_of(judge, read).iter().filter(|element| tried.contains_key(element));
+            elements.for_each(|element| note(*element, read));
+        }
+        let mut by_time = Vec::from_iter(known.iter().map(|(element, since)| (*since, *element)));
+        by_time.sort_unstable();
+        Set { tried, refused, known, by_time }
+    }
+
+    /// Whether reads and additions use one notation although no added element was read: both have numbers, or a refused one was read.
+    fn is_alike(&self, judge: &Judge, reads: &[&Operation]) -> bool {
+        let is_number = |element: &Value| judge.values.whole(*element).is_some();
+        let read = || reads.iter().flat_map(|read| elements_of(judge, read));
+        read().chain(self.tried.keys()).all(is_number)
+            || read().any(|element| self.refused.contains_key(element))
+    }
+
+    fn known_before(&self, read: &Operation) -> usize {
+        self.by_time.partition_point(|(since, _)| is_before(*since, read.began))
+    }
+
+    /// What a read should have had, in words, with the operations that show it. The time grows only with what the read has.
+    fn missing(&self, judge: &Judge, read: &Operation) -> Option<(String, Vec<Place>)> {
+        let has = BTreeSet::from_iter(elements_of(judge, read));
+        let is_due =
+            |element: &&&Value| self.known.get(element).is_some_and(|since| is_before(*since, read.began));
+        let due = &self.by_time[..self.known_before(read)];
+        let count = due.len() - has.iter().filter(is_due).count();
+        let missing = due.iter().filter(|(_, element)| !has.contains(element));
+        (count > 0)
+            .then(|| judge.named(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by)))))
+    }
+
+    /// What a read has although no addition had begun, or more often than it was added.
+    fn invention(&self, judge: &Judge, name: &str, read: &Operation) -> Option<Violation> {
+        let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
+        elements_of(judge, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);
+        let (mut unknown, mut early, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
+        for (element, copies) in copies {
+            match self.tried.get(&element) {
+                None => unknown.push((element, self.refused.get(&element).copied())),
+                Some((Some((began, add)), _)) if Some(*began) > read.ended => {
+                    early.push((element, Some(*add)))
+                }
+                Some((first, count)) if copies > *count => {
+                    repeated.push((element, first.map(|(_, add)| add)))
+                }
+                Some(_) => {}
+            }
+        }
+        let kinds = [
+            ("that were never added", unknown),
+            ("that were added only later", early),
+            ("more often than they were added", repeated),
+        ];
+        let (what, elements) = kinds.into_iter().find(|(_, elements)| !elements.is_empty())?;
+        let (named, places) = judge.named(elements.len(), elements);
+        let why = format!("{name} contains elements {what}, in the read in {}: {named}", read.entry);
+        Some(Violation::new(why, places.into_iter().chain([read.entry])))
+    }
+}
+
+fn is_before(since: Since, moment: usize) -> bool {
+    since.is_none_or(|(known, _)| known < moment)
+}
