@@ -37,7 +37,7 @@ pub use export::{ExportFormat, timestamp};
 pub use query::{Entry, Filter, Point, Summary};
 pub use rows::PlannedEntry;
 pub use series::{AllSeries, Observation, Series, SeriesOptions};
-pub use trend::{Change, DEFAULT_SIGNIFICANCE, Direction, MOST_OBSERVATIONS, Trend, Trends};
+pub use trend::{Change, DEFAULT_SIGNIFICANCE, Direction, Drift, MOST_OBSERVATIONS, Trend, Trends, drifts};
 pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
 
 /// How long an entry is kept unless something else is asked for: a trend takes a dozen runs, which may be weeks.

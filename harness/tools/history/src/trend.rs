@@ -1,12 +1,16 @@
 //! Where series changed their level. A gate compares two runs and can't see what creeps in over many; this looks
 //! at all of them, and judges nothing.
 
+mod drift;
+
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use consensus_bench_data::results::Better;
 use consensus_bench_stats::{self as stats, FEWEST_VALUES, change_points, median};
 use serde::Serialize;
 
+use self::drift::Ramp;
 use super::series::{AllSeries, Observation, Series};
 
 /// Observations of a series that are looked at, at most: the newest. Time grows with their square.
@@ -26,7 +30,7 @@ pub struct Trend {
     pub series: Series,
     /// Older observations that were not looked at.
     pub left_out: usize,
-    /// Where its level changed, oldest first. None in a series of fewer than [`FEWEST_VALUES`].
+    /// Its change points, oldest first; a drift has one or several. None in a series of fewer than [`FEWEST_VALUES`].
     pub changes: Vec<Change>,
 }
 
@@ -50,6 +54,38 @@ pub struct Change {
     pub relative: Option<f64>,
     /// Share of random orders of the values that show as large a change.
     pub p: f64,
+}
+
+/// A gradual change over many runs.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Drift {
+    /// The numbers of the change points that are parts of it, and no steps of their own.
+    pub changes: Range<usize>,
+    /// The index of the last observation at the old level.
+    pub from: usize,
+    /// That of the first at the new level, or of the newest.
+    pub to: usize,
+    /// Which way it went.
+    pub direction: Direction,
+    /// The fitted level at its start.
+    pub before: f64,
+    /// The fitted level at its end.
+    pub after: f64,
+    /// Relative change of the level; none when there is no such number.
+    pub relative: Option<f64>,
+}
+
+/// The drifts of a series, oldest first.
+pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
+    let values = Vec::from_iter(series.observations.iter().map(|observation| observation.value));
+    let drift = |Ramp { changes, from, to, before, after }| {
+        let (direction, relative) = (direction(series.better, before, after), relative(before, after));
+        Drift { changes, from, to, direction, before, after, relative }
+    };
+    drift::ramps(&values, &Vec::from_iter(changes.iter().map(|change| change.index)))
+        .into_iter()
+        .map(drift)
+        .collect()
 }
 
 /// Which way a metric went.
@@ -98,13 +134,13 @@ impl Trends {
     pub fn of_newest((all, older): (AllSeries, Vec<usize>), significance: f64) -> Trends {
         let lengths: Vec<usize> = all.series.iter().map(|series| series.observations.len()).collect();
         let short = || lengths.iter().copied().filter(|&length| length < FEWEST_VALUES);
-        let mut trends: Vec<Trend> = all
-            .series
-            .into_iter()
-            .zip(older)
-            .map(|(series, older)| Trend::of(series, older, significance))
-            .collect();
-        trends.sort_by(Trend::worst_first);
+        let trends =
+            all.series.into_iter().zip(older).map(|(series, older)| Trend::of(series, older, significance));
+        // What did not change comes after what became better.
+        let mut ranked =
+            Vec::from_iter(trends.map(|trend| (trend.badness().unwrap_or(f64::NEG_INFINITY), trend)));
+        ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let trends = ranked.into_iter().map(|(_, trend)| trend).collect();
         Trends {
             significance,
             fewest_observations: FEWEST_VALUES,
@@ -142,7 +178,7 @@ impl Trend {
                     direction: direction(series.better, before, after),
                     before,
                     after,
-                    relative: stats::ratio(before, after - before).map(|change| change * before.signum()),
+                    relative: relative(before, after),
                     p: change.p,
                 })
             })
@@ -152,29 +188,28 @@ impl Trend {
 
     /// How bad its worst change is; the more, the worse. Negative when all are for the better.
     fn badness(&self) -> Option<f64> {
-        self.changes.iter().map(Change::badness).max_by(f64::total_cmp)
-    }
-
-    fn worst_first(a: &Trend, b: &Trend) -> Ordering {
-        // What did not change comes after what became better.
-        let order = |trend: &Trend| trend.badness().unwrap_or(f64::NEG_INFINITY);
-        order(b).total_cmp(&order(a))
+        let steps = self.changes.iter().map(|step| badness(step.direction, step.before, step.after));
+        let drifts =
+            drifts(self).into_iter().map(|drift| badness(drift.direction, drift.before, drift.after));
+        steps.chain(drifts).max_by(f64::total_cmp)
     }
 }
 
-impl Change {
-    /// The logarithm of how many times worse it became: half as many commits are as bad as twice the latency.
-    /// What has no direction is sorted between worse and better.
-    fn badness(&self) -> f64 {
-        let ratio = (self.after / self.before).ln().abs();
-        // A change from nothing, or through it, has no ratio and is larger than any.
-        let size = if ratio.is_finite() { ratio } else { f64::MAX };
-        match self.direction {
-            Direction::Worse => size,
-            Direction::Neither => 0.0,
-            Direction::Better => -size,
-        }
+/// The logarithm of how many times worse it became: half as many commits are as bad as twice the latency.
+/// What has no direction is sorted between worse and better.
+fn badness(direction: Direction, before: f64, after: f64) -> f64 {
+    let ratio = (after / before).ln().abs();
+    // A change from nothing, or through it, has no ratio and is larger than any.
+    let size = if ratio.is_finite() { ratio } else { f64::MAX };
+    match direction {
+        Direction::Worse => size,
+        Direction::Neither => 0.0,
+        Direction::Better => -size,
     }
+}
+
+fn relative(before: f64, after: f64) -> Option<f64> {
+    stats::ratio(before, after - before).map(|change| change * before.signum())
 }
 
 fn direction(better: Better, before: f64, after: f64) -> Direction {

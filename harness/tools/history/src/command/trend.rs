@@ -1,8 +1,8 @@
 //! `consensus-bench history trend`: what crept in over many runs.
 
 use crate::{
-    Change, DEFAULT_SIGNIFICANCE, Direction, History, MOST_OBSERVATIONS, Observation, Series, SeriesOptions,
-    Trend, Trends,
+    Change, DEFAULT_SIGNIFICANCE, Direction, Drift, History, MOST_OBSERVATIONS, Observation, Series,
+    SeriesOptions, Trend, Trends, drifts,
 };
 use consensus_bench_compare::same_scenario;
 use consensus_bench_data::output::say;
@@ -59,7 +59,11 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
         Format::Text => say!("{}", all_of(&history, &trends, is_shown)),
         Format::Json => {
             trends.trends.retain(is_shown);
-            say!("{}", serde_json::to_string_pretty(&trends)?);
+            let mut json = serde_json::to_value(&trends)?;
+            for (index, trend) in trends.trends.iter().enumerate() {
+                json["trends"][index]["drifts"] = serde_json::to_value(drifts(trend))?;
+            }
+            say!("{}", serde_json::to_string_pretty(&json)?);
         }
     }
     Ok(())
@@ -86,7 +90,8 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
         let runs = if count == 1 { "run" } else { "runs" };
         return lines + &format!("{count} {runs}; {fewest} are needed to find a change");
     }
-    lines += &format!("{} {count} runs", drawing(trend));
+    let drifts = drifts(trend);
+    lines += &format!("{} {count} runs", drawing(trend, &drifts));
     if trend.left_out > 0 {
         lines += &format!(", the newest of {}", count + trend.left_out);
     }
@@ -95,13 +100,26 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
     }
     let heads = ["", "change", "before", "after", "p", "since", "commits", "run", "id"];
     let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4, 8]);
-    for change in &trend.changes {
-        table.add_row(row(series, change));
+    for (number, change) in trend.changes.iter().enumerate() {
+        match drifts.iter().find(|drift| drift.changes.contains(&number)) {
+            None => table.add_row(row(series, "step", change, &change.first)),
+            Some(drift) if drift.changes.start == number => {
+                let &Drift { from, to, direction, before, after, relative, .. } = drift;
+                let [start, first, last] = [from, from + 1, to].map(|index| &series.observations[index]);
+                let p = trend.changes[drift.changes.clone()].iter().map(|part| part.p).fold(1.0, f64::min);
+                let (first, commit_before) = (first.clone(), start.commit.clone());
+                let whole =
+                    Change { first, index: from + 1, commit_before, direction, before, after, relative, p };
+                table.add_row(row(series, &format!("drift over {} runs", to - from), &whole, last));
+            }
+            Some(_) => {}
+        }
     }
     format!("{lines}\n{}", table.terminal())
 }
 
-fn row(series: &Series, change: &Change) -> [String; 9] {
+/// A change of this shape, which was complete with the observation `last`.
+fn row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [String; 9] {
     let shown = |value| quantity::of_metric(&series.metric, value, &series.unit);
     let direction = match change.direction {
         Direction::Worse => "worse",
@@ -110,13 +128,13 @@ fn row(series: &Series, change: &Change) -> [String; 9] {
     };
     let commit = |commit: &Option<String>| commit.clone().unwrap_or_else(|| "unknown".into());
     [
-        direction.into(),
+        format!("{direction}, {shape}"),
         change.relative.map_or_else(|| NOTHING.into(), quantity::change),
         shown(change.before),
         shown(change.after),
         format!("{:.3}", change.p),
         text::seconds(change.first.recorded_unix_ms),
-        format!("{}..{}", commit(&change.commit_before), commit(&change.first.commit)),
+        format!("{}..{}", commit(&change.commit_before), commit(&last.commit)),
         change.first.run_id.clone(),
         change.first.entry.to_string(),
     ]
@@ -145,10 +163,12 @@ fn conditions(history: &History, series: &Series, all: &[Trend]) -> Option<Strin
     (!reported.is_empty()).then(|| reported.join(", "))
 }
 
-/// The values as bars from the least to the most, with a line where they changed.
-fn drawing(trend: &Trend) -> String {
+/// The values as bars from the least to the most, with a line at each step.
+fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
     let values: Vec<f64> = trend.series.observations.iter().map(|Observation { value, .. }| *value).collect();
-    let mut ends: Vec<usize> = trend.changes.iter().map(|change| change.index).collect();
+    let is_step = |number: &usize| !drifts.iter().any(|drift| drift.changes.contains(number));
+    let mut ends =
+        Vec::from_iter((0..trend.changes.len()).filter(is_step).map(|number| trend.changes[number].index));
     ends.push(values.len());
     let per_bar = values.len().div_ceil(WIDTH);
     let mut start = 0;

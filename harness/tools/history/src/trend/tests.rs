@@ -101,7 +101,7 @@ fn a_change_says_when_and_by_how_much() {
     );
     assert_eq!(change.first.recorded_unix_ms, 12 * 60_000);
     assert_eq!((change.commit_before.as_deref(), change.first.commit.as_deref()), (Some("c11"), Some("c12")));
-    let middle = |values: std::ops::Range<usize>, level: f64| {
+    let middle = |values: Range<usize>, level: f64| {
         median(&mut values.map(|index| level + noise(index)).collect::<Vec<_>>()).unwrap()
     };
     let (before, after) = (middle(0..12, 1_000.0), middle(12..20, 1_500.0));

@@ -86,8 +86,27 @@ fn a_long_series_is_drawn_within_its_width() {
     let mut trend = trends(&history(&folder), None).trends.remove(0);
     let observations = trend.series.observations.clone();
     trend.series.observations = observations.iter().cycle().take(777).cloned().collect();
-    assert!(drawing(&trend).chars().count() <= WIDTH + 2 * trend.changes.len(), "{}", drawing(&trend));
+    assert!(
+        drawing(&trend, &[]).chars().count() <= WIDTH + 2 * trend.changes.len(),
+        "{}",
+        drawing(&trend, &[])
+    );
     trend.series.observations.truncate(1);
     trend.changes.clear();
-    assert_eq!(drawing(&trend), "▅");
+    assert_eq!(drawing(&trend, &[]), "▅");
+}
+
+#[test]
+fn a_steady_drift_is_told_as_one_with_its_whole_size() {
+    let folder = tempfile::tempdir().unwrap();
+    let history = history(&folder);
+    let options = SeriesOptions { metric: Some("response_ns_p99".into()), ..SeriesOptions::default() };
+    let mut all = history.series(&Filter::default(), &options).unwrap();
+    all.series.retain(|series| series.observations.len() == 25);
+    for (run, observation) in all.series[0].observations.iter_mut().enumerate() {
+        observation.value = 1e6 * (1.0 + 0.092 * run as f64 / 24.0);
+    }
+    let shown = all_of(&history, &Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
+    assert!(shown.contains("worse, drift over 24 runs") && shown.contains("+9.2 %"), "{shown}");
+    assert!(!shown.contains("step") && !shown.contains('│'), "{shown}");
 }

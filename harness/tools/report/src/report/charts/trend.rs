@@ -1,6 +1,6 @@
 //! Metrics over earlier runs, and where their level changed.
 
-use consensus_bench_history::{Direction, Trend, timestamp};
+use consensus_bench_history::{Direction, Trend, drifts, timestamp};
 use consensus_bench_table::quantity;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
@@ -8,7 +8,7 @@ use super::{card as card_of, ids, view};
 use crate::report::material::{Material, TRENDS_OF};
 
 const ABOUT: &str = "Earlier runs on this machine with the same scenario and settings, oldest first. A hollow mark is \
-                     a change point: a statistically significant shift to a new level.";
+                     a statistically significant step to a new level, or the end of a drift.";
 
 /// The card of all metrics with a history.
 pub(super) fn card(material: &Material) -> Option<Card> {
@@ -34,20 +34,35 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 
 fn series(trend: &Trend) -> Series {
     let protocol = trend.series.key.split('/').nth(1).unwrap_or(&trend.series.key).to_string();
+    let drifts = drifts(trend);
     let points = trend.series.observations.iter().enumerate().map(|(index, one)| {
         let mut note = timestamp(one.recorded_unix_ms);
         if let Some(commit) = &one.commit {
             note += &format!(", commit {}", commit.chars().take(10).collect::<String>());
         }
-        let change = trend.changes.iter().find(|change| change.index == index);
-        if let Some(change) = change {
-            let what = match change.direction {
+        let drift = drifts.iter().find(|drift| drift.to == index);
+        let change = match drift {
+            Some(drift) => Some((
+                drift.direction,
+                drift.relative,
+                format!("in a drift over {} runs", drift.to - drift.from),
+            )),
+            None => (trend.changes.iter().enumerate())
+                .find(|(number, step)| {
+                    step.index == index && !drifts.iter().any(|drift| drift.changes.contains(number))
+                })
+                .map(|(_, step)| {
+                    (step.direction, step.relative, format!("from here on, p = {}", quantity::count(step.p)))
+                }),
+        };
+        if let Some((direction, relative, how)) = &change {
+            let what = match direction {
                 Direction::Better => "better",
                 Direction::Worse => "worse",
                 Direction::Neither => "another level",
             };
-            let by = change.relative.map(|by| format!(" by {}", quantity::change(by))).unwrap_or_default();
-            note += &format!(": {what}{by} from here on, p = {}", quantity::count(change.p));
+            let by = relative.map(|by| format!(" by {}", quantity::change(by))).unwrap_or_default();
+            note += &format!(": {what}{by} {how}");
         }
         Point { note, hollow: change.is_some(), ..Point::at(index as f64 + 1.0, one.value) }
     });
