@@ -117,9 +117,11 @@ impl Workload {
 }
 
 fn not_sent(CommandId(id): CommandId, bytes: usize, sent_bytes: usize) -> String {
-    format!(
-        "applied command {id} with a payload that its client did not send: {bytes} bytes, where {sent_bytes} were sent"
-    )
+    let how = match bytes == sent_bytes {
+        true => format!("its {bytes} bytes have another content"),
+        false => format!("{bytes} bytes, where {sent_bytes} were sent"),
+    };
+    format!("applied command {id} with a payload that its client did not send: {how}")
 }
 
 #[cfg(test)]

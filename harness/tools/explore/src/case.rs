@@ -102,7 +102,12 @@ impl Case {
         check_size(&descriptor, self.timeline.replicas)?;
         let settings = self.settings.clone().into_iter().chain(on.settings.clone()).collect();
         let settings = Settings::checked(settings, &descriptor)?;
-        self.check_byzantine((descriptor.tolerates)(self.timeline.replicas, &settings))?;
+        let has_behaviours = !descriptor.particulars.behaviours.is_empty();
+        self.check_byzantine(if has_behaviours {
+            (descriptor.tolerates)(self.timeline.replicas, &settings)
+        } else {
+            0
+        })?;
         let mut watch = Watch::with_history();
         let ran = run_watched(&*on.protocol, &settings, &self.timeline, None, &mut watch)?;
         let history = linked(watch.history.unwrap_or_default());

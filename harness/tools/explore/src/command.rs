@@ -256,7 +256,7 @@ impl Explore {
             report.acknowledged,
             verdict_of(survey)
         )];
-        let (firsts, mut others) = (survey.first_of_each_promise(), Vec::new());
+        let (firsts, mut others) = (survey.first_of_each_kind(), Vec::new());
         for (index, finding) in report.findings.iter().enumerate() {
             if firsts.contains(&index) {
                 lines.push(format!("seed {}", finding.seed));

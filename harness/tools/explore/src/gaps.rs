@@ -1,6 +1,6 @@
 //! What schedules that passed did not cover.
 
-use protocol_core::{Operation, Order, Protocol};
+use protocol_core::{Family, Operation, Order, Protocol};
 
 use super::memory;
 use super::operator::Task;
@@ -15,6 +15,7 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
         (Task::MoveLeader.is_supported(protocol), "transfers of the leadership"),
         (Task::Compact.is_supported(protocol), "compaction on request"),
         (descriptor.lists(&Operation::READ_PERCENT_OF_LOG), "reads"),
+        (descriptor.family != Family::Paxos, "two leaders in one term, which only the family Raft forbids"),
     ];
     let lacking = lacking.into_iter().filter(|(has, _)| descriptor.order == Order::Total && !has);
     let memory = memory::why_unchecked(protocol).map(|why| format!("growth of memory, because {why}"));

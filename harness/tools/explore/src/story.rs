@@ -1,10 +1,10 @@
 //! The few steps of a history that explain its violation: the steps that show it, what caused them (Lamport's happens-before,
 //! followed backwards), and the faults, leaders and answers that came before.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_core::ReplicaId;
 use protocol_core::simulation::Step;
+use protocol_core::{Operation, ReplicaId};
 
 use super::history::{Happened, Linked, is_input, is_routine};
 use super::outcome::Promise;
@@ -42,7 +42,9 @@ impl Story {
         };
         // In a stall nothing new happens, and the latest steps have only their like as causes.
         let followed = culprits.iter().take(if promise == Promise::Liveness { 0 } else { 2 });
-        let mut path = BTreeSet::from_iter(culprits.iter().copied());
+        let round =
+            Vec::from_iter(followed.clone().take(1).flat_map(|&culprit| inputs_of_round(history, culprit)));
+        let mut path = BTreeSet::from_iter(culprits.iter().chain(&round).copied());
         for culprit in followed.clone() {
             let oldest = told_causes(culprit).last().unwrap_or(*culprit);
             path.extend(told_causes(culprit));
@@ -52,6 +54,7 @@ impl Story {
         let leaders = first_claims(history);
         let votes = leaders.iter().flat_map(|claim| told_causes(claim).take(2));
         let by_importance = (culprits.iter().copied())
+            .chain(round)
             .chain(followed.flat_map(told_causes))
             .chain(faults.clone().take(MOST_FAULTS))
             .chain(leaders.iter().copied())
@@ -110,6 +113,9 @@ fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
         (Blame::Replica(replica), _) => last_input(Some(*replica)),
         (Blame::Nobody, Promise::Health) => last_input(None),
         (Blame::Nobody, Promise::Liveness) => stall(history),
+        (Blame::Nobody, Promise::Linearizability) => {
+            stale_read(history).unwrap_or_else(|| answers_under_faults(history))
+        }
         (Blame::Nobody, _) => answers_under_faults(history),
     }
 }
@@ -129,6 +135,47 @@ fn stall(history: &[Linked]) -> Vec<usize> {
     receipts.sort_by_key(|(is_routine, _)| *is_routine);
     found.extend(receipts.into_iter().map(|(_, index)| index).take(MOST_OF_A_KIND));
     found
+}
+
+/// The first read of a replaced value, the answer that had shown a later value, and the write of the replaced one.
+fn stale_read(history: &[Linked]) -> Option<Vec<usize>> {
+    // By command, when a replica first got it.
+    let mut requested = BTreeMap::new();
+    // By key, the answers so far: their steps, when they were requested, and the value that they wrote or read.
+    let mut answers: BTreeMap<u64, Vec<(usize, usize, u64)>> = BTreeMap::new();
+    for (index, entry) in history.iter().enumerate() {
+        let (answer, key, value) = match entry.what {
+            Happened::Step(_, Step::Requested(id)) => {
+                requested.entry(id).or_insert(index);
+                continue;
+            }
+            Happened::Answer(ref answer, Operation::Write { key }) => (answer, key, answer.id.0 + 1),
+            Happened::Answer(ref answer, Operation::Read { key }) => (answer, key, answer.output),
+            _ => continue,
+        };
+        let (began, earlier) =
+            (requested.get(&answer.id).copied().unwrap_or(index), answers.entry(key).or_default());
+        let shown = earlier.iter().find(|(.., other)| *other == value).map(|(step, ..)| *step);
+        let replaces = |&&(step, asked, other): &&(usize, usize, u64)| {
+            other != value && step < began && shown.map_or(value == 0, |shown| shown < asked)
+        };
+        if let Some(&(later, ..)) = earlier.iter().find(replaces) {
+            return Some([index, later].into_iter().chain(shown).collect());
+        }
+        earlier.push((index, began, value));
+    }
+    None
+}
+
+/// What a replica was given at the instant of one of its steps. Any of it may have led to that step.
+fn inputs_of_round(history: &[Linked], step: usize) -> impl Iterator<Item = usize> {
+    let of = &history[step];
+    let instant = (0..step).rev().take_while(move |&index| history[index].at == of.at);
+    let is_given = move |&index: &usize| {
+        history[index].replica == of.replica
+            && matches!(history[index].step(), Some(Step::Received(_) | Step::Requested(_)))
+    };
+    instant.filter(is_given).take(MOST_OF_A_KIND)
 }
 
 /// The last answers before the schedule ended all faults. In a shrunk schedule, each of its commands is needed.

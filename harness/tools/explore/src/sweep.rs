@@ -1,6 +1,6 @@
 //! Many seeds of one plan, on all cores; what they found, in order of seed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -93,11 +93,21 @@ impl Survey {
     }
 
     /// The indices of the findings that are the first to begin with their promise.
-    pub(crate) fn first_of_each_promise(&self) -> Vec<usize> {
-        let mut seen = BTreeSet::new();
-        let promise =
-            |index: usize| self.report.findings[index].violations.first().map(|first| first.promise);
-        (0..self.report.findings.len()).filter(|&index| seen.insert(promise(index))).collect()
+    pub(crate) fn first_of_each_kind(&self) -> Vec<usize> {
+        const MOST_CRASHES: usize = 4;
+        let mut firsts: Vec<(usize, &Violation)> = Vec::new();
+        for (index, finding) in self.report.findings.iter().enumerate() {
+            let Some(new) = finding.violations.first() else { continue };
+            let known = Vec::from_iter(firsts.iter().filter(|(_, known)| known.promise == new.promise));
+            // Crashes with different messages are different bugs.
+            let is_another_crash = new.promise == Promise::Health
+                && known.len() < MOST_CRASHES
+                && !known.iter().any(|(_, known)| are_alike(known, new));
+            if known.is_empty() || is_another_crash {
+                firsts.push((index, new));
+            }
+        }
+        firsts.into_iter().map(|(index, _)| index).collect()
     }
 }
 
@@ -269,7 +279,7 @@ impl Search<'_> {
         let mut survey = self.run(sweep.seeds, progress)?;
         let effort = Effort { runs: sweep.shrink_budget, time: Duration::MAX };
         let shrink_all = || {
-            let firsts = survey.first_of_each_promise();
+            let firsts = survey.first_of_each_kind();
             firsts
                 .into_iter()
                 .try_for_each(|index| self.shrink((&mut survey, index), effort, |_| ()).map(drop))

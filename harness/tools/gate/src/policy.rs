@@ -4,6 +4,7 @@
 mod scenarios;
 mod workspace;
 
+pub(crate) use workspace::project_folder;
 pub use workspace::workspace_policy;
 
 use std::ops::RangeInclusive;

@@ -128,10 +128,9 @@ pub fn answers_tell_what_every_replica_applied(protocol: &dyn Protocol) {
     let logs = simulation.audit();
     assert_eq!(logs.len(), spec.replicas, "live replicas");
     for (id, log) in &logs {
-        assert_eq!(
-            log.agrees_with(&expected.log()),
-            Ok(true),
-            "whether replica {id} applied what clients were told"
+        assert!(
+            log.agrees_with(&expected.log()) == Ok(true),
+            "replica {id} did not apply all 40 commands with their payloads, each in the slot that its client was told"
         );
     }
 }

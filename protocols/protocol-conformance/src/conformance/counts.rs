@@ -42,7 +42,7 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
         assert_eq!(
             proposed,
             (COMMANDS, COMMANDS),
-            "proposals and the commands in them, when commands are sent one at a time: `Effects::proposed` must count them"
+            "proposals and the commands in them, when commands are sent one at a time: `Effects::proposed`, or the effect PROPOSED of a program, must count them"
         );
         at_least("messages", spent.of(MessageKind::Protocol).messages, floors.messages_per_batch);
         at_least("signatures made", spent.signatures, floors.signatures_per_batch);

@@ -15,7 +15,7 @@ use consensus_bench_table::quantity::counted;
 use serde::Serialize;
 
 use super::exit_code_of;
-use crate::{Case, Effort, Explained, FINDINGS, Search, Survey, Violation};
+use crate::{Case, EXTENSION, Effort, Explained, FINDINGS, Search, Survey, Violation};
 
 const EFFORT: Effort = Effort { runs: 1_500, time: Duration::from_secs(30) };
 
@@ -48,7 +48,7 @@ pub(super) fn explain(
     survey: &mut Survey,
     tell: &dyn Fn(&str),
 ) -> Result<BTreeMap<u64, Files>, Failure> {
-    let (firsts, mut all) = (survey.first_of_each_promise(), BTreeMap::new());
+    let (firsts, mut all) = (survey.first_of_each_kind(), BTreeMap::new());
     for finding in firsts.iter().map(|&index| &survey.report.findings[index]) {
         let Ok(case) = stoppable(None, || search.case(finding.seed)) else { continue };
         let schedule = case.path_in(&store().home.join(FINDINGS));
@@ -68,9 +68,13 @@ pub(super) fn explain(
         let shrunk = stoppable(None, work).unwrap_or(Ok(None));
         line.finish_and_clear();
         match shrunk.map_err(|error| Failure::of(search.name, error))? {
+            Some((_, explained)) if explained.violations.is_empty() => tell(&format!(
+                "\nseed {seed}, not shrunk: the smaller schedule passes in a new process, so the program keeps state between its \
+                 replicas or has damaged its memory. The file has the whole schedule, which may pass for the same reason"
+            )),
             Some((case, explained)) => {
                 case.write(&files.schedule, &explained.violations)?;
-                *files = Files::of(&case, &explained, &files.schedule)?;
+                *files = Files::of(&case, &explained, &files.schedule, &files.schedule)?;
                 let (faults, commands) = case.counts();
                 tell(&format!(
                     "\nseed {seed}, shrunk to {} and {}:",
@@ -111,7 +115,13 @@ pub(super) fn replay(
         let name = &registration.name;
         let Ok(explained) = stoppable(None, || case.run(registration)) else { return Ok(EXIT_INTERRUPTED) };
         let explained = explained.map_err(|error| Failure::of(name, error))?;
-        let files = Files::of(&Case { protocol: name.clone(), ..case.clone() }, &explained, path)?;
+        // Named after the file, so that an edited copy does not replace what explains the original.
+        let mut stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        if *name != case.protocol {
+            stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
+        }
+        let beside = store().home.join(FINDINGS).join(format!("{stem}.{EXTENSION}"));
+        let files = Files::of(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
         match (format, explained.violations.is_empty(), explained.is_cut_off) {
             (Format::Json, ..) => {}
             (_, true, false) => say!("{name}: no violations"),
@@ -134,9 +144,9 @@ impl Files {
         Files { schedule, replicas, settings, diagram: None, trace: None, story: Vec::new() }
     }
 
-    /// Writes the diagram and the trace among the findings, wherever the schedule is.
-    fn of(case: &Case, explained: &Explained, schedule: &Path) -> Result<Files, Failure> {
-        let written = explained.write(case, &case.path_in(&store().home.join(FINDINGS)))?;
+    /// Writes the diagram and the trace under the name `beside`, wherever the schedule is.
+    fn of(case: &Case, explained: &Explained, schedule: &Path, beside: &Path) -> Result<Files, Failure> {
+        let written = explained.write(case, beside)?;
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
         Ok(Files { diagram, trace, story: explained.story(), ..Files::unexplained(case, schedule.into()) })
     }

@@ -1,16 +1,18 @@
 //! The files of the safety tier: the schedules that a project commits as regression tests, and those of new findings.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use consensus_bench_data::caller::folder_of_caller;
-use consensus_bench_data::output::as_typed;
+use consensus_bench_data::output::{as_typed, printable};
 use consensus_bench_data::store::Store;
 use consensus_bench_explore::{Case, EXTENSION, Effort, Explained, Search, Survey, Violation};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 
+use crate::policy::project_folder;
 use crate::report::{Effect, Finding, FindingVerdict, STORY};
 
 /// Where a project keeps its schedules.
@@ -34,24 +36,18 @@ pub(super) fn replay_committed(
     effect: Effect,
 ) -> Result<Replayed, String> {
     let here = folder_of_caller();
-    let folder = store.committed.as_deref().and_then(Path::parent).unwrap_or(&here).join(FOLDER);
-    let listed =
-        std::fs::read_dir(&folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-    let entries: Vec<PathBuf> = match listed {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        listed => listed.map_err(|error| format!("{}: {error}", folder.display()))?,
-    };
-    let is_schedule = |path: &PathBuf| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(EXTENSION));
-    let mut paths = Vec::from_iter(entries.into_iter().filter(is_schedule));
+    let folder = project_folder(store).join(FOLDER);
+    let mut paths = schedules_in(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     paths.sort();
-    let mut replayed = Replayed::default();
+    let (mut replayed, mut others) = (Replayed::default(), BTreeSet::new());
     for path in &paths {
         let (case, shown) = (Case::read(path)?, path.strip_prefix(&here).unwrap_or(path).to_string_lossy());
         let name = &case.protocol;
         let Ok(registration) = suite.get(name) else {
-            replayed.notes.extend(
-                is_asked_for(name).then(|| format!("{shown} was not run: there is no protocol {name}")),
-            );
+            match is_asked_for(name) {
+                true => replayed.notes.push(format!("{shown} was not run: there is no protocol {name}")),
+                false => drop(others.insert(printable(name))),
+            }
             continue;
         };
         let explained = case.run(registration).map_err(|error| format!("{shown}: {error}"))?;
@@ -64,7 +60,29 @@ pub(super) fn replay_committed(
         let found = explained.violations.first().map(|first| finding_of(&row, first, &command, effect));
         replayed.findings.extend(found.map(|found| with_story(found, &explained)));
     }
+    if !others.is_empty() {
+        let others = Vec::from_iter(others).join(", ");
+        replayed.notes.push(format!("the schedules in {FOLDER} for other protocols were not run: {others}"));
+    }
     Ok(replayed)
+}
+
+/// Those of a folder and of the folders in it.
+fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut paths = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            paths.extend(schedules_in(&entry.path())?);
+        } else if entry.path().extension().is_some_and(|it| it.eq_ignore_ascii_case(EXTENSION)) {
+            paths.push(entry.path());
+        }
+    }
+    Ok(paths)
 }
 
 /// The finding of a violation, with the command that repeats it. Its metric is the promise, where that is not about safety.
@@ -86,7 +104,8 @@ pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration
     let explain = || {
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
         let case = search.shrink((&mut survey, 0), EFFORT, |_| ()).ok()??;
-        let (explained, path) = (case.run(on).ok()?, case.path_in(folder));
+        let (explained, path) =
+            (case.run(on).ok().filter(|ran| !ran.violations.is_empty())?, case.path_in(folder));
         if let Err(error) =
             case.write(&path, &explained.violations).and_then(|()| explained.write(&case, &path))
         {
