@@ -195,7 +195,7 @@ enum Subcommands {
     #[command(after_help = "Examples: cargo consensus-bench prove --protocol raft-rs, \
                             cargo consensus-bench prove --protocol raft-rs --patch raft=../raft-rs --write markdown=proof.md")]
     Prove(prove::Prove),
-    /// Lists the functions of a library that no fault schedule of the gate executes
+    /// Lists the functions of a library that no fault schedule executes
     ///
     /// Builds the workspace once more with counters, and needs `rustup component add llvm-tools`.
     #[command(after_help = "Examples: cargo consensus-bench coverage --protocol raft-rs, \
@@ -290,6 +290,7 @@ fn run_command(
     fit_terminal();
     let suite = &manifests::added_to(suite)?;
     names::settle(&mut command, suite);
+    manifests::refuse_folders(names::protocols_of(&mut command), suite)?;
     let run = || match command {
         Subcommands::List { protocols, source, format } => list::list(suite, &protocols, &source, format),
         Subcommands::Run(run) => run.run(suite),

@@ -31,6 +31,14 @@ class Broken(Backup):
             os.write(FRAMES, b"CBF1\xff\xff\xff\xff")
         elif mistake == "exit":
             sys.exit(7)
+        elif mistake == "daemon":
+            subprocess.Popen(["sleep", "600"], start_new_session=True, pass_fds=[FRAMES])
+            os._exit(7)
+        elif mistake == "killed":
+            os.kill(os.getpid(), 9)
+        elif mistake == "abort":
+            print("the cause")
+            os.abort()
         elif mistake == "nobody":
             self.host.send(99, ACCEPT, b"")
         elif mistake == "restore":

@@ -161,12 +161,87 @@ fn a_broken_program_is_named_with_its_last_output() {
         ("rubbish", "wrote \"hi\\n"),
         ("huge", "announced a frame of 4294967295 bytes"),
         ("exit", "ended (exit status: 7)"),
+        ("daemon", "ended (exit status: 7)"),
+        ("killed", "as the kernel does when memory runs out"),
         ("nobody", "to replica 99"),
         ("random", "is not deterministic"),
     ] {
         let error = broken(mistake).refuses(&format!("explore --protocol {MANIFEST}"), 1);
         assert!(error.contains(expected) && error.ends_with("about to fail\n"), "{error}");
     }
+    let error = broken("abort").refuses(&format!("explore --protocol {MANIFEST}"), 1);
+    assert!(error.ends_with("the cause\n"), "{error}");
+}
+
+#[test]
+fn a_program_that_changes_during_a_command_is_not_measured() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    edit(
+        &place,
+        "main.py",
+        "if __name__",
+        "with open(__file__, 'a') as own:\n    own.write('# edited\\n')\nif __name__",
+    );
+    let error = place.refuses(&format!("run --protocol {MANIFEST} --scenario low_load"), 1);
+    assert!(error.contains("has changed since this command first started it"), "{error}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn requests_that_fill_a_limited_memory_end_the_run_with_their_cause() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    let fat = "[[scenario]]\nname = 'fat'\npayload_bytes = 65536\n[[scenario.phase]]\nkind = 'steady'\nduration_s = 40\nrate_per_s = 500";
+    std::fs::write(place.path().join("fat.toml"), fat).unwrap();
+    // However fast the machine is, the program takes only a fifth of the load.
+    edit(
+        &place,
+        "main.py",
+        "        host = self.host\n",
+        "        host = self.host\n        time.sleep(0.002 * (len(event.data) > 999))\n",
+    );
+    edit(&place, "main.py", "from collections", "import time\nfrom collections");
+    let mut limited = Command::new("sh");
+    limited.args(["-c", "ulimit -v 1000000 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_consensus-bench")]);
+    limited.args(["run", "--file", "fat.toml", "--protocol", MANIFEST]).current_dir(place.path());
+    // Each arena of the allocator reserves 64 MiB, and their number depends on the cores.
+    let output = limited.env("CONSENSUS_BENCH_HOME", "home").env("MALLOC_ARENA_MAX", "2").output().unwrap();
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("raise that limit"), "{said}");
+}
+
+#[test]
+fn a_program_in_c_goes_on_after_a_signal() {
+    if !has(&["cc", "--version"], "gcc") {
+        return;
+    }
+    let place = example("c");
+    let alarms = "#include <signal.h>\n#include <sys/time.h>\nstatic void ring(int signal) { (void)signal; }\n\
+                  __attribute__((constructor)) static void start(void) {\n\
+                  sigaction(SIGALRM, &(struct sigaction){.sa_handler = ring}, 0);\n\
+                  setitimer(ITIMER_REAL, &(struct itimerval){{0, 500}, {0, 500}}, 0);\n}\n";
+    let source = place.path().join("main.c");
+    std::fs::write(
+        &source,
+        format!("#define _DEFAULT_SOURCE\n{}{alarms}", std::fs::read_to_string(&source).unwrap()),
+    )
+    .unwrap();
+    place.says(&format!("run --protocol {MANIFEST} --scenario cost"));
+}
+
+#[test]
+fn slips_in_a_manifest_and_its_path_get_their_remedy() {
+    let place = Place::new();
+    place.says("new example --language python");
+    assert!(place.refuses("list example", 2).contains("a folder with a manifest: write `./example`"));
+    edit(&place, "example/protocol.toml", "name = \"example\"", "name = \"My Raft\"");
+    let error = place.refuses("list ./example", 2);
+    assert!(error.contains("protocol.toml: line ") && error.contains("(`name = \"My Raft\""), "{error}");
 }
 
 #[test]
@@ -207,6 +282,32 @@ fn a_program_that_fails_later_is_a_failure_in_both_clocks_and_no_violation() {
         assert!(said.contains("the program of example ended (exit status: 7)"), "{command}: {said}");
         assert!(!said.to_lowercase().contains("violat") && !said.contains("panicked"), "{command}: {said}");
     }
+}
+
+/// The example with a statement after each proposal.
+fn failing_by(statement: &str) -> (Place, String) {
+    let place = example("python");
+    let after = format!("host.proposed(1)\n            PROPOSALS.append(slot)\n            {statement}");
+    edit(&place, "main.py", "host.proposed(1)", &after);
+    edit(&place, "main.py", "\nclass ", "\nPROPOSALS = []\nclass ");
+    let said = text(&place.run(&format!("explore --protocol {MANIFEST} --seeds 2")).stdout);
+    (place, said)
+}
+
+#[test]
+fn shrinking_keeps_to_the_same_crash_and_to_what_fails_in_a_new_process() {
+    if !has_python() {
+        return;
+    }
+    let (_, said) = failing_by("assert slot != 60, 'late'; assert not (slot == 30 and event.a % 2), 'early'");
+    let causes = Vec::from_iter(
+        said.lines().filter(|line| line.starts_with("  health: ")).map(|line| line.contains("Error: late;")),
+    );
+    assert!(causes.len() >= 2 && causes[..causes.len() / 2] == causes[causes.len() / 2..], "{said}");
+    let (place, said) = failing_by("assert len(PROPOSALS) < 50");
+    let replay = said.lines().find_map(|line| line.split_once(" explore --protocol ")).unwrap().1;
+    assert!(said.contains("not shrunk: the smaller schedule passes in a new process"), "{said}");
+    assert_eq!(place.run(&format!("explore --protocol {replay}")).status.code(), Some(1), "{said}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_data::scenario::{PhaseKind, StorageConfig, TransportKind};
 use consensus_bench_run::run::Pair;
 
 use super::failure::Failure;
@@ -35,6 +35,9 @@ pub struct Overrides {
     /// Speeds up the load phases by this factor, from 0.01 to 100
     #[arg(long, value_name = "TIMES", value_parser = speed, help_heading = help::OVERRIDES)]
     pub speed: Option<f64>,
+    /// Requests per second in the steady phase and under faults; other phases change in proportion
+    #[arg(long, value_name = "PER_S", value_parser = rate, help_heading = help::OVERRIDES)]
+    pub rate: Option<f64>,
     /// Injections per fault; in virtual time, the number of seeds
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = help::OVERRIDES)]
     pub cycles: Option<u32>,
@@ -46,6 +49,11 @@ pub struct Overrides {
 fn speed(text: &str) -> Result<f64, String> {
     let speed = text.trim().parse().ok().filter(|speed| (0.01..=100.0).contains(speed));
     speed.ok_or_else(|| "not a number from 0.01 to 100".into())
+}
+
+fn rate(text: &str) -> Result<f64, String> {
+    let rate = text.trim().trim_end_matches("/s").parse().ok().filter(|rate| (0.1..=1e7).contains(rate));
+    rate.ok_or_else(|| "not a number of requests per second from 0.1 to 10000000".into())
 }
 
 impl Overrides {
@@ -86,6 +94,9 @@ impl Overrides {
                 ramp.increment_per_s *= speed;
                 ramp.interval_s /= speed;
             }
+        }
+        if let Some(rate) = self.rate {
+            set_rate(plan, rate);
         }
     }
 
@@ -132,10 +143,31 @@ impl Overrides {
         flag("replicas", self.replicas.map(|replicas| replicas.to_string()));
         flag("seed", self.seed.map(|seed| seed.to_string()));
         flag("speed", self.speed.map(|speed| speed.to_string()));
+        flag("rate", self.rate.map(|rate| rate.to_string()));
         flag("cycles", self.cycles.map(|cycles| cycles.to_string()));
         flag("size", self.size.map(|size| size.to_string()));
         flags
     }
+}
+
+/// Gives the first steady phase this rate, or without one the fastest phase.
+fn set_rate(plan: &mut Plan, rate_per_s: f64) {
+    let phases = &mut plan.scenario.phases;
+    let steady = phases.iter().find(|phase| phase.kind == PhaseKind::Steady).map(|phase| phase.rate_per_s);
+    let own = steady
+        .or_else(|| phases.iter().map(|phase| phase.rate_per_s).reduce(f64::max))
+        .filter(|own| *own > 0.0);
+    let factor = rate_per_s / own.unwrap_or(rate_per_s);
+    for phase in phases {
+        phase.rate_per_s *= factor;
+        phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= factor);
+    }
+    let name = plan.scenario.name.clone();
+    plan.change_work(|work| match work {
+        Work::Events { load, .. } => load.rate_per_s = rate_per_s,
+        _ if own.is_none() => eprintln!("{name}: it has no fixed rate, so --rate changes nothing"),
+        _ => {}
+    });
 }
 
 /// Every event as often, also one that has its own number.
@@ -155,6 +187,28 @@ mod tests {
     use consensus_bench_data::plan::Plans;
 
     use super::*;
+
+    #[test]
+    fn the_rate_is_that_of_the_steady_phase_and_of_faults() {
+        let slowed = |text: &str| {
+            let mut plan =
+                Plans::parse("test", &format!("[[scenario]]\nname = 'x'\n{text}")).unwrap().all.remove(0);
+            Overrides { rate: Some(20.0), ..Overrides::default() }.apply(&mut plan);
+            plan
+        };
+        let phase = |kind, rate| {
+            format!("[[scenario.phase]]\nkind = '{kind}'\nduration_s = 1\nrate_per_s = {rate}\n")
+        };
+        let phases = slowed(&(phase("steady", 1_000) + &phase("stress", 3_000))).scenario.phases;
+        assert_eq!(
+            Vec::from_iter(phases.iter().map(|phase| (phase.rate_per_s, phase.duration_s))),
+            [(20.0, 1.0), (60.0, 1.0)]
+        );
+        let faults = slowed(
+            "[scenario.measure]\nkind = 'fault_tolerance'\nfault = [{ kind = 'cut', target = 'leader' }]",
+        );
+        assert_eq!(faults.work.episodes(&faults.scenario)[0].load.rate_per_s, 20.0);
+    }
 
     #[test]
     fn every_fault_is_given_as_often_as_asked() {

@@ -6,7 +6,7 @@ use std::path::Path;
 use consensus_bench_data::named_manifests::NamedManifest;
 use consensus_bench_data::text;
 pub use protocol_manifest::Located;
-use protocol_manifest::Manifest;
+use protocol_manifest::{Manifest, Slip};
 
 use crate::suite::Suite;
 
@@ -18,8 +18,11 @@ pub fn read(path: &Path) -> Result<Located, String> {
     if !file.is_file() || file.len() > LARGEST_FILE_BYTES {
         return Err("a manifest must be a file of at most 1 MiB".into());
     }
-    let manifest: Manifest = text::parse(&text::read(path).map_err(|error| error.to_string())?)?;
-    manifest.check()?;
+    let written = text::read(path).map_err(|error| error.to_string())?;
+    let manifest: Manifest = text::parse(&written)?;
+    if let Some(Slip { path, index, why }) = manifest.slip() {
+        return Err(text::at_key(&written, &path, index, &why));
+    }
     let path = std::path::absolute(path).map_err(|error| error.to_string())?;
     Ok(Located { manifest, folder: path.parent().unwrap_or(&path).into() })
 }

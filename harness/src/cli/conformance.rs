@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use clap::Args;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED};
 use consensus_bench_data::named_manifests::{self, NamedManifest};
 use consensus_bench_data::output::{printable, say, with_own_command};
 use consensus_bench_run::manifests::read;
@@ -14,7 +14,7 @@ use protocol_core::{
     Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Operation, Protocol, Replicas,
     Settings, Timing, Tunable, locked,
 };
-use protocol_live::acknowledgement::observe;
+use protocol_live::acknowledgement::{Examined, examine};
 use protocol_live::direct::COMMANDS;
 use protocol_program::Program;
 
@@ -163,11 +163,19 @@ impl Protocol for WithSettings<'_> {
 /// Measures where a command is when the server acknowledges it, and compares that with the manifest.
 fn check_server(server: &dyn Protocol) -> Result<u8, Failure> {
     let descriptor = server.descriptor();
-    let seen = observe(server, COMMANDS).map_err(Failure::tool)?;
+    let Examined { seen, with_held_disks, doubt } = examine(server, COMMANDS).map_err(Failure::tool)?;
     let flushes = Vec::from_iter(seen.flushes.iter().map(|flushes| format!("{flushes:.2}")));
     say!("{}, {COMMANDS} commands, one at a time", descriptor.implementation);
-    say!("fsyncs per command on each node: {}", flushes.join(", "));
+    say!("flushes and synchronous writes per command on each node: {}", flushes.join(", "));
     say!("with all other nodes paused, the leader {}", if seen.alone { "acknowledges" } else { "waits" });
+    with_held_disks.iter().for_each(|seen| say!("{seen}"));
+    if let Some(doubt) = doubt {
+        say!(
+            "an acknowledged command is {}; can't tell whether it is on their disks: {doubt}",
+            seen.worth.name()
+        );
+        return Ok(EXIT_UNCHECKED);
+    }
     say!("an acknowledged command is {}", seen.worth.name());
     if seen.worth.promise().unwrap_or(descriptor.promise()) == server.promise() {
         return Ok(EXIT_OK);

@@ -20,7 +20,7 @@ pub(super) const GROUPS: [(&str, &[&str]); 6] = [
 pub(super) fn grouped(program: Command, has_servers: bool) -> Command {
     let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
     let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
-    let mut template = String::from("{about}\n\n{usage-heading} {usage}\n\n");
+    let mut template = String::from("{about}\n{usage-heading} {usage}\n\n");
     for (heading, names) in GROUPS.iter().filter(|(heading, _)| has_servers || *heading != SERVERS) {
         template += &format!("{header}{heading}:{header:#}\n");
         for name in *names {

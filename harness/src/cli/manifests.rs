@@ -17,12 +17,18 @@ use super::step_line;
 use crate::place::start_again;
 
 const EXTENSION: &str = ".toml";
+/// The manifest of a folder.
+const USUAL: &str = "protocol.toml";
 
 /// Replaces each path of a manifest by the name of its protocol. It does not return if a manifest is new to this process.
 pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
     let mut named = named_manifests::all();
     let known = named.len();
     for protocol in protocols {
+        // A bare name is that of a protocol, even if a folder has it too: naming a manifest runs its commands.
+        if (protocol.contains('/') || protocol == ".") && Path::new(protocol).is_dir() {
+            *protocol = Path::new(protocol).join(USUAL).display().to_string();
+        }
         let Some((typed, variant)) = split(protocol) else { continue };
         let path = std::path::absolute(typed).map_err(|error| Failure::usage(format!("{typed}: {error}")))?;
         match named.iter().find(|one| one.path == path) {
@@ -42,9 +48,20 @@ pub(super) fn added_to(suite: &Suite) -> Result<Suite, Failure> {
     manifests::added_to(suite, &named_manifests::all()).map_err(Failure::usage)
 }
 
+/// Refuses names that are no protocols but folders with a manifest, and says how to write them.
+pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Result<(), Failure> {
+    match protocols.iter().find(|name| suite.get(name).is_err() && Path::new(name).join(USUAL).is_file()) {
+        Some(name) => Err(Failure::usage(format!(
+            "`{name}` is no protocol, but a folder with a manifest: write `./{name}`"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// The path of a manifest, and what follows it, such as a read mode.
 fn split(protocol: &str) -> Option<(&str, &str)> {
-    let (path, variant) = protocol.split_at(protocol.rfind(EXTENSION)? + EXTENSION.len());
+    let (path, variant) =
+        protocol.split_at(protocol.to_ascii_lowercase().rfind(EXTENSION)? + EXTENSION.len());
     (variant.is_empty() || variant.starts_with([':', '+', '@'])).then_some((path, variant))
 }
 
@@ -73,6 +90,7 @@ mod tests {
     #[test]
     fn a_path_is_told_from_a_name_and_from_its_variant() {
         assert_eq!(split("a+b/x.toml"), Some(("a+b/x.toml", "")));
+        assert_eq!(split("X.TOML"), Some(("X.TOML", "")));
         assert_eq!(split("./x.toml+fast:index"), Some(("./x.toml", "+fast:index")));
         assert_eq!([split("raft-rs"), split("x.tomly")], [None, None]);
     }

@@ -10,8 +10,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::plan::RunRows;
-use consensus_bench_data::results::NO_OP;
-use consensus_bench_data::results::THROUGH_PIPE;
+use consensus_bench_data::results::{NO_OP, Outcome, THROUGH_PIPE};
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_model::expectation::against;
 use consensus_bench_report::report::brief::brief_tables;
@@ -149,7 +148,7 @@ impl Session {
             .iter()
             .filter(|one| !one.work.is_virtual() && beyond_one_load(&one.work, "a profile").is_none())
             .filter(|one| one.placement.place.is_none() && one.protocol != NO_OP)
-            .filter(|one| one.metric(THROUGH_PIPE).is_none())
+            .filter(|one| one.outcome == Outcome::Completed && one.metric(THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
             .collect();

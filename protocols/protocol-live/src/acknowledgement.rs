@@ -1,22 +1,37 @@
-//! The durability of acknowledged commands, measured from outside: fsyncs for each command, and whether a node
-//! acknowledges commands while all others are paused.
+//! The durability of acknowledged commands, by experiment: whether answers wait while the disks of a majority are held, and whether
+//! a node acknowledges commands while all others are paused.
+//!
+//! A held flush takes a fixed time longer. One answer within that time proves that the server did not wait for it, and a busy
+//! machine can only make answers later.
 
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
-use protocol_core::{Cluster, Command, CommandId, Fault, Protocol, ReplicaId, submit_and_wait};
-use tokio::time::timeout;
+use protocol_core::{Cluster, Command, CommandId, DiskFault, Fault, Protocol, ReplicaId, submit_and_wait};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::direct::{NODES, PAYLOAD, launch};
 use crate::durability::Worth;
+use crate::supervisor::family_of;
+use crate::synchronous::{Ways, open_files};
+use crate::traced_disks::TracedDisks;
 use crate::tunables::COUNT_FLUSHES;
 
 /// Longer than any of them takes for a command, and shorter than it takes to replace a leader.
 const PATIENCE_ALONE: Duration = Duration::from_secs(2);
+/// A flush is held for this long, or for this many times the fastest command if that is longer.
+const SHORTEST_HOLD: Duration = Duration::from_millis(150);
+const HOLD_IN_COMMANDS: u32 = 8;
+/// Commands that are timed with each majority.
+const TRIALS: u32 = 3;
+/// An early answer proves nothing if a new file may have taken the command, so the experiment is repeated.
+const ATTEMPTS: usize = 3;
 
 /// What was seen of one system.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// Flushes of each node per command.
+    /// Flushes and synchronous writes of each node per command.
     pub flushes: Vec<f64>,
     /// Bytes between nodes per command.
     pub bytes: f64,
@@ -26,49 +41,208 @@ pub struct Seen {
     pub worth: Worth,
 }
 
-/// Runs a cluster with its data on disk, and counts.
+/// What was seen, with the experiment on the disks.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Examined {
+    /// With a doubt, its durability is the least that is certain.
+    pub seen: Seen,
+    /// What held disks did to the answers, as a sentence; none if the leader needs no other node.
+    pub with_held_disks: Option<String>,
+    /// Why commands may be more durable than was seen.
+    pub doubt: Option<String>,
+}
+
+/// Runs a cluster with its data on disk, and finds its durability. Where the experiments can't tell it, the error says why.
 pub fn observe(protocol: &dyn Protocol, commands: u64) -> Result<Seen, String> {
+    let Examined { seen, doubt, .. } = examine(protocol, commands)?;
+    doubt.map_or(Ok(seen), |doubt| Err(format!("can't tell whether commands are on disks: {doubt}")))
+}
+
+/// The same with what the experiments showed.
+#[doc(hidden)]
+pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
     runtime.map_err(|error| error.to_string())?.block_on(async {
-        let cluster = launch(protocol, folder.path(), (&COUNT_FLUSHES, 1.0))
+        // A process can have only one tracer.
+        let cluster = launch(protocol, folder.path(), (&COUNT_FLUSHES, 0.0))
             .await
             .map_err(|error| error.to_string())?;
-        let seen = watch(&*cluster, commands).await;
+        let mut bench =
+            Bench { cluster: &*cluster, folder: folder.path(), disks: TracedDisks::default(), sent: 0 };
+        let examined = bench.examine(commands).await;
+        drop(bench);
         cluster.stop().await;
-        seen
+        examined.map_err(|error| error.to_string())
     })
 }
 
-async fn watch(cluster: &dyn Cluster, commands: u64) -> Result<Seen, String> {
-    let submit = async |id| {
-        let done = submit_and_wait(cluster, Command::new(CommandId(id), &PAYLOAD)).await;
-        done.map_err(|error| error.to_string())
-    };
-    // The first one waits for a leader.
-    submit(0).await?;
-    let before = cluster.observe();
-    for id in 1..=commands {
-        submit(id).await?;
+/// A cluster under experiments.
+struct Bench<'a> {
+    cluster: &'a dyn Cluster,
+    folder: &'a Path,
+    disks: TracedDisks,
+    sent: u64,
+}
+
+impl Bench<'_> {
+    async fn examine(&mut self, commands: u64) -> io::Result<Examined> {
+        // The first one waits for a leader.
+        self.submit().await?;
+        let before = self.cluster.observe();
+        let (mut ways, fastest) = self.watch(commands).await?;
+        let after = self.cluster.observe();
+        let spent = |index: usize| after.replicas[index].counters - before.replicas[index].counters;
+        let per_command = |count: u64| count as f64 / commands as f64;
+        let count = |index: usize| ways.get(index).map_or(spent(index).syncs, |ways| ways.count);
+        let flushes = (0..NODES).map(|index| per_command(count(index))).collect();
+        let bytes =
+            per_command((0..NODES).flat_map(|index| spent(index).traffic).map(|traffic| traffic.bytes).sum());
+
+        let hold = SHORTEST_HOLD.max(HOLD_IN_COMMANDS * fastest);
+        let asynchronous =
+            ways.iter().enumerate().find_map(|(node, ways)| Some((node, ways.asynchronous()?)));
+        let (mut early, mut has_new_files) = (None, true);
+        for attempt in 0..ATTEMPTS {
+            if attempt > 0 {
+                ways = self.watch(TRIALS.into()).await?.0;
+            }
+            let neighbours = || Vec::from_iter(ways.iter().map(Ways::neighbours));
+            let before = neighbours();
+            early = self.answer_despite_held_disks(&ways, hold).await?;
+            has_new_files = neighbours() != before;
+            if early.is_none() || !has_new_files {
+                break;
+            }
+        }
+        self.submit().await?;
+        let cluster = self.cluster;
+        let alone = acknowledges_alone(cluster, self.submit()).await?;
+
+        let held = format!("held for {} ms", hold.as_millis());
+        let (worth, with_held_disks) = match early {
+            _ if alone => (Worth::OneNode, None),
+            None => (
+                Worth::DisksOfMajority,
+                Some(format!("with the flushes of any majority {held}, every answer waits")),
+            ),
+            Some((nodes, after)) => {
+                let nodes = Vec::from_iter(nodes.iter().map(|id| id.index().to_string())).join(" and ");
+                let after = after.as_secs_f64() * 1e3;
+                let seen =
+                    format!("with the flushes of nodes {nodes} {held}, an answer came after {after:.1} ms");
+                (Worth::MemoryOfMajority, Some(seen))
+            }
+        };
+        let doubt = asynchronous.map(|(node, name)| format!("node {node} uses {name}, which can't be held"));
+        let doubt = doubt
+            .or(has_new_files
+                .then(|| "it writes synchronously to ever new files, which can't be held".into()));
+        let doubt = doubt.filter(|_| worth == Worth::MemoryOfMajority);
+        Ok(Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt })
     }
-    let after = cluster.observe();
-    let spent = |index: usize| after.replicas[index].counters - before.replicas[index].counters;
-    let per_command = |count: u64| count as f64 / commands as f64;
-    let flushes: Vec<f64> = (0..NODES).map(|index| per_command(spent(index).syncs)).collect();
-    let bytes = (0..NODES).flat_map(|index| spent(index).traffic).map(|traffic| traffic.bytes).sum();
-    let alone = acknowledges_alone(cluster, submit(commands + 1)).await?;
-    let worth = Worth::seen(NODES, flushes.iter().sum(), alone);
-    Ok(Seen { flushes, bytes: per_command(bytes), alone, worth })
+
+    /// Sends one command, and gives the time until its acknowledgement.
+    async fn submit(&mut self) -> io::Result<Duration> {
+        let (command, began) = (Command::new(CommandId(self.sent), &PAYLOAD), Instant::now());
+        self.sent += 1;
+        submit_and_wait(self.cluster, command).await.map_err(|error| io::Error::other(error.to_string()))?;
+        Ok(began.elapsed())
+    }
+
+    /// None for a library in this process.
+    fn processes_of(&self, id: ReplicaId) -> Vec<u32> {
+        let started =
+            self.cluster.processes().into_iter().filter(|one| one.replica == id && one.process != 0);
+        started.flat_map(|one| family_of(one.process)).collect()
+    }
+
+    /// How each node writes while it serves these commands, and the time of the fastest. Libraries are not traced.
+    async fn watch(&mut self, commands: u64) -> io::Result<(Vec<Ways>, Duration)> {
+        let mut watched = Vec::new();
+        for id in ReplicaId::all(NODES) {
+            let (processes, log) = (self.processes_of(id), self.folder.join(format!("{}.calls", id.index())));
+            if !processes.is_empty() {
+                self.disks.attach(id, &processes, &Ways::watching(), &log)?;
+                watched.push((id, log, open_files(&processes)));
+            }
+        }
+        let mut fastest = PATIENCE_ALONE;
+        for _ in 0..commands {
+            fastest = fastest.min(self.submit().await?);
+        }
+        // A follower may be late.
+        sleep(SHORTEST_HOLD).await;
+        let mut ways = Vec::new();
+        for (id, log, open) in watched {
+            self.disks.let_go(id)?;
+            let mut of_node = Ways::in_log(&String::from_utf8_lossy(&std::fs::read(log)?), open);
+            of_node.add_files(&open_files(&self.processes_of(id)));
+            ways.push(of_node);
+        }
+        Ok((ways, fastest))
+    }
+
+    /// The first majority whose held disks do not delay every answer, in whichever way they are held, with the time of that answer.
+    async fn answer_despite_held_disks(
+        &mut self,
+        ways: &[Ways],
+        hold: Duration,
+    ) -> io::Result<Option<(Vec<ReplicaId>, Duration)>> {
+        let holds = Vec::from_iter(ways.iter().map(|ways| ways.holds(hold)));
+        'majorities: for free in ReplicaId::all(NODES) {
+            let (held, mut fastest) = (Vec::from_iter(ReplicaId::all(NODES).filter(|id| *id != free)), hold);
+            for way in 0..holds.iter().map(Vec::len).max().unwrap_or(1) {
+                for &id in &held {
+                    self.hold(id, holds.get(id.index()).map(|holds| &holds[way % holds.len()][..]), hold)
+                        .await?;
+                }
+                let answer = self.early_answer(hold).await;
+                for &id in &held {
+                    self.disks.let_go(id)?;
+                    if holds.is_empty() {
+                        self.cluster.break_disk(id, DiskFault::Heal).await.map_err(io::Error::other)?;
+                    }
+                }
+                let Some(answer) = answer else { continue 'majorities };
+                fastest = fastest.min(answer);
+            }
+            return Ok(Some((held, fastest)));
+        }
+        Ok(None)
+    }
+
+    /// Holds a server by a tracer with these options, and a library by its own log.
+    async fn hold(&mut self, id: ReplicaId, options: Option<&[String]>, time: Duration) -> io::Result<()> {
+        let Some(options) = options else {
+            return self.cluster.break_disk(id, DiskFault::Slow(time)).await.map_err(io::Error::other);
+        };
+        let (processes, log) = (self.processes_of(id), self.folder.join(format!("{}.held", id.index())));
+        self.disks.attach(id, &processes, options, &log)
+    }
+
+    /// The time of an answer that came before a held flush could end.
+    async fn early_answer(&mut self, hold: Duration) -> Option<Duration> {
+        for trial in 0..TRIALS {
+            // A server with one thread stands still in the flush of an earlier command, and may flush at fixed intervals.
+            sleep(hold * trial * 7 / 4).await;
+            if let Some(time) = self.submit().await.ok().filter(|time| *time < hold) {
+                return Some(time);
+            }
+        }
+        None
+    }
 }
 
 /// Whether a command is acknowledged while all nodes but the leader stand still.
 async fn acknowledges_alone(
     cluster: &dyn Cluster,
-    submitted: impl Future<Output = Result<protocol_core::Committed, String>>,
-) -> Result<bool, String> {
+    submitted: impl Future<Output = io::Result<Duration>>,
+) -> io::Result<bool> {
     let leader = cluster.observe().leader.unwrap_or(ReplicaId(0));
     for other in ReplicaId::all(NODES).filter(|&id| id != leader) {
-        cluster.inject(Fault::Pause(other)).await.map_err(|error| error.to_string())?;
+        cluster.inject(Fault::Pause(other)).await.map_err(io::Error::other)?;
     }
     let answer = timeout(PATIENCE_ALONE, submitted).await;
     for other in ReplicaId::all(NODES).filter(|&id| id != leader) {

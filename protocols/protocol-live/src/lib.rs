@@ -37,7 +37,9 @@ mod servers;
 mod service;
 mod serving;
 mod start;
+mod supervisor;
 mod survey;
+mod synchronous;
 mod traced_disks;
 mod traffic_recorder;
 mod tunables;
@@ -51,12 +53,12 @@ pub use host_probe::{HostSurvey, Times};
 pub use hosts::{Agent, HostSpec, Hosts, Talk, said_to_us, serve_replicas};
 pub use listener::{Heard, Listener, Unknown};
 pub use node::{Node, Peer};
-#[doc(hidden)]
-pub use process::{die_with_parent, end_group};
 pub use program::{Missing, find_program, is_from, version};
 pub use protocol::{Server, majorities};
 pub use running::{Access, Running, Tls, endpoints};
 pub use service::{Client, DiskStall, Failure, Kept, Product, Room, Service, Status, Usual, Wiring};
+#[doc(hidden)]
+pub use supervisor::{die_with_parent, end_group, output_of};
 pub use survey::{Survey, survey};
 pub use traced_disks::out_of_reach;
 pub use traffic_recorder::Overheard;

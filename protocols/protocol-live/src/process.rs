@@ -11,7 +11,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::Signal;
+
+use crate::supervisor::{die_with_parent, end_group, signal_family};
 
 /// Which process: node, and its number there; the server is 0.
 pub(crate) type Name = (usize, usize);
@@ -80,8 +82,8 @@ impl Processes {
             if signal == Signal::KILL {
                 end_group(child);
                 children.remove(&name);
-            } else if let Some(group) = Pid::from_raw(child.id() as i32) {
-                kill_process_group(group, signal).ok();
+            } else {
+                signal_family(child.id(), signal);
             }
         })
     }
@@ -111,32 +113,6 @@ impl Drop for Processes {
         if let Some(thread) = self.thread.take() {
             thread.join().ok();
         }
-    }
-}
-
-/// Kills a process with those that it started, and waits for it.
-pub fn end_group(child: &mut Child) {
-    if let Some(group) = Pid::from_raw(child.id() as i32) {
-        kill_process_group(group, Signal::KILL).ok();
-    }
-    child.wait().ok();
-}
-
-/// A key press in the terminal must not reach the servers, and the end of this thread must. Faults of disks
-/// trace them, which some systems allow to parents only unless a process permits it.
-#[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
-pub fn die_with_parent(command: &mut Command) {
-    use std::os::unix::process::CommandExt;
-    command.process_group(0);
-    #[cfg(target_os = "linux")]
-    // SAFETY: between fork and exec only what is safe in signal handlers may be done, and these are two system calls that
-    // allocate nothing.
-    unsafe {
-        command.pre_exec(|| {
-            // Refused where the system knows no such restriction.
-            rustix::process::set_ptracer(rustix::process::PTracer::Any).ok();
-            Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?)
-        });
     }
 }
 

@@ -12,19 +12,6 @@ pub(crate) fn used_by(replica: ReplicaId, process: u32) -> Option<ProcessUse> {
     Some(ProcessUse { replica, process, cpu_ns, resident_bytes, stored_bytes })
 }
 
-/// All processes of a group, such as a server that a script started; the one that leads it where the system does not tell.
-pub(crate) fn of_group(leader: u32) -> Vec<u32> {
-    let group_of = |process: u32| {
-        let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-        let (_, fields) = stat.rsplit_once(')')?;
-        fields.split_ascii_whitespace().nth(2)?.parse::<u32>().ok()
-    };
-    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let processes = all.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let members: Vec<u32> = processes.filter(|&process| group_of(process) == Some(leader)).collect();
-    if members.is_empty() { vec![leader] } else { members }
-}
-
 /// For how long the cores of this machine were busy; none where the system does not report it.
 pub(crate) fn busy_ns() -> Option<u64> {
     busy(&std::fs::read_to_string("/proc/stat").ok()?)

@@ -1,7 +1,7 @@
 //! Finding a product's program, and asking it for its version.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::service::Product;
 
@@ -45,10 +45,8 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
 }
 
 /// The version that a command prints: its first word that begins with digits and a dot.
-pub fn version(mut command: Command) -> Option<String> {
-    let output = command.stdin(Stdio::null()).output().ok()?;
-    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    version_in(&text)
+pub fn version(command: Command) -> Option<String> {
+    version_in(&crate::supervisor::output_of(command).ok()?.1)
 }
 
 fn version_in(text: &str) -> Option<String> {

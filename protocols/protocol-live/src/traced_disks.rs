@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use crate::error_messages::last_words;
 use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
 use crate::process::{Name, Processes};
-use crate::process_use::of_group;
+use crate::supervisor::family_of;
 
 /// How long the tracer may take to reach all threads of a server.
 const SLOWEST_ATTACH: Duration = Duration::from_secs(10);
@@ -61,18 +61,34 @@ impl TracedDisks {
             return Err(io::Error::other(why));
         }
         let Some(inject) = injected(fault) else { return Ok(()) };
+        let mut options = vec![format!("--trace={CALLS}")];
+        options.extend((!inject.is_empty()).then(|| format!("--inject={CALLS}:{inject}")));
+        let log = folder.with_extension("disk");
+        self.attach(id, &family_of(process), &options, &log)?;
+        let (Some(tracers), Some(traced)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
+        let tracers = Arc::downgrade(tracers);
+        traced.fails = matches!(fault, DiskFault::Fail | DiskFault::FailOnce);
+        traced.watch = (fault == DiskFault::FailOnce)
+            .then(|| std::thread::spawn(move || end_after_a_failure(&tracers, id, &log)));
+        Ok(())
+    }
+
+    /// Attaches a tracer with these options to the processes of a node that has none, and waits until it has reached every thread.
+    pub(crate) fn attach(
+        &mut self,
+        id: ReplicaId,
+        processes: &[u32],
+        options: &[String],
+        log: &Path,
+    ) -> io::Result<()> {
         check_tracer()?;
-        let (log, errors) = (folder.with_extension("disk"), folder.with_extension("disk-errors"));
-        let processes = of_group(process);
+        let errors = log.with_extension("disk-errors");
         let mut command = Command::new(TRACER);
-        command.args(["-f", "--signal=none", "-e"]).arg(format!("trace={CALLS}")).arg("-o").arg(&log);
-        for process in &processes {
+        command.args(["-f", "--signal=none"]).args(options).arg("-o").arg(log);
+        for process in processes {
             command.arg("-p").arg(process.to_string());
         }
-        if !inject.is_empty() {
-            command.arg("-e").arg(format!("inject={CALLS}:{inject}"));
-        }
-        for old in [&log, &errors] {
+        for old in [log, &errors] {
             fs::write(old, "")?;
         }
         let tracers = match &self.tracers {
@@ -80,16 +96,8 @@ impl TracedDisks {
             None => self.tracers.insert(Arc::new(Processes::new()?)).clone(),
         };
         tracers.start(name(id), command, Stdio::null(), &errors)?;
-        let attached = wait_for_attachment(&tracers, id, (&errors, processes.len()));
-        let watched = (Arc::downgrade(&tracers), log.clone());
-        let watch = (attached.is_ok() && fault == DiskFault::FailOnce)
-            .then(|| std::thread::spawn(move || end_after_a_failure(&watched.0, id, &watched.1)));
-        self.faults
-            .insert(id, Traced { log, fails: matches!(fault, DiskFault::Fail | DiskFault::FailOnce), watch });
-        if attached.is_err() {
-            self.let_go(id).ok();
-        }
-        attached
+        self.faults.insert(id, Traced { log: log.into(), fails: false, watch: None });
+        wait_for_attachment(&tracers, id, (&errors, processes.len())).inspect_err(|_| drop(self.let_go(id)))
     }
 
     /// What the latest fault of a disk did so far; all of it once the fault has ended.
@@ -100,7 +108,7 @@ impl TracedDisks {
     }
 
     /// What was held goes on. An error where the server may have seen another fault than the one that was given.
-    fn let_go(&mut self, id: ReplicaId) -> io::Result<()> {
+    pub(crate) fn let_go(&mut self, id: ReplicaId) -> io::Result<()> {
         let (Some(tracers), Some(fault)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
         let ended = end(tracers, id, fault.fails.then_some(&fault.log));
         // It must not take the next tracer for its own.
@@ -185,14 +193,15 @@ fn wait_for_attachment(
         let said = fs::read_to_string(errors)?;
         let count = |what: &str| said.lines().filter(|line| line.contains(what)).count();
         // A helper of the server may have ended since it was listed.
-        if count(" attached") > 0 && count(" attached") + count("attach: ") >= processes {
+        let is_refused = count("not permitted") > 0;
+        if !is_refused && count(" attached") > 0 && count(" attached") + count("attach: ") >= processes {
             return Ok(());
         }
         let failed =
             |why: &str| Err(io::Error::other(format!("its fsync calls can't be intercepted: {why}")));
-        if tracers.ended(name(id)).is_some() {
+        if is_refused || tracers.ended(name(id)).is_some() {
             let why = last_words(errors);
-            let remedy = if why.contains("not permitted") {
+            let remedy = if is_refused {
                 "; tracing needs root, `CAP_SYS_PTRACE` in a container, or `sysctl kernel.yama.ptrace_scope=0`"
             } else {
                 ""

@@ -46,7 +46,7 @@ pub(crate) struct ReplicaTable {
     pub(crate) command: Vec<String>,
     pub(crate) guarantee: Guarantee,
     pub(crate) tolerates: Tolerates,
-    pub(crate) sizes: Option<(usize, usize)>,
+    pub(crate) sizes: Option<Ends<usize>>,
     #[serde(default)]
     pub(crate) abilities: Vec<Ability>,
 }
@@ -113,7 +113,7 @@ pub(crate) enum Acknowledged {
 pub(crate) struct TunableTable {
     pub(crate) name: String,
     about: String,
-    range: (f64, f64),
+    range: Ends<f64>,
     default: f64,
     role: Option<RoleName>,
     trades: Option<String>,
@@ -129,49 +129,96 @@ enum RoleName {
     SnapshotInterval,
 }
 
+/// The ends of a range. A tuple would take the first two numbers of a longer list.
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, JsonSchema)]
+#[serde(try_from = "Vec<T>")]
+pub(crate) struct Ends<T: Copy>(pub(crate) T, pub(crate) T);
+
+impl<T: Copy> TryFrom<Vec<T>> for Ends<T> {
+    type Error = String;
+
+    fn try_from(numbers: Vec<T>) -> Result<Self, String> {
+        match numbers[..] {
+            [low, high] => Ok(Ends(low, high)),
+            _ => Err(format!(
+                "a range has two numbers, not {}: write the smallest and the largest",
+                numbers.len()
+            )),
+        }
+    }
+}
+
+/// What is wrong with a manifest, and where.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Slip {
+    /// The keys that lead to the place, such as `tunable` and `range`.
+    pub path: Vec<String>,
+    /// Which of several tables with that name it is, from 0.
+    pub index: usize,
+    /// One line.
+    pub why: String,
+}
+
+impl Slip {
+    /// `key` may have a table and a point in front.
+    pub(crate) fn at(key: &str, why: impl Into<String>) -> Slip {
+        Slip { path: key.splitn(3, '.').map(String::from).collect(), index: 0, why: why.into() }
+    }
+}
+
 impl Manifest {
     /// Checks what the types of the keys leave open. An error is one line.
     pub fn check(&self) -> Result<(), String> {
+        self.check_keys().map_err(|slip| slip.why)
+    }
+
+    /// The same with the place, and with the checks of a server's placeholders.
+    #[doc(hidden)]
+    pub fn slip(&self) -> Option<Slip> {
+        let of_server = |table| crate::server::check(self, table).err();
+        self.check_keys().err().or_else(|| of_server(self.server.as_ref()?))
+    }
+
+    fn check_keys(&self) -> Result<(), Slip> {
         if self.format != FORMAT {
-            return Err(format!(
-                "it has format {}, but this program reads format {FORMAT}: update it",
-                self.format
-            ));
+            let why =
+                format!("it has format {}, but this program reads format {FORMAT}: update it", self.format);
+            return Err(Slip::at("format", why));
         }
-        check_name("name", &self.name, '-')?;
-        let command = self.command().ok_or("write either a `[replica]` or a `[server]` table")?;
-        for (key, words) in
-            [("command", Some(command)), ("build", self.build.as_ref()), ("version", self.version.as_ref())]
-        {
+        check_name("name", &self.name, '-').map_err(|why| Slip::at("name", why))?;
+        let command = self
+            .command()
+            .ok_or_else(|| Slip::at("server", "write either a `[replica]` or a `[server]` table"))?;
+        let table = if self.replica.is_some() { "replica." } else { "server." };
+        for (table, key, words) in [
+            (table, "command", Some(command)),
+            ("", "build", self.build.as_ref()),
+            ("", "version", self.version.as_ref()),
+        ] {
             if words.is_some_and(|words| words.first().is_none_or(String::is_empty)) {
-                return Err(format!(
-                    "`{key}` names no program: write the program and its arguments as a list"
-                ));
+                let why = format!("`{key}` names no program: write the program and its arguments as a list");
+                return Err(Slip::at(&[table, key].concat(), why));
             }
         }
-        let of_tunables = self.tunable.iter().flat_map(|one| one.trades.iter().chain([&one.about]));
-        if self
-            .library
-            .iter()
-            .chain(&self.install)
-            .chain(of_tunables)
-            .any(|text| text.contains(char::is_control))
-        {
-            return Err(
-                "`library`, `install`, `about` and `trades` must each be one line of plain text".into()
-            );
-        }
-        if let Some((low, high)) = self.replica.as_ref().and_then(|replica| replica.sizes)
+        check_line("library", self.library.as_ref())?;
+        check_line("install", self.install.as_ref())?;
+        if let Some(Ends(low, high)) = self.replica.as_ref().and_then(|replica| replica.sizes)
             && !(1 <= low && low <= high && high <= LARGEST_CLUSTER)
         {
-            return Err(format!(
+            let why = format!(
                 "`sizes` must be the smallest and the largest cluster, within 1 to {LARGEST_CLUSTER}"
-            ));
+            );
+            return Err(Slip::at("replica.sizes", why));
         }
         if self.tunable.len() > MOST_TUNABLES {
-            return Err(format!("it has {} tunables; the limit is {MOST_TUNABLES}", self.tunable.len()));
+            let why = format!("it has {} tunables; the limit is {MOST_TUNABLES}", self.tunable.len());
+            return Err(Slip { index: MOST_TUNABLES, ..Slip::at("tunable.name", why) });
         }
-        self.tunable.iter().try_for_each(TunableTable::check)
+        self.tunable
+            .iter()
+            .enumerate()
+            .try_for_each(|(index, one)| one.check().map_err(|slip| Slip { index, ..slip }))
     }
 
     /// The tunables whose effect the conformance checks do not expect to see.
@@ -193,18 +240,21 @@ impl Manifest {
 }
 
 impl TunableTable {
-    fn check(&self) -> Result<(), String> {
-        let (name, (low, high)) = (&self.name, self.range);
-        check_name("tunable", name, '_')?;
+    fn check(&self) -> Result<(), Slip> {
+        let (name, Ends(low, high)) = (&self.name, self.range);
+        check_name("tunable", name, '_').map_err(|why| Slip::at("tunable.name", why))?;
+        check_line("tunable.about", Some(&self.about))?;
+        check_line("tunable.trades", self.trades.as_ref())?;
         if !(low.is_finite() && high.is_finite() && 0.0 <= low && low < high) {
-            return Err(format!(
-                "tunable `{name}`: `range` must be two ascending numbers that are not negative"
-            ));
+            let why =
+                format!("tunable `{name}`: `range` must be two ascending numbers that are not negative");
+            return Err(Slip::at("tunable.range", why));
         }
-        if name.ends_with("_flag") && self.range != (0.0, 1.0) {
-            return Err(format!("tunable `{name}`: a flag has `range = [0, 1]`"));
+        if name.ends_with("_flag") && self.range != Ends(0.0, 1.0) {
+            return Err(Slip::at("tunable.range", format!("tunable `{name}`: a flag has `range = [0, 1]`")));
         }
-        self.tunable().check(self.default).map_err(|error| format!("the default of a tunable: {error}"))
+        let refused = |error| Slip::at("tunable.default", format!("the default of a tunable: {error}"));
+        self.tunable().check(self.default).map_err(refused)
     }
 
     fn tunable(&self) -> Tunable {
@@ -216,8 +266,9 @@ impl TunableTable {
             Some(RoleName::SnapshotInterval) => Role::SnapshotInterval,
             None => Role::Other,
         };
-        let tunable =
-            with_scale(kept(&self.name), self.range, self.default).about(kept(&self.about)).role(role);
+        let tunable = with_scale(kept(&self.name), (self.range.0, self.range.1), self.default)
+            .about(kept(&self.about))
+            .role(role);
         Tunable { trades: self.trades.as_deref().map(kept), ..tunable }
     }
 }
@@ -228,6 +279,13 @@ pub(crate) fn check_distinct(all: &[Tunable], reserved: &[&str]) -> Result<(), S
     match all.iter().find(|tunable| !names.insert(tunable.name)) {
         Some(twice) => Err(format!("the name `{}` is taken: give the tunable another name", twice.name)),
         None => Ok(()),
+    }
+}
+
+fn check_line(key: &str, text: Option<&String>) -> Result<(), Slip> {
+    match text.is_some_and(|text| text.contains(char::is_control)) {
+        true => Err(Slip::at(key, "this must be one line of plain text")),
+        false => Ok(()),
     }
 }
 

@@ -7,4 +7,6 @@ mod server;
 mod template;
 
 pub use format::Manifest;
+#[doc(hidden)]
+pub use format::Slip;
 pub use located::Located;

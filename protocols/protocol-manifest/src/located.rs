@@ -1,14 +1,13 @@
 //! A manifest in its folder: the commands that it runs there, and the protocol that it becomes.
 
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::sync::Arc;
 
 use protocol_core::Protocol;
-use protocol_live::{Server, Service};
+use protocol_live::{Server, Service, output_of};
 use protocol_program::{Abilities, Description, Invocation, Program};
 
-use crate::format::{Ability, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, kept};
+use crate::format::{Ability, Ends, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, kept};
 use crate::server::ManifestService;
 
 /// Lines of a failed build that an error repeats.
@@ -34,20 +33,43 @@ impl Located {
         // Joined to a folder, an absolute path stays as it is.
         match std::env::split_paths(&path).any(|folder| folder.join(&program).is_file()) {
             true => Ok(()),
-            false => Err(self.with_remedy(format!("the program `{}` of `command` was not found", words[0]))),
+            false => {
+                Err(self
+                    .not_started(&words[0], format!("the program `{}` of `command` was not found", words[0])))
+            }
         }
     }
 
     fn run_build(&self, words: &[String]) -> Result<(), String> {
-        let output = self.invocation(words).command().stdin(Stdio::null()).output();
-        let output =
-            output.map_err(|error| self.with_remedy(format!("`{}` can't be started: {error}", words[0])))?;
-        if output.status.success() {
+        let not_started =
+            |error| self.not_started(&words[0], format!("`{}` can't be started: {error}", words[0]));
+        let (status, printed) = output_of(self.invocation(words).command()).map_err(not_started)?;
+        if status.success() {
             return Ok(());
         }
-        let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-        let lines = printed.lines().take(SHOWN_LINES).flat_map(|line| ["\n", line]);
-        Err(self.with_remedy(format!("its build failed ({})", output.status)) + &String::from_iter(lines))
+        // Compilers name the cause first, and other programs last.
+        let lines = Vec::from_iter(printed.lines());
+        let is_error = |line: &&str| {
+            line.to_lowercase().split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == "error")
+        };
+        let last = lines.len().saturating_sub(SHOWN_LINES);
+        let first = lines.iter().position(is_error).map_or(last, |error| error.saturating_sub(1).min(last));
+        let shown = lines[first..].iter().take(SHOWN_LINES).flat_map(|line| ["\n", line]);
+        Err(self.with_remedy(format!("its build failed ({status})")) + &String::from_iter(shown))
+    }
+
+    /// Adds what to do about a program that can't be started.
+    fn not_started(&self, program: &str, failure: String) -> String {
+        let words = Vec::from_iter(program.split_whitespace());
+        match words.len() {
+            0 | 1 if !program.contains('/') && self.folder.join(program).is_file() => {
+                format!("{failure}; write \"./{program}\" for the file beside the manifest")
+            }
+            0 | 1 => self.with_remedy(failure),
+            _ => format!(
+                "{failure}; no shell reads it, so write each argument as a text of its own: {words:?}"
+            ),
+        }
     }
 
     /// The protocol. `clients` are the servers whose clients a manifest can name.
@@ -86,7 +108,7 @@ impl Located {
             implementation,
             family: self.manifest.family.into(),
             tolerates_minority: table.tolerates == Tolerates::Minority,
-            cluster_sizes: table.sizes.unwrap_or((1, 101)),
+            cluster_sizes: table.sizes.map_or((1, 101), |Ends(smallest, largest)| (smallest, largest)),
             tunables: self.manifest.tunables().leak(),
             abilities: Abilities {
                 ordered_links: has(Ability::OrderedLinks),
@@ -147,6 +169,8 @@ mod tests {
             ([TOP, REPLICA].concat().replace("[\"true\"]", "[]"), "`command` names no program"),
             ([TOP, REPLICA].concat().replace("[\"true\"]", "\"x -v\""), "expected a sequence"),
             ([TOP, "library = \"a\\u001b[2J\"\n", REPLICA].concat(), "one line of plain text"),
+            ([TOP, REPLICA, "sizes = [3, 5, 7]"].concat(), "a range has two numbers, not 3"),
+            ([TOP, REPLICA, &tunable("a_ms", "[1, 2, 4]", "1")].concat(), "a range has two numbers, not 3"),
             ([TOP, REPLICA, "sizes = [3, 2]"].concat(), "`sizes` must be"),
             ([TOP, REPLICA, &tunable("a_ms", "[nan, 2]", "1")].concat(), "two ascending numbers"),
             ([TOP, REPLICA, &tunable("a_ms", "[1, 2]", "3")].concat(), "outside 1 to 2"),
@@ -176,6 +200,12 @@ mod tests {
         assert_eq!(build("[\"test\", \"$HOME\", \"!=\", \"\"]"), Ok(()));
         assert!(build("[\"true && true\"]").unwrap_err().starts_with("`true && true` can't be started"));
         assert!(build("[\"false\"]").unwrap_err().starts_with("its build failed"));
+        for script in ["seq 30; echo error: x undeclared >&2; seq 30", "seq 30; echo x undeclared"] {
+            assert!(
+                build(&format!("['sh', '-c', '{script}; exit 2']")).unwrap_err().contains("x undeclared")
+            );
+        }
+        assert!(build("['make all']").unwrap_err().ends_with(r#"a text of its own: ["make", "all"]"#));
         let absent = located(&[TOP, "install = \"get it\"\n", SERVER].concat()).unwrap().build();
         assert_eq!(
             absent.unwrap_err(),

@@ -10,9 +10,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use protocol_core::{Order, Quorums, Role, Settings, Timing, Tunable};
 use protocol_live::{Client, Failure, Kept, Node, Peer, Product, Service, Wiring, Worth, majorities};
-use protocol_program::Invocation;
+use protocol_program::{Edition, Invocation};
 
-use crate::format::{ClientName, Manifest, ServerTable, check_distinct, kept};
+use crate::format::{ClientName, Manifest, ServerTable, Slip, check_distinct, kept};
 use crate::lines;
 use crate::template::fill;
 
@@ -38,6 +38,7 @@ pub(crate) struct ManifestService {
     product: Product,
     table: ServerTable,
     invocation: Invocation,
+    edition: Edition,
     /// The heartbeat interval and the election time-out.
     times: [Tunable; 2],
     /// The server whose client speaks to this one; none for the line protocol.
@@ -51,15 +52,8 @@ impl ManifestService {
         invocation: Invocation,
         clients: &[Arc<dyn Service>],
     ) -> Result<ManifestService, String> {
-        let (own, times) = (manifest.tunables(), times_of(table)?);
-        check_distinct(&[&own[..], &times].concat(), &OF_NODE)?;
-        let used = placeholders(table, &[&own[..], &times].concat())?;
-        if let Some(unused) = own.iter().find(|tunable| !used.contains(tunable.name)) {
-            return Err(format!(
-                "a tunable has no effect: use `{{{}}}` in `command` or `files`",
-                unused.name
-            ));
-        }
+        let (times, used) = check(manifest, table).map_err(|slip| slip.why)?;
+        let own = manifest.tunables();
         let worth = Worth::from(table.acknowledged);
         let product = Product {
             name: kept(&manifest.name),
@@ -94,6 +88,7 @@ impl ManifestService {
             product,
             table: table.clone(),
             invocation,
+            edition: Edition::default(),
             times,
             client: client_of(table, clients)?,
         })
@@ -138,6 +133,7 @@ impl Service for ManifestService {
     }
 
     fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
+        self.edition.check(&self.invocation).map_err(|why| io::Error::other(format!("the program {why}")))?;
         // Nodes run in the manifest's folder.
         let node = &Node { folder: std::path::absolute(&node.folder)?, ..node.clone() };
         let filled =
@@ -162,6 +158,25 @@ impl Service for ManifestService {
     }
 }
 
+/// Checks the times, the names and the placeholders. Returns the times as tunables, and the placeholders that are used.
+pub(crate) fn check(
+    manifest: &Manifest,
+    table: &ServerTable,
+) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
+    let (own, times) =
+        (manifest.tunables(), times_of(table).map_err(|why| Slip::at("server.election_ms", why))?);
+    let of_tunable = |index, why| Slip { index, ..Slip::at("tunable.name", why) };
+    for index in 0..own.len() {
+        check_distinct(&[&times, &own[..=index]].concat(), &OF_NODE).map_err(|why| of_tunable(index, why))?;
+    }
+    let used = placeholders(table, &[&own[..], &times].concat())?;
+    if let Some(index) = own.iter().position(|tunable| !used.contains(tunable.name)) {
+        let why = format!("a tunable has no effect: use `{{{}}}` in `command` or `files`", own[index].name);
+        return Err(of_tunable(index, why));
+    }
+    Ok((times, used))
+}
+
 fn times_of(table: &ServerTable) -> Result<[Tunable; 2], String> {
     const LONGEST_MS: u32 = 600_000;
     let (heartbeat, election) = (table.heartbeat_ms, table.election_ms);
@@ -181,23 +196,30 @@ fn times_of(table: &ServerTable) -> Result<[Tunable; 2], String> {
 }
 
 /// The placeholders that the templates use; an error if one of them is unknown.
-fn placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<String>, String> {
+fn placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<String>, Slip> {
     if let Some(name) = table.files.keys().find(|name| Path::new(name).file_name() != Some(name.as_ref())) {
-        return Err(format!(
-            "`files`: {name:?} is not a plain file name; files are written into the node's folder"
-        ));
+        let why =
+            format!("`files`: {name:?} is not a plain file name; files are written into the node's folder");
+        return Err(Slip::at(&format!("server.files.{name}"), why));
     }
     let peer = table.peer.as_deref().unwrap_or(USUAL_PEER);
-    fill(peer, |name| OF_PEER.contains(&name).then(String::new))
-        .map_err(|why| format!("`peer`: {why}; available: {}", OF_PEER.join(", ")))?;
+    fill(peer, |name| OF_PEER.contains(&name).then(String::new)).map_err(|why| {
+        Slip::at("server.peer", format!("`peer`: {why}; available: {}", OF_PEER.join(", ")))
+    })?;
     let known = Vec::from_iter(OF_NODE.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
     let mut used = BTreeSet::new();
-    for template in table.command[1..].iter().chain(&table.join).chain(table.files.values()) {
+    let command = table.command[1..].iter().map(|word| ("command".to_string(), word));
+    let join = table.join.iter().map(|word| ("join".to_string(), word));
+    for (key, template) in
+        command.chain(join).chain(table.files.iter().map(|(name, text)| (format!("files.{name}"), text)))
+    {
         let note = |name: &str| {
             used.insert(name.to_string());
             known.contains(&name).then(String::new)
         };
-        fill(template, note).map_err(|why| format!("{why}; available: {}", known.join(", ")))?;
+        let slip =
+            |why| Slip::at(&format!("server.{key}"), format!("{why}; available: {}", known.join(", ")));
+        fill(template, note).map_err(slip)?;
     }
     Ok(used)
 }

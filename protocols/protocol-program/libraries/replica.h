@@ -3,6 +3,7 @@
 #ifndef CONSENSUS_BENCH_REPLICA_H
 #define CONSENSUS_BENCH_REPLICA_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -226,15 +227,24 @@ static inline void cb_answer(const struct cb_adapter *adapter, const uint8_t *cu
     if (host) cb_end_round(adapter, host);
 }
 
+/* Prints the cause of a failed system call, and returns the exit code. */
+static inline int cb_fail(const char *what) {
+    perror(what);
+    return 1;
+}
+
 /* Answers frames until standard input closes, and returns the exit code. */
 static inline int cb_serve(const struct cb_adapter *adapter) {
     static struct cb_bytes in;
     int output = dup(STDOUT_FILENO);
-    if (output < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0) return 1;
+    if (output < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0) return cb_fail("redirecting standard output");
+    /* What is printed before an abort must not stay in a buffer. */
+    setvbuf(stdout, NULL, _IOLBF, 0);
     for (;;) {
         cb_reserve(&in, 1 << 16);
         ssize_t count = read(STDIN_FILENO, in.data + in.size, in.capacity - in.size);
-        if (count <= 0) return count < 0;
+        if (count < 0 && errno == EINTR) continue;
+        if (count <= 0) return count < 0 ? cb_fail("reading a frame") : 0;
         in.size += (size_t)count;
         /* During a replay several frames arrive at once, and their answers share a write. */
         size_t done = 0;
@@ -256,7 +266,8 @@ static inline int cb_serve(const struct cb_adapter *adapter) {
         if (done > 0) memmove(in.data, in.data + done, in.size);
         for (size_t written = 0; written < cb_answers.size; written += (size_t)count) {
             count = write(output, cb_answers.data + written, cb_answers.size - written);
-            if (count <= 0) return 1;
+            if (count < 0 && errno != EINTR) return cb_fail("writing an answer");
+            if (count < 0) count = 0;
         }
         cb_answers.size = 0;
     }

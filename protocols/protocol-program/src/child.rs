@@ -3,8 +3,9 @@
 //! A failed child is an error and not a finding, because the harness cannot distinguish the adapter's bugs from the library's.
 
 use std::io::{BufReader, BufWriter, Read, Write};
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::{self, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{self, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -23,6 +24,9 @@ use crate::message::MessageType;
 /// A child hangs if one answer takes this many checks. Checks are counted, so that a suspended machine is no hang.
 const CHECKS_UNTIL_HUNG: u32 = 80;
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// A child that has closed its standard output gets this many milliseconds to exit, so that its status is known.
+const MS_TO_EXIT: u32 = 2_000;
+const KILLED: i32 = 9;
 const PIPE_BYTES: usize = 64 << 10;
 /// How much of standard error is kept, and how much of that an error shows.
 const KEPT_BYTES: usize = 16 << 10;
@@ -43,7 +47,8 @@ impl Invocation {
     /// The command that starts it.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
-        command.args(&self.arguments).current_dir(&self.folder);
+        // What Python prints before it aborts would otherwise stay in its buffer.
+        command.args(&self.arguments).current_dir(&self.folder).env("PYTHONUNBUFFERED", "1");
         command
     }
 }
@@ -54,9 +59,11 @@ struct Watch {
     /// Odd while an answer is awaited.
     exchanges: AtomicU64,
     hung: AtomicBool,
+    /// Whether the child has closed its standard output, and so is probably exiting.
+    closed: AtomicBool,
 }
 
-/// A running program that has answered HELLO. Dropping it kills its process group.
+/// A running program that has answered HELLO. Dropping it kills it with all that it started.
 pub(crate) struct Child {
     pub(crate) types: Vec<MessageType>,
     input: ChildStdin,
@@ -69,7 +76,7 @@ struct Output {
     frames: BufReader<ChildStdout>,
     watch: Arc<Watch>,
     /// The sender makes the watcher kill the child when it is dropped. The thread returns how the child ended by itself.
-    watcher: Option<(Sender<()>, JoinHandle<Option<String>>)>,
+    watcher: Option<(Sender<()>, JoinHandle<Option<ExitStatus>>)>,
     errors: Arc<Mutex<Vec<u8>>>,
     /// Disconnects at the end of standard error.
     errors_read: Receiver<()>,
@@ -116,9 +123,9 @@ impl Child {
     }
 
     /// Sends frames without waiting for answers, and passes each answer to `check` with its position.
-    pub(crate) fn stream<'a>(
+    pub(crate) fn stream(
         &mut self,
-        frames: impl ExactSizeIterator<Item = &'a [u8]> + Send,
+        frames: impl ExactSizeIterator<Item = std::io::Result<impl AsRef<[u8]>>> + Send,
         check: impl Fn(usize, &[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
         let (Child { input, output, .. }, count) = (self, frames.len());
@@ -127,7 +134,7 @@ impl Child {
                 let mut input = BufWriter::with_capacity(PIPE_BYTES, input);
                 frames
                     .into_iter()
-                    .try_for_each(|frame| input.write_all(frame))
+                    .try_for_each(|frame| input.write_all(frame?.as_ref()))
                     .and_then(|()| input.flush())
                     .ok();
             });
@@ -159,8 +166,7 @@ impl Output {
         answer.map_err(|error| match error {
             NoFrame::Invalid(why) => self.kill(Some(why)),
             NoFrame::Closed => {
-                // A child that is exiting gets the time to finish, so that its status is known.
-                self.errors_read.recv_timeout(10 * CHECK_EVERY).ok();
+                self.watch.closed.store(true, Relaxed);
                 self.kill(None)
             }
         })
@@ -170,6 +176,9 @@ impl Output {
     fn kill(&mut self, why: Option<String>) -> String {
         let status = self.end();
         let why = why.unwrap_or_else(|| match status {
+            Some(status) if status.signal() == Some(KILLED) => {
+                format!("was killed ({status}), as the kernel does when memory runs out")
+            }
             Some(status) => format!("ended ({status})"),
             None if self.watch.hung.load(Relaxed) => format!(
                 "did not answer a frame within {:?}: it hangs, or does not flush its standard output",
@@ -178,13 +187,15 @@ impl Output {
             None => "closed its standard output".into(),
         });
         self.errors_read.recv_timeout(5 * CHECK_EVERY).ok();
-        match last_output(&locked(&self.errors)) {
-            Some(output) => format!("{why}; its last output: {output}"),
+        let printed = String::from_utf8_lossy(&locked(&self.errors)).into_owned();
+        let cause = cause_in(&printed).map(|cause| format!(": {cause}")).unwrap_or_default();
+        match last_output(&printed) {
+            Some(output) => format!("{why}{cause}; its last output: {output}"),
             None => format!("{why}; it printed nothing to standard error"),
         }
     }
 
-    fn end(&mut self) -> Option<String> {
+    fn end(&mut self) -> Option<ExitStatus> {
         let (stop, watcher) = self.watcher.take()?;
         drop(stop);
         watcher.join().ok()?
@@ -197,22 +208,27 @@ impl Drop for Output {
     }
 }
 
-/// Kills the process when it hangs or `stop` disconnects. Returns its status if it had ended by itself.
-fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) -> Option<String> {
-    use std::os::unix::process::ExitStatusExt;
-    const KILLED: i32 = 9;
+/// Kills the process and its helpers when it has ended, when it hangs, or when `stop` disconnects. Until then a helper may hold its
+/// pipes open. Returns its status if it had ended by itself.
+fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) -> Option<ExitStatus> {
+    let runs = |process: &mut process::Child| matches!(process.try_wait(), Ok(None));
     let (mut seen, mut checks) = (0, 0);
-    while checks < CHECKS_UNTIL_HUNG && stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
+    while checks < CHECKS_UNTIL_HUNG
+        && runs(process)
+        && stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout)
+    {
         let exchanges = watch.exchanges.load(Relaxed);
         checks = if exchanges == seen && exchanges % 2 == 1 { checks + 1 } else { 0 };
         seen = exchanges;
     }
     watch.hung.store(checks == CHECKS_UNTIL_HUNG, Relaxed);
+    for _ in (0..MS_TO_EXIT).take_while(|_| watch.closed.load(Relaxed) && runs(process)) {
+        std::thread::sleep(Duration::from_millis(1));
+    }
     let ended = process.try_wait().ok().flatten();
     end_group(process);
     // A process that was exiting keeps its own status.
-    let status = ended.or_else(|| process.wait().ok().filter(|status| status.signal() != Some(KILLED)));
-    status.map(|status| status.to_string())
+    ended.or_else(|| process.wait().ok().filter(|status| status.signal() != Some(KILLED)))
 }
 
 /// Reads standard error to its end, and keeps the last bytes.
@@ -226,11 +242,22 @@ fn keep_end(mut errors: ChildStderr, kept: &Mutex<Vec<u8>>, _reading: Sender<()>
     }
 }
 
-/// The end of what a program printed, on one line. Go prints the cause of a panic before a long stack, so that is preferred.
-pub(crate) fn last_output(printed: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(printed);
-    let is_cause = |line: &&str| line.starts_with("panic: ") || line.starts_with("fatal error: ");
-    let words = Vec::from_iter(text.lines().find(is_cause).unwrap_or(&text).split_whitespace()).join(" ");
+/// The message of a panic, an exception or a failed assertion. Most languages print it before a long stack.
+fn cause_in(printed: &str) -> Option<String> {
+    let is_cause = |line: &&str| {
+        let first = line.split([' ', ':']).next().unwrap_or_default();
+        ["panic: ", "fatal error: ", "Exception in thread "].iter().any(|start| line.starts_with(start))
+            || first.ends_with("Error")
+            || first.ends_with("Exception")
+            || line.contains(": Assertion ")
+    };
+    let cause = String::from_iter(printed.lines().rev().find(is_cause)?.chars().take(SHOWN_CHARACTERS));
+    last_output(&cause.replace(';', ","))
+}
+
+/// The end of what a program printed, on one line.
+fn last_output(printed: &str) -> Option<String> {
+    let words = Vec::from_iter(printed.split_whitespace()).join(" ");
     let skipped = words.chars().count().saturating_sub(SHOWN_CHARACTERS);
     let shown = words.chars().skip(skipped).map(|letter| if letter.is_control() { '?' } else { letter });
     let start = (skipped > 0).then_some('…');
@@ -243,10 +270,12 @@ mod tests {
 
     #[test]
     fn the_last_output_is_one_short_line_with_the_cause() {
-        assert_eq!(last_output(b" \n"), None);
-        assert_eq!(last_output(b"one\n  two\x1b[2J\n").unwrap(), "one two?[2J");
-        assert_eq!(last_output(b"log\npanic: lost\n\ngoroutine 1\nmain.go:1\n").unwrap(), "panic: lost");
-        let long = last_output(("é".repeat(5_000) + " end").as_bytes()).unwrap();
+        assert_eq!(last_output(" \n"), None);
+        assert_eq!(last_output("one\n  two\x1b[2J\n").unwrap(), "one two?[2J");
+        for cause in ["panic: lost", "KeyError: 'x'", "Error: lost", "a: a.c:1: f: Assertion `x' failed."] {
+            assert_eq!(cause_in(&format!("log\n{cause}\n\n    at f (Error.js:1)\n")).unwrap(), cause);
+        }
+        let long = last_output(&("é".repeat(5_000) + " end")).unwrap();
         assert!(
             long.starts_with('…') && long.ends_with(" end") && long.chars().count() == SHOWN_CHARACTERS + 1
         );

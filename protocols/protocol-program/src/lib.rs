@@ -7,14 +7,18 @@ mod answer;
 mod binding;
 mod child;
 mod cluster;
+mod edition;
 pub mod frame;
 mod link;
 mod message;
 mod protocol;
 mod recording;
 mod replica;
+mod room;
 pub mod templates;
 
 pub use answer::check_answer;
 pub use child::Invocation;
+#[doc(hidden)]
+pub use edition::Edition;
 pub use protocol::{Abilities, Description, Program};

@@ -4,18 +4,22 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
+use protocol_core::simulation::Witness;
 use protocol_core::{LaunchError, Time, locked};
 
 use crate::binding::Binding;
 use crate::child::{Child, Invocation};
+use crate::edition::Edition;
 use crate::frame::{self, input};
 use crate::message::MessageType;
 use crate::recording::{Recording, Replay};
+use crate::room::Room;
 
 /// What all clusters of a program share.
 pub(crate) struct Children {
     name: &'static str,
     invocation: Invocation,
+    edition: Edition,
     /// As the first child declared them.
     types: OnceLock<&'static [MessageType]>,
     /// Children of simulations that have ended. Starting a process can take longer than a whole simulation.
@@ -29,10 +33,16 @@ impl Children {
         Children {
             name,
             invocation,
+            edition: Edition::default(),
             types: OnceLock::new(),
             idle: Mutex::default(),
             failure: OnceLock::new(),
         }
+    }
+
+    fn start(&self) -> Result<Child, LaunchError> {
+        let started = self.edition.check(&self.invocation).and_then(|()| Child::start(&self.invocation));
+        started.map_err(|why| LaunchError::Library(self.failed(&why)))
     }
 
     /// Completes the error of a child to a sentence.
@@ -53,6 +63,7 @@ struct Connection {
     /// Replicas that are gone, which the child learns with the next frame.
     dropped: Vec<usize>,
     frame: Vec<u8>,
+    room: Room,
 }
 
 /// One cluster's child.
@@ -62,7 +73,8 @@ pub(crate) struct Link {
     connection: Mutex<Option<Connection>>,
     /// Present where CPU time is measured. A recorded child is always a new one.
     recording: Option<Mutex<Recording>>,
-    replay: Mutex<Replay>,
+    /// Present with the recording, until the link is closed.
+    replay: Mutex<Option<Replay>>,
     failure: OnceLock<String>,
     _binding: Option<Arc<Binding>>,
     pub(crate) types: &'static [MessageType],
@@ -72,13 +84,21 @@ impl Link {
     pub(crate) fn open(children: &Arc<Children>, is_recorded: bool) -> Result<Arc<Link>, LaunchError> {
         let binding = if is_recorded { None } else { Binding::of_this_thread() };
         let core = binding.as_ref().map(|binding| binding.core);
-        let idle = locked(&children.idle).extract_if(.., |idle| !is_recorded && idle.core == core).next();
+        // A finding is told by a new process, as it is when its file is replayed.
+        let may_reuse = !is_recorded && !Witness::is_tracing();
+        let idle = locked(&children.idle).extract_if(.., |idle| may_reuse && idle.core == core).next();
         let mut connection = match idle {
             Some(connection) => connection,
             None => {
-                let child = Child::start(&children.invocation)
-                    .map_err(|why| LaunchError::Library(children.failed(&why)))?;
-                Connection { child, core, handles: Vec::new(), dropped: Vec::new(), frame: Vec::new() }
+                let child = children.start()?;
+                Connection {
+                    child,
+                    core,
+                    handles: Vec::new(),
+                    dropped: Vec::new(),
+                    frame: Vec::new(),
+                    room: Room::default(),
+                }
             }
         };
         Ok(Arc::new(Link {
@@ -86,7 +106,7 @@ impl Link {
             types: children.types.get_or_init(|| std::mem::take(&mut connection.child.types).leak()),
             connection: Mutex::new(Some(connection)),
             recording: is_recorded.then(Mutex::default),
-            replay: Mutex::default(),
+            replay: Mutex::new(is_recorded.then(|| children.start().map(Replay::by)).transpose()?),
             failure: OnceLock::new(),
             _binding: binding,
         }))
@@ -118,12 +138,15 @@ impl Link {
         read: impl FnOnce(Bytes) -> Result<(), String>,
     ) -> Option<&str> {
         let mut connection = locked(&self.connection);
-        let Some(Connection { child, dropped, frame, .. }) = &mut *connection else { return self.failure() };
+        let Some(Connection { child, dropped, frame, room, .. }) = &mut *connection else {
+            return self.failure();
+        };
         let built = frame::build(frame, |items| {
             dropped.drain(..).for_each(|handle| frame::put(items, input::DROP, handle as u64, 0, &[]));
             frame::put(items, input::ROUND, handle as u64, now.0, &[]);
             fill(items);
         });
+        let built = built.and_then(|()| room.check(frame.len()));
         let outcome = built.and_then(|()| child.exchange(frame)).and_then(|answer| {
             self.recording.iter().for_each(|recording| locked(recording).add(frame, &answer));
             read(answer).map_err(|why| child.kill(why))
@@ -140,7 +163,7 @@ impl Link {
         let mut replay = locked(&self.replay);
         let frames =
             locked(self.recording.as_ref()?).take_until(until).filter(|_| self.failure().is_none())?;
-        replay.advance(&self.children.invocation, frames).map_err(|why| self.fail(&why)).ok()?
+        replay.as_mut()?.advance(frames).map_err(|why| self.fail(&why)).ok()?
     }
 
     fn fail(&self, why: &str) {
@@ -154,7 +177,7 @@ impl Link {
     /// Kills both children.
     pub(crate) fn close(&self) {
         *locked(&self.connection) = None;
-        *locked(&self.replay) = Replay::default();
+        *locked(&self.replay) = None;
     }
 }
 

@@ -1,39 +1,76 @@
 //! CPU time by replay. A child that answers one frame at a time spends much of its CPU time on the pipe and on waking up.
 //! A second child that gets the same frames in a stream does the same work without that cost.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 use std::time::Instant;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::child::{Child, Invocation};
+use crate::child::Child;
 
-/// The limit for frames that wait for their replay. Later frames are not recorded.
-const MOST_BYTES: usize = 1 << 30;
+/// Of the frames that wait for their replay, this much is kept in memory, and the rest in a temporary file.
+const MOST_IN_MEMORY: usize = 128 << 20;
+/// The limits for that file, and for the frames that wait. Later frames are not recorded.
+const MOST_IN_FILE: u64 = 4 << 30;
+const MOST_FRAMES: usize = 4 << 20;
 
 struct Exchange {
     at: Instant,
-    frame: Box<[u8]>,
+    frame: Kept,
     digest_of_answer: u64,
+}
+
+enum Kept {
+    InMemory(Box<[u8]>),
+    InFile { offset: u64, length: usize },
+}
+
+impl Kept {
+    fn bytes_in_memory(&self) -> usize {
+        if let Kept::InMemory(frame) = self { frame.len() } else { 0 }
+    }
 }
 
 /// The frames that a child received and that are not replayed yet.
 #[derive(Default)]
 pub(crate) struct Recording {
     exchanges: VecDeque<Exchange>,
-    bytes: usize,
+    bytes_in_memory: usize,
+    file: Option<Arc<File>>,
+    bytes_in_file: u64,
     full_since: Option<Instant>,
 }
 
 impl Recording {
     pub(crate) fn add(&mut self, frame: &[u8], answer: &[u8]) {
         let at = Instant::now();
-        if self.full_since.is_some() || self.bytes > MOST_BYTES {
-            self.full_since.get_or_insert(at);
-            return;
+        let has_room = self.full_since.is_none() && self.exchanges.len() < MOST_FRAMES;
+        match has_room.then(|| self.keep(frame)).flatten() {
+            Some(frame) => {
+                self.exchanges.push_back(Exchange { at, frame, digest_of_answer: xxh3_64(answer) })
+            }
+            None => self.full_since = self.full_since.or(Some(at)),
         }
-        self.bytes += frame.len() + size_of::<Exchange>();
-        self.exchanges.push_back(Exchange { at, frame: frame.into(), digest_of_answer: xxh3_64(answer) });
+    }
+
+    /// None if there is no room.
+    fn keep(&mut self, frame: &[u8]) -> Option<Kept> {
+        if self.bytes_in_memory + frame.len() <= MOST_IN_MEMORY {
+            self.bytes_in_memory += frame.len();
+            return Some(Kept::InMemory(frame.into()));
+        }
+        let offset = Some(self.bytes_in_file).filter(|offset| *offset < MOST_IN_FILE)?;
+        if self.file.is_none() {
+            self.file = Some(Arc::new(tempfile::tempfile().ok()?));
+        }
+        self.file.as_ref()?.write_all_at(frame, offset).ok()?;
+        self.bytes_in_file += frame.len() as u64;
+        Some(Kept::InFile { offset, length: frame.len() })
     }
 
     /// Removes the frames up to a moment; none if the recording was full by then.
@@ -43,35 +80,46 @@ impl Recording {
         }
         let count = self.exchanges.partition_point(|exchange| exchange.at <= until);
         let taken = Vec::from_iter(self.exchanges.drain(..count));
-        self.bytes -=
-            taken.iter().map(|exchange| exchange.frame.len() + size_of::<Exchange>()).sum::<usize>();
-        Some(Frames(taken))
+        self.bytes_in_memory -= taken.iter().map(|exchange| exchange.frame.bytes_in_memory()).sum::<usize>();
+        Some(Frames { exchanges: taken, file: self.file.clone() })
     }
 }
 
 /// A part of a recording.
-pub(crate) struct Frames(Vec<Exchange>);
+pub(crate) struct Frames {
+    exchanges: Vec<Exchange>,
+    file: Option<Arc<File>>,
+}
 
-/// The second child, which is started when it is first needed.
-#[derive(Default)]
+impl Frames {
+    fn read<'a>(&self, frame: &'a Kept) -> io::Result<Cow<'a, [u8]>> {
+        match *frame {
+            Kept::InMemory(ref frame) => Ok(Cow::Borrowed(frame)),
+            Kept::InFile { offset, length } => {
+                let mut frame = vec![0; length];
+                self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut frame, offset)?;
+                Ok(frame.into())
+            }
+        }
+    }
+}
+
+/// The second child. It starts together with the first, so that both are the same program whatever happens to its files.
 pub(crate) struct Replay {
-    child: Option<Child>,
+    child: Child,
     cpu_ns: u64,
 }
 
 impl Replay {
+    pub(crate) fn by(child: Child) -> Replay {
+        Replay { child, cpu_ns: 0 }
+    }
+
     /// Replays the next frames, and returns the CPU time for all frames so far. Each answer must equal the recorded one.
-    pub(crate) fn advance(
-        &mut self,
-        program: &Invocation,
-        Frames(exchanges): Frames,
-    ) -> Result<Option<u64>, String> {
-        let child = match &mut self.child {
-            Some(child) => child,
-            none => none.insert(Child::start(program)?),
-        };
+    pub(crate) fn advance(&mut self, frames: Frames) -> Result<Option<u64>, String> {
+        let (child, exchanges) = (&mut self.child, &frames.exchanges);
         let before = child.cpu_ns();
-        child.stream(exchanges.iter().map(|exchange| &*exchange.frame), |index, answer| {
+        child.stream(exchanges.iter().map(|exchange| frames.read(&exchange.frame)), |index, answer| {
             if xxh3_64(answer) == exchanges[index].digest_of_answer {
                 return Ok(());
             }
@@ -82,5 +130,20 @@ impl Replay {
         let Some((before, after)) = before.zip(child.cpu_ns()) else { return Ok(None) };
         self.cpu_ns += after.saturating_sub(before);
         Ok(Some(self.cpu_ns))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_beyond_the_memory_come_back_from_the_file() {
+        let mut recording = Recording { bytes_in_memory: MOST_IN_MEMORY - 3, ..Recording::default() };
+        let all: [&[u8]; 3] = [b"one", b"two", b"three"];
+        all.iter().for_each(|frame| recording.add(frame, b""));
+        assert_eq!((recording.bytes_in_memory, recording.bytes_in_file), (MOST_IN_MEMORY, 8));
+        let frames = recording.take_until(Instant::now()).unwrap();
+        assert_eq!(Vec::from_iter(frames.exchanges.iter().map(|one| frames.read(&one.frame).unwrap())), all);
     }
 }

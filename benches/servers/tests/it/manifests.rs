@@ -50,6 +50,8 @@ fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scen
     run("conformance");
     let results: Value =
         serde_json::from_str(&run("run --file scenario.toml --format json --protocol")).unwrap();
+    let metrics = results["results"][0]["metrics"].as_array().unwrap();
+    assert!(metrics.iter().all(|metric| metric["name"] != "syncs_per_s"), "nothing counts them");
     let safety = &results["results"][0]["safety"];
     assert!(
         safety["checked"] == true && safety["lost"] == 0 && safety["acknowledged"].as_u64() > Some(10),

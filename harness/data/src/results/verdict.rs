@@ -10,7 +10,11 @@ use crate::scenario::DiskTrouble;
 
 const REDIS: &str = "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/";
 const VALKEY: &str = "https://valkey.io/topics/sentinel/";
-/// Pages that say that acknowledged writes are kept, by the first word of an implementation.
+const MANIFEST: &str = "its manifest states `acknowledged = \"one-node\"`";
+/// The promises that results store for the durability `one-node`, of a log and of registers.
+const ON_ONE_NODE: [&str; 2] =
+    ["acknowledged commands are on one node", "registers whose latest write is on one node"];
+/// Pages that say that acknowledged writes are kept, by the first word of an implementation. They are cited, and decide nothing.
 const PROMISES: [(&str, &str); 4] = [
     ("etcd", "https://etcd.io/docs/v3.5/learning/api_guarantees/"),
     ("zookeeper", "https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html"),
@@ -37,7 +41,7 @@ pub enum Verdict {
     LostAsDocumented {
         /// What clients sent and were told.
         writes: Writes,
-        /// The makers' page that says so.
+        /// The makers' page that says so, or that the manifest does.
         source: &'static str,
     },
     /// Reads missed acknowledged writes, of registers that do not promise to be linearizable.
@@ -83,12 +87,15 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
         lost: safety.lost,
         timeout: Duration::try_from_secs_f64(result.scenario.timeout_ms / 1e3).unwrap_or_default(),
     };
-    let allows_loss = documents_loss(&result.implementation).then(|| {
-        // Valkey is run by the adapter of Redis, under a name that the user gives it.
-        if result.protocol.to_lowercase().contains("valkey") { VALKEY } else { REDIS }
-    });
+    let documented =
+        ON_ONE_NODE.contains(&result.promise.as_str()).then(|| match product(&result.implementation) {
+            // Valkey is run by the adapter of Redis, under a name that the user gives it.
+            "redis" if result.protocol.to_lowercase().contains("valkey") => VALKEY,
+            "redis" => REDIS,
+            _ => MANIFEST,
+        });
     let is_flagged = result.outcome == Outcome::Unsafe || !safety.violations.is_empty();
-    if let Some(source) = allows_loss.filter(|_| faults_explain_all(result)) {
+    if let Some(source) = documented.filter(|_| faults_explain_all(result)) {
         return Verdict::LostAsDocumented { writes, source };
     }
     if is_flagged {
@@ -100,15 +107,22 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
         Some(found) if found.violated_keys > 0 => Verdict::StaleReads {
             stale_reads: found.stale_reads,
             operations: found.operations,
-            source: allows_loss,
+            source: documented,
         },
         _ => Verdict::Kept { writes },
     }
 }
 
-/// Whether the makers of an implementation, as results name it, document that this fault can take acknowledged writes.
+/// Whether a system with this promise may lose acknowledged writes by this fault. Only one that replicates after it acknowledges
+/// may. Writes in the memory of a majority are lost only by failures of operating systems, which servers are not given.
+pub fn allows_loss(promise: &str, fault: &str) -> bool {
+    ON_ONE_NODE.contains(&promise) && !fault.starts_with(DiskTrouble::Control.name())
+}
+
+/// Whether the makers of a built-in server, as results name it, document that this fault can take acknowledged writes. A server by
+/// manifest may have any name, so verdicts do not use this.
 pub fn may_lose_writes(implementation: &str, fault: &str) -> bool {
-    documents_loss(implementation) && !fault.starts_with(DiskTrouble::Control.name())
+    product(implementation) == "redis" && allows_loss(ON_ONE_NODE[0], fault)
 }
 
 /// Whether all that a check found is that every replica lacks the same acknowledged commands. Replicas that differ from
@@ -127,14 +141,8 @@ pub fn is_only_loss(safety: &Safety) -> bool {
 
 /// Whether writes were lost, only under faults that may take them, and nothing else was found.
 fn faults_explain_all(result: &ScenarioResult) -> bool {
-    let allowed = result.faults.iter().filter(|fault| may_lose_writes(&result.implementation, &fault.fault));
+    let allowed = result.faults.iter().filter(|fault| allows_loss(&result.promise, &fault.fault));
     is_only_loss(&result.safety) && allowed.map(|fault| fault.lost).sum::<u64>() == result.safety.lost
-}
-
-/// Redis and Valkey replicate after they acknowledge. NATS documents losses too, but only after a failure of the
-/// operating system, which servers are not given.
-fn documents_loss(implementation: &str) -> bool {
-    product(implementation) == "redis"
 }
 
 fn product(implementation: &str) -> &str {
@@ -236,6 +244,9 @@ mod tests {
         let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         let violation = |id| format!("{fault}: replica {id}{LACKS}command 1, 2, 3, 4, 5 and 543 more");
         row.implementation = implementation.into();
+        if implementation.starts_with("redis 7") {
+            row.promise = ON_ONE_NODE[0].into();
+        }
         row.scenario.timeout_ms = 20_000.0;
         row.outcome = Outcome::Unsafe;
         row.faults = vec![FaultResult { lost: 548, ..FaultResult::empty(fault.into(), true) }];
@@ -280,6 +291,17 @@ mod tests {
         for row in [without_fault, diverged, twice, on_one, control].iter().chain(&others) {
             assert!(verdict_of(row).broke_promise(), "{}: {:?}", row.implementation, row.safety);
         }
+    }
+
+    #[test]
+    fn the_promise_decides_and_no_name_does() {
+        let mut row = lost("redis with a Raft module", "pause_leader", &[0, 1, 2]);
+        assert!(verdict_of(&row).broke_promise());
+        (row.implementation, row.promise) = ("my store".into(), ON_ONE_NODE[0].into());
+        assert_eq!(
+            (verdict_of(&row).is_documented_loss(), verdict_of(&row).source()),
+            (true, Some(MANIFEST))
+        );
     }
 
     #[test]

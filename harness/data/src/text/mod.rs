@@ -8,8 +8,8 @@ use std::time::Duration;
 
 mod toml_file;
 
+pub use toml_file::{at_key, one_line, parse, remedy};
 pub(crate) use toml_file::{explained, line_at};
-pub use toml_file::{one_line, parse, remedy};
 
 /// The byte order mark that some editors write first.
 pub const UTF_8_MARK: &[u8] = &[0xEF, 0xBB, 0xBF];

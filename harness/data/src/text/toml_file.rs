@@ -32,7 +32,21 @@ pub(crate) fn line_at(text: &str, offset: usize) -> usize {
 pub fn one_line(error: &Error, text: &str) -> String {
     let message = error.message().trim().replace('\n', "; ");
     let of_key = Written::unknown(error, &Written::all(text)).map(|key| key.offset);
-    let reason = match of_key.or(error.span().map(|span| span.start)) {
+    at_offset(text, of_key.or(error.span().map(|span| span.start)), &message)
+}
+
+/// A message about the value of a key, with its line if the file has that key. `index` chooses among several tables of one name.
+pub fn at_key(text: &str, path: &[String], index: usize, message: &str) -> String {
+    let keys = Written::all(text);
+    let table = keys.iter().filter(|key| key.path == path[..path.len() - 1]).map(|key| key.table_offset);
+    let table = BTreeSet::from_iter(table).into_iter().nth(index);
+    let is_it =
+        |key: &&Written| Some(key.table_offset) == table && path.split_last() == Some((&key.name, &key.path));
+    at_offset(text, keys.iter().find(is_it).map(|key| key.offset), message)
+}
+
+fn at_offset(text: &str, offset: Option<usize>, message: &str) -> String {
+    let reason = match offset {
         Some(offset) => {
             let line_number = line_at(text, offset);
             let line = text.lines().nth(line_number - 1).unwrap_or_default().trim();
@@ -42,7 +56,7 @@ pub fn one_line(error: &Error, text: &str) -> String {
             };
             format!("line {line_number} (`{shown}`): {message}")
         }
-        None => message,
+        None => message.into(),
     };
     // A key of the file may hold any character, and the parser repeats it.
     printable(&reason)
@@ -55,14 +69,83 @@ pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     tables.search(&schema, &Table::default());
     let file = Written::all(text);
     let written = Written::unknown(error, &file);
-    let remedy = tables.right_brackets(text).or_else(|| tables.place_of(unknown_key(error)?, written, &file));
+    let remedy = look_alike(error, text).or_else(|| tables.right_brackets(text));
+    let remedy = remedy.or_else(|| tables.place_of(unknown_key(error)?, written, &file));
     let remedy = remedy.or_else(|| unwritten_table(error, text));
     let remedy = remedy.or_else(|| tables.similar_to(written?, error));
+    let remedy = remedy
+        .or_else(|| right_spelling(error))
+        .or_else(|| as_list(error))
+        .or_else(|| quoted_name(error, text));
     let remedy = remedy.or_else(|| {
         is_about_a_number(error, text)
             .then(|| "write a number as in 3000 or 0.5, and a count without a decimal point".into())
     });
     remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default()
+}
+
+/// A character that word processors and web pages put in place of one of TOML, in the line where the syntax breaks.
+fn look_alike(error: &Error, text: &str) -> Option<String> {
+    let line =
+        text.lines().nth(line_at(text, error.span().filter(|_| DeTable::parse(text).is_err())?.start) - 1)?;
+    line.split('#').next()?.chars().enumerate().find_map(|(index, character)| {
+        let remedy = match character {
+            '“' | '”' | '„' | '‘' | '’' => "a typographic quotation mark: write \" instead",
+            '−' | '–' => "a dash: write - instead",
+            '\u{200b}' | '\u{feff}' => "an invisible character: delete it",
+            _ if character.is_whitespace() && !character.is_ascii() => {
+                "a no-break or other special space: write a plain space instead"
+            }
+            _ => return None,
+        };
+        Some(format!("character {} is {remedy}", index + 1))
+    })
+}
+
+/// The one expected key or value that differs from the unknown one only in its case, its separators or one typing error.
+fn right_spelling(error: &Error) -> Option<String> {
+    let message = error.message();
+    let (_, rest) =
+        message.split_once("unknown field `").or_else(|| message.split_once("unknown variant `"))?;
+    let (typed, expected) = rest.split_once("`, expected ")?;
+    let letters =
+        |word: &str| Vec::from_iter(word.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()));
+    let typed = letters(typed);
+    let is_near = |name: &&str| {
+        let name = letters(name);
+        let start = name.iter().zip(&typed).take_while(|(one, other)| one == other).count();
+        let (name, typed) = (&name[start..], &typed[start..]);
+        let end = name.iter().rev().zip(typed.iter().rev()).take_while(|(one, other)| one == other).count();
+        match (&name[..name.len() - end], &typed[..typed.len() - end]) {
+            ([], []) => true,
+            ([] | [_], [] | [_]) => start + end >= 3,
+            ([a, b], [c, d]) => (a, b) == (d, c),
+            _ => false,
+        }
+    };
+    let near = Vec::from_iter(expected.split('`').skip(1).step_by(2).filter(is_near));
+    near.first().filter(|_| near.len() == 1).map(|name| format!("write `{name}` instead"))
+}
+
+/// A name with a point, such as that of a file, which TOML takes for a table and a key.
+fn quoted_name(error: &Error, text: &str) -> Option<String> {
+    let line = text.lines().nth(line_at(text, error.span()?.start) - 1)?;
+    let name = Some(line.split_once('=')?.0.trim())
+        .filter(|name| name.contains('.') && !name.contains(['"', '\'']))?;
+    (error.message().trim() == "invalid type: map, expected a string")
+        .then(|| printable(&format!("write \"{name}\" with the quotation marks")))
+}
+
+/// The list that was meant by a text with several words.
+fn as_list(error: &Error) -> Option<String> {
+    let words = error
+        .message()
+        .trim()
+        .strip_prefix("invalid type: string \"")?
+        .strip_suffix("\", expected a sequence")?;
+    let words = words.split([' ', ',']).filter(|word| !word.is_empty());
+    let item = |word: &str| if word.parse::<f64>().is_ok() { word.into() } else { format!("\"{word}\"") };
+    Some(printable(&format!("write a list, as in [{}]", Vec::from_iter(words.map(item)).join(", "))))
 }
 
 /// A table that exists only in the head of one below it, and so lacks its own keys.
@@ -309,6 +392,22 @@ mod tests {
             .map(|text| parse::<File>(text).unwrap_err())
             .join("\n")
         );
+        for (text, remedy) in [
+            (
+                "count\u{a0}= 3",
+                "character 6 is a no-break or other special space: write a plain space instead",
+            ),
+            ("count = “3”", "character 9 is a typographic quotation mark: write \" instead"),
+            ("cuont = 3", "write `count` instead"),
+            ("shar = 3", "write `share` instead"),
+            ("row = 'a -b'", "write a list, as in [\"a\", \"-b\"]"),
+        ] {
+            let error = parse::<File>(text).unwrap_err();
+            assert!(error.ends_with(remedy), "{error}");
+        }
+        let path = ["row", "width"].map(String::from);
+        let second = at_key("[[row]]\nwidth = 1\n[[row]]\nwidth = 2", &path, 1, "too wide");
+        assert_eq!(second, "line 4 (`width = 2`): too wide");
         parse::<File>("count = 1_000\nshare = 5e-1\n[table]\nwidth = 1\n[[row]]\nwidth = 1").unwrap();
     }
 }

@@ -16,6 +16,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{LaunchError, SimulationSpec, check_size};
+use protocol_live::COUNT_FLUSHES;
 
 use super::cpu_share::cluster_cpu_share;
 use super::real_time::phases::Phases;
@@ -221,7 +222,22 @@ impl Job {
             let is_piped = is_program(&*self.pair.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }
+        if is_server(&*self.pair.protocol) {
+            self.drop_uncounted(&mut result);
+        }
         Row { record, served_nothing, ..self.row(result) }
+    }
+
+    /// Nobody counts the bytes in a server's log, and its flushes are counted only on request.
+    fn drop_uncounted(&self, result: &mut ScenarioResult) {
+        let counts_flushes = self.pair.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
+        let is_counted = |metric: &Metric| match metric.name.as_str() {
+            "syncs_per_s" | "syncs_per_commit" => counts_flushes,
+            "log_bytes_per_s" | "log_bytes_per_commit" => false,
+            _ => true,
+        };
+        result.metrics.retain(is_counted);
+        result.phases.iter_mut().for_each(|phase| phase.metrics.retain(is_counted));
     }
 
     /// A server's launch includes its first election, so one that fails there has served nothing either.

@@ -7,7 +7,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
-use consensus_bench_data::results::{FsyncCalibration, Safety, is_only_loss, may_lose_writes};
+use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
 use consensus_bench_data::scenario::{DiskTrouble, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Ended};
@@ -79,8 +79,7 @@ pub(super) fn run(
         scene.cycles(tolerance, cycles, bandwidth, progress)
     })?;
     let seen = seen?;
-    let implementation = pair.protocol.descriptor().implementation;
-    let may_lose = episode.events.iter().any(|event| may_lose_writes(implementation, &event.name()));
+    let may_lose = episode.events.iter().any(|event| allows_loss(pair.protocol.promise(), &event.name()));
     let check = |claims: Claims| {
         if may_lose { check_allowing_loss(&stage, claims) } else { stage.check_load(claims, 0) }
     };

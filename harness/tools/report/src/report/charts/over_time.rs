@@ -25,6 +25,7 @@ const OF_INTERVALS: [(&str, &str, OfInterval); 3] = [
     ("failed requests per second", "1/s", |interval| interval.failed as f64 / interval.duration_s.max(1e-9)),
 ];
 
+const FLUSHES: &str = "flushes to storage";
 /// What is drawn of a sample.
 type OfSample = fn(&ResourceSample) -> Option<f64>;
 const OF_SAMPLES: [(&str, &str, OfSample); 6] = [
@@ -33,7 +34,7 @@ const OF_SAMPLES: [(&str, &str, OfSample); 6] = [
     ("heap in use", "bytes", |sample| sample.heap_live_bytes.map(|bytes| bytes as f64)),
     ("resident memory", "bytes", |sample| sample.rss_bytes.map(|bytes| bytes as f64)),
     ("bytes between replicas", "bytes/s", |sample| Some(sample.transport_bytes_per_s)),
-    ("flushes to storage", "1/s", |sample| Some(sample.syncs_per_s)),
+    (FLUSHES, "1/s", |sample| Some(sample.syncs_per_s)),
 ];
 
 /// The load over time.
@@ -143,7 +144,10 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
                 format!("{}: {what} over time", rows.title),
                 Axis::of("seconds since sampling began", "s", Scale::Linear),
                 Axis::of(what, unit, Scale::Linear),
-                rows.shown().map(|result| samples(rows, result, of)).collect(),
+                // The samples of a server have zeros where its flushes were not counted.
+                (rows.shown().filter(|result| what != FLUSHES || result.metric("syncs_per_s").is_some()))
+                    .map(|result| samples(rows, result, of))
+                    .collect(),
             );
             if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
                 views.push(view(&rows.title, what, chart));

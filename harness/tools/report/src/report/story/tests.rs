@@ -92,6 +92,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     results.truncate(1);
     let row = &mut results[0];
     (row.protocol, row.implementation) = ("redis".into(), "redis 7.0.15".into());
+    row.promise = "acknowledged commands are on one node".into();
     (row.outcome, row.faults[0].lost, row.safety.lost) = (Outcome::Unsafe, 1, 1);
     let lacks = |id| format!("cut_leader: replica {id} did not apply acknowledged command 7");
     row.safety.violations = (0..row.safety.replicas).map(lacks).collect();

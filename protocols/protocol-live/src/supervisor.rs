@@ -1,0 +1,215 @@
+//! The end of every child process, with all that it started, however this process ends.
+//!
+//! A process group is not enough, because daemons and helpers leave it. On Linux a child therefore also gets a mark that all its
+//! descendants inherit and that anybody can read in `/proc`: a unique value for its limit of file locks, which the kernel no longer
+//! enforces. Unlike a variable or an open file, it survives a cleared environment, a changed process title and closed files.
+//!
+//! A guard, which is a shell that waits for the end of a pipe from this process, kills whatever still has such a mark.
+
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::{LazyLock, Mutex};
+
+use protocol_core::locked;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+
+/// A mark ends in the seven digits of the child's process id.
+const IDS: u64 = 10_000_000;
+/// The digits before them, which are the same for all children of this process.
+static RUN: LazyLock<u64> =
+    LazyLock::new(|| 10_000_000_000 + RandomState::new().hash_one(0) % 80_000_000_000);
+const MARK: &str = "Max file locks";
+/// Searches until no new process appears, because one may fork while it is killed.
+const GUARD: &str = r#"read -r _
+PATH=/usr/bin:/bin:$PATH before=
+for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
+    found=$(grep -lsE "^$1 +$2[0-9]{7} " /proc/[0-9]*/limits)
+    [ "$found" = "$before" ] && break
+    before=$found
+    for file in $found; do file=${file%/limits}; kill -9 "${file#/proc/}"; done
+done"#;
+const MOST_SEARCHES: usize = 16;
+
+/// Makes a command's process and its descendants end with this process, and the process itself with the thread that starts it. A
+/// key press in the terminal does not reach them.
+///
+/// Faults of disks trace servers, which some systems allow to parents only unless a process permits it.
+#[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
+pub fn die_with_parent(command: &mut Command) {
+    command.process_group(0);
+    #[cfg(target_os = "linux")]
+    {
+        start_guard();
+        let run = *RUN;
+        // SAFETY: between fork and exec only what is safe in signal handlers may be done, and these are system calls that
+        // allocate nothing.
+        unsafe {
+            command.pre_exec(move || {
+                // Refused where the system knows no such restriction.
+                rustix::process::set_ptracer(rustix::process::PTracer::Any).ok();
+                set_mark(Some(run * IDS + u64::from(std::process::id())));
+                Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?)
+            });
+        }
+    }
+}
+
+/// Where the hard limit is finite this fails, and the process group remains.
+#[cfg(target_os = "linux")]
+fn set_mark(mark: Option<u64>) {
+    use rustix::process::{Resource, Rlimit, setrlimit};
+    setrlimit(Resource::Locks, Rlimit { current: mark, maximum: None }).ok();
+}
+
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
+fn start_guard() {
+    static STARTED: Mutex<Option<Child>> = Mutex::new(None);
+    let mut started = locked(&STARTED);
+    if started.as_mut().is_some_and(|guard| matches!(guard.try_wait(), Ok(None))) {
+        return;
+    }
+    let mut guard = Command::new("/bin/sh");
+    guard.args(["-c", GUARD, "consensus-bench-guard", MARK, &RUN.to_string()]).current_dir("/");
+    guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    // SAFETY: one system call that allocates nothing. This process may be the child of another run, whose end must not end the
+    // guard before its work.
+    unsafe {
+        guard.pre_exec(|| {
+            set_mark(None);
+            Ok(())
+        });
+    }
+    // Without a shell, children still end with their parent.
+    *started = guard.spawn().ok();
+}
+
+/// All living processes that a child has started, and the child itself; only the child where the system does not tell.
+pub(crate) fn family_of(child: u32) -> Vec<u32> {
+    let members = Vec::from_iter(members_of(child).map(|(process, _)| process));
+    if members.is_empty() { vec![child] } else { members }
+}
+
+/// The same, each with whether it is in the child's process group.
+fn members_of(child: u32) -> impl Iterator<Item = (u32, bool)> {
+    let mark = (*RUN * IDS + u64::from(child)).to_string();
+    let member = move |process: u32| {
+        let read = |file: &str| std::fs::read_to_string(format!("/proc/{process}/{file}")).ok();
+        let stat = read("stat")?;
+        let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
+        let (state, group) = (fields.next()?, fields.nth(1)?.parse::<u32>().ok()?);
+        // Threads of the kernel are in no group.
+        if state == "Z" || group == 0 {
+            return None;
+        }
+        let is_marked = || Some(read("limits")?.split_once(MARK)?.1.split_ascii_whitespace().next()? == mark);
+        (group == child || is_marked()?).then_some((process, group == child))
+    };
+    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter_map(member)
+}
+
+/// Sends a signal once to a child and to each process that it started. Returns how many of them had left its group.
+pub(crate) fn signal_family(child: u32, signal: Signal) -> usize {
+    let id = |process: u32| Pid::from_raw(process as i32);
+    if let Some(group) = id(child) {
+        kill_process_group(group, signal).ok();
+    }
+    let others =
+        members_of(child).filter(|(_, is_in_group)| !is_in_group).filter_map(|(process, _)| id(process));
+    others.filter(|process| kill_process(*process, signal).is_ok()).count()
+}
+
+/// Kills a process with those that it started, and waits for it.
+pub fn end_group(child: &mut Child) {
+    for _ in 0..MOST_SEARCHES {
+        if signal_family(child.id(), Signal::KILL) == 0 {
+            break;
+        }
+    }
+    child.wait().ok();
+}
+
+/// Runs a command to its end, and gives all that it printed. What it leaves running is killed, and can't hold a pipe open.
+pub fn output_of(mut command: Command) -> io::Result<(ExitStatus, String)> {
+    let (mut file, mut printed) = (tempfile::tempfile()?, Vec::new());
+    die_with_parent(&mut command);
+    let mut child =
+        command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?).spawn()?;
+    let status = child.wait();
+    end_group(&mut child);
+    file.rewind()?;
+    file.read_to_end(&mut printed)?;
+    Ok((status?, String::from_utf8_lossy(&printed).into()))
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::io::{BufRead, BufReader};
+
+    use super::*;
+
+    /// Prints the id of a helper that has left the group, the environment and the files of its parent.
+    const DAEMON: &str = "setsid env -i sh -c 'echo \"helper $$\"; exec sleep 600 >&- 2>&-' & wait";
+    const VICTIM: &str = "CONSENSUS_BENCH_SUPERVISED";
+
+    fn start() -> Child {
+        let mut command = Command::new("sh");
+        command.args(["-c", DAEMON]);
+        die_with_parent(&mut command);
+        if std::env::var_os(VICTIM).is_none() {
+            command.stdout(Stdio::piped());
+        }
+        command.spawn().unwrap()
+    }
+
+    fn helper_of(child: &mut Child) -> u32 {
+        let mut lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();
+        lines.find_map(|line| line.ok()?.rsplit_once("helper ")?.1.parse().ok()).unwrap()
+    }
+
+    fn wait_for_end(process: u32) {
+        let deadline = std::time::Instant::now() + protocol_core::patient(std::time::Duration::from_secs(20));
+        while std::fs::read_to_string(format!("/proc/{process}/stat"))
+            .is_ok_and(|stat| !stat.contains(") Z "))
+        {
+            assert!(std::time::Instant::now() < deadline, "process {process} still runs");
+            std::thread::sleep(std::time::Duration::from_millis(2));
+        }
+    }
+
+    #[test]
+    fn a_daemon_ends_with_the_child_that_started_it_and_with_no_other() {
+        let (mut one, mut other) = (start(), start());
+        let helpers = [helper_of(&mut one), helper_of(&mut other)];
+        end_group(&mut one);
+        wait_for_end(helpers[0]);
+        assert!(family_of(other.id()).contains(&helpers[1]));
+        end_group(&mut other);
+    }
+
+    #[test]
+    fn a_daemon_ends_when_this_process_is_killed() {
+        if std::env::var_os(VICTIM).is_some() {
+            start().wait().unwrap();
+            return;
+        }
+        let mut victim = Command::new(std::env::current_exe().unwrap());
+        victim.args(["a_daemon_ends_when_this_process_is_killed", "--nocapture"]).env(VICTIM, "1");
+        let mut victim = victim.stdout(Stdio::piped()).spawn().unwrap();
+        let helper = helper_of(&mut victim);
+        victim.kill().unwrap();
+        victim.wait().unwrap();
+        wait_for_end(helper);
+    }
+
+    #[test]
+    fn a_command_that_leaves_a_daemon_behind_still_ends() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "sleep 600 & echo $!"]);
+        wait_for_end(output_of(command).unwrap().1.trim().parse().unwrap());
+    }
+}

@@ -1,0 +1,178 @@
+//! The ways in which a server waits for its disk, as a tracer sees them, and the options that make the tracer hold each of them.
+//!
+//! `sync_file_range`, `msync` without `MS_SYNC`, and `O_DIRECT` without `O_DSYNC` promise no durability, and do not count.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const FLUSHES: [&str; 4] = ["fsync", "fdatasync", "syncfs", "sync"];
+const WRITES: [&str; 5] = ["write", "pwrite64", "writev", "pwritev", "pwritev2"];
+/// Calls after which the kernel writes and flushes by itself, where no tracer can hold it.
+const ASYNCHRONOUS: [(&str, &str); 2] = [("io_uring_enter", "io_uring"), ("io_submit", "asynchronous I/O")];
+/// The bit that `O_SYNC` and `O_DSYNC` share, on all processors that Rust's Linux targets usually have.
+const O_DSYNC: u32 = 0o10000;
+
+/// What one node did while it was watched.
+#[derive(Debug, Default)]
+pub(crate) struct Ways {
+    /// Flushes and synchronous writes.
+    pub(crate) count: u64,
+    /// The calls that flushed, or wrote with a flag for that one call.
+    calls: BTreeSet<&'static str>,
+    /// The files whose writes were synchronous, as the tracer prints them.
+    files: BTreeSet<String>,
+    asynchronous: Option<&'static str>,
+}
+
+/// The files of some processes that are open for synchronous writes, by their descriptors.
+pub(crate) fn open_files(processes: &[u32]) -> BTreeSet<String> {
+    let of_process = |process: &u32| {
+        let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+        let process = *process;
+        descriptors.filter_map(move |descriptor| {
+            let number = descriptor.file_name().into_string().ok()?;
+            let info = fs::read_to_string(format!("/proc/{process}/fdinfo/{number}")).ok()?;
+            let flags =
+                u32::from_str_radix(info.split_once("flags:")?.1.split_ascii_whitespace().next()?, 8).ok()?;
+            let path = descriptor.path();
+            let is_mounted_so = || {
+                rustix::fs::statvfs(&path)
+                    .is_ok_and(|mount| mount.f_flag.contains(rustix::fs::StatVfsMountFlags::SYNCHRONOUS))
+            };
+            let is_synchronous = path.is_file() && (flags & O_DSYNC != 0 || is_mounted_so());
+            let target = fs::read_link(&path).ok().filter(|_| is_synchronous)?;
+            Some(format!("{number}<{}>", escaped(target.as_os_str().as_encoded_bytes())))
+        })
+    };
+    processes.iter().flat_map(of_process).collect()
+}
+
+/// With `-xx` the tracer prints every byte of a path in hexadecimal, so that no name can be taken for syntax.
+fn escaped(path: &[u8]) -> String {
+    path.iter().map(|byte| format!("\\x{byte:02x}")).collect()
+}
+
+fn unescaped(path: &str) -> String {
+    let bytes = Vec::from_iter(path.split("\\x").filter_map(|byte| u8::from_str_radix(byte, 16).ok()));
+    String::from_utf8_lossy(&bytes).into()
+}
+
+impl Ways {
+    /// The tracer's options for a log with one line for each call that succeeded, and with the paths of descriptors.
+    pub(crate) fn watching() -> Vec<String> {
+        let others = ["msync", "open", "openat", "openat2", "dup", "dup2", "dup3", "fcntl"]
+            .into_iter()
+            .chain(ASYNCHRONOUS.map(|(call, _)| call));
+        // A processor may lack a call.
+        let calls =
+            Vec::from_iter(FLUSHES.into_iter().chain(WRITES).chain(others).map(|call| format!("?{call}")));
+        ["-z", "-y", "-xx", "-s0", &format!("--trace={}", calls.join(","))].map(String::from).into()
+    }
+
+    /// Reads such a log. `open` are the synchronous files at its beginning.
+    pub(crate) fn in_log(log: &str, mut open: BTreeSet<String>) -> Ways {
+        let mut ways = Ways::default();
+        for line in log.lines() {
+            let Some((call, rest)) = line.split_once('(') else { continue };
+            let call = call.rsplit(' ').next().unwrap_or_default();
+            let has = |flags: &[&str]| flags.iter().any(|flag| rest.contains(flag));
+            let by_flag = match call {
+                "msync" => has(&["MS_SYNC"]).then_some("msync"),
+                "pwritev2" => has(&["RWF_SYNC", "RWF_DSYNC"]).then_some("pwritev2"),
+                _ => None,
+            };
+            let descriptor = rest.split(',').next().unwrap_or_default();
+            if let Some(call) = FLUSHES.into_iter().find(|flush| *flush == call).or(by_flag) {
+                ways.count += 1;
+                ways.calls.insert(call);
+            } else if WRITES.contains(&call) && open.contains(descriptor) {
+                ways.count += 1;
+                ways.files.extend(path_of(descriptor).map(String::from));
+            } else if let Some((_, opened)) = rest.rsplit_once(" = ").filter(|_| call.starts_with("open")) {
+                match has(&["O_SYNC", "O_DSYNC"]) {
+                    true => open.insert(opened.into()),
+                    false => open.remove(opened),
+                };
+            } else if let Some((_, copy)) =
+                rest.rsplit_once(" = ").filter(|_| call.starts_with("dup") || has(&["F_DUPFD"]))
+            {
+                match open.contains(descriptor.split(')').next().unwrap_or_default()) {
+                    true => open.insert(copy.into()),
+                    false => open.remove(copy),
+                };
+            } else if let Some(name) = BTreeMap::from(ASYNCHRONOUS).get(call) {
+                ways.asynchronous = Some(name);
+            }
+        }
+        ways
+    }
+
+    /// The tracer's options that hold each of these ways for a time. A tracer that selects files can't also hold calls on others.
+    pub(crate) fn holds(&self, time: Duration) -> Vec<Vec<String>> {
+        let of = |calls: Vec<&str>| {
+            let calls = calls.join(",");
+            vec![format!("--trace={calls}"), format!("--inject={calls}:delay_enter={}us", time.as_micros())]
+        };
+        let flushes = of(Vec::from_iter(self.calls.iter().copied().chain(FLUSHES)));
+        let mut writes = of(WRITES.into());
+        writes.extend(self.files.iter().map(|path| format!("--trace-path={}", unescaped(path))));
+        match (self.calls.is_empty(), self.files.is_empty()) {
+            (_, true) => vec![flushes],
+            (true, false) => vec![writes],
+            (false, false) => vec![flushes, writes],
+        }
+    }
+
+    /// The kind of asynchronous calls that it made, which can't be held.
+    pub(crate) fn asynchronous(&self) -> Option<&'static str> {
+        self.asynchronous
+    }
+
+    /// Also holds these files, which are open for synchronous writes but may not have had one yet.
+    pub(crate) fn add_files(&mut self, open: &BTreeSet<String>) {
+        self.files.extend(open.iter().filter_map(|descriptor| path_of(descriptor)).map(String::from));
+    }
+
+    /// All files in the folders of its synchronous ones. A new one may be the next segment of a log, which is not held.
+    pub(crate) fn neighbours(&self) -> BTreeSet<PathBuf> {
+        let folders = BTreeSet::from_iter(
+            self.files.iter().filter_map(|path| Some(PathBuf::from(unescaped(path)).parent()?.to_owned())),
+        );
+        folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path()).collect()
+    }
+}
+
+/// Of a descriptor such as `3</path>`.
+fn path_of(descriptor: &str) -> Option<&str> {
+    descriptor.split_once('<')?.1.strip_suffix('>')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_promises_durability_counts() {
+        let (log, other) = (escaped("/é (1)/log".as_bytes()), escaped(b"/other"));
+        let lines = [
+            format!("7 write(3<{log}>, \"\"..., 9) = 9"),
+            format!("7 dup(3<{log}>) = 9<{log}>\n7 write(9<{log}>, \"\"..., 9) = 9"),
+            format!("7 write(4<{other}>, \"\"..., 9) = 9"),
+            format!("7 openat(AT_FDCWD, \"{other}\", O_WRONLY|O_DSYNC) = 4<{other}>"),
+            format!("7 pwrite64(4<{other}>, \"\"..., 9, 0) = 9"),
+            format!("7 openat(AT_FDCWD, \"{other}\", O_WRONLY|O_DIRECT) = 4<{other}>"),
+            format!("7 pwritev2(4<{other}>, [...], 1, 0, 0) = 9"),
+            format!("7 pwritev2(4<{other}>, [...], 1, 0, RWF_DSYNC) = 9"),
+            "7 msync(0x7f00, 4096, MS_ASYNC) = 0\n7 msync(0x7f00, 4096, MS_SYNC) = 0\n7 +++ exited with 0 +++".into(),
+        ];
+        let ways = Ways::in_log(&lines.join("\n"), [format!("3<{log}>")].into());
+        assert_eq!((ways.count, ways.asynchronous()), (5, None));
+        let holds = ways.holds(Duration::from_millis(2));
+        assert_eq!(holds[0][1], "--inject=msync,pwritev2,fsync,fdatasync,syncfs,sync:delay_enter=2000us");
+        assert_eq!(holds[1][2..], ["--trace-path=/other", "--trace-path=/é (1)/log"]);
+        let ring = Ways::in_log("7 io_uring_enter(5, 1, 0, 0, NULL, 8) = 1", BTreeSet::new());
+        assert_eq!(ring.asynchronous(), Some("io_uring"));
+    }
+}
