@@ -173,14 +173,7 @@ impl Manifest {
         self.check_keys().map_err(|slip| slip.why)
     }
 
-    /// The same with the place, and with the checks of a server's placeholders.
-    #[doc(hidden)]
-    pub fn slip(&self) -> Option<Slip> {
-        let of_server = |table| crate::server::check(self, table).err();
-        self.check_keys().err().or_else(|| of_server(self.server.as_ref()?))
-    }
-
-    fn check_keys(&self) -> Result<(), Slip> {
+    pub(crate) fn check_keys(&self) -> Result<(), Slip> {
         if self.format != FORMAT {
             let why =
                 format!("it has format {}, but this program reads format {FORMAT}: update it", self.format);

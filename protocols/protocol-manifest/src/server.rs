@@ -158,11 +158,16 @@ impl Service for ManifestService {
     }
 }
 
+impl Manifest {
+    /// What [`Manifest::check`] finds with its place, or what is wrong with a server's placeholders.
+    #[doc(hidden)]
+    pub fn slip(&self) -> Option<Slip> {
+        self.check_keys().err().or_else(|| check(self, self.server.as_ref()?).err())
+    }
+}
+
 /// Checks the times, the names and the placeholders. Returns the times as tunables, and the placeholders that are used.
-pub(crate) fn check(
-    manifest: &Manifest,
-    table: &ServerTable,
-) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
+fn check(manifest: &Manifest, table: &ServerTable) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
     let (own, times) =
         (manifest.tunables(), times_of(table).map_err(|why| Slip::at("server.election_ms", why))?);
     let of_tunable = |index, why| Slip { index, ..Slip::at("tunable.name", why) };
