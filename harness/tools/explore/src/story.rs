@@ -53,9 +53,18 @@ impl Story {
         let faults = latest(history, |one| one.replica.is_none() && !is_answer(one));
         let leaders = first_claims(history);
         let votes = leaders.iter().flat_map(|claim| told_causes(claim).take(2));
+        // A snapshot replaces all that its replica had applied.
+        let snapshots = culprits.iter().take(2).filter_map(|&culprit| {
+            let is_its = |one: &Linked| {
+                one.replica == history[culprit].replica && one.step() == Some(&Step::Installed)
+            };
+            latest(&history[..culprit], is_its).next()
+        });
+        let snapshots = snapshots.flat_map(|step| history[step].cause.into_iter().chain([step]));
         let by_importance = (culprits.iter().copied())
             .chain(round)
             .chain(followed.flat_map(told_causes))
+            .chain(snapshots)
             .chain(faults.clone().take(MOST_FAULTS))
             .chain(leaders.iter().copied())
             .chain(latest(history, is_answer).take(MOST_OF_A_KIND))
