@@ -311,6 +311,26 @@ fn shrinking_keeps_to_the_same_crash_and_to_what_fails_in_a_new_process() {
 }
 
 #[test]
+fn the_story_of_a_stale_read_ends_with_it_and_shows_the_value_that_replaced_its_own() {
+    if !has_python() {
+        return;
+    }
+    // The primary no longer waits for its backups, which answer reads all the same.
+    let place = example("python");
+    edit(&place, "protocol.toml", "[\"ordered-links\"]", "[\"ordered-links\", \"reads\"]");
+    edit(&place, "main.py", " and self.acceptances[self.delivered] == self.host.replicas - 1", "");
+    let reads = "        elif event.tag == Tag.READ:\n            host.answer_read(event.a)\n        elif event.tag == Tag.REQUEST:";
+    edit(&place, "main.py", "        elif event.tag == Tag.REQUEST:", reads);
+    let said =
+        text(&place.run(&format!("explore --protocol {MANIFEST} --seeds 20 --set read_percent=50")).stdout);
+    let marked = Vec::from_iter(said.lines().filter(|line| line.starts_with('>')));
+    let [.., replacing, stale] = marked[..] else { panic!("{said}") };
+    let key = |line: &str| line.split_once(" of key ").and_then(|(_, rest)| rest.chars().next());
+    assert!(marked.len() <= 3 && stale.contains("a read of key") && key(replacing) == key(stale), "{said}");
+    assert!(replacing.contains("replica 0") && !stale.contains("replica 0"), "{said}");
+}
+
+#[test]
 fn replicas_that_all_drop_the_payloads_violate_validity() {
     if !has_python() {
         return;
