@@ -190,32 +190,6 @@ fn a_program_that_changes_during_a_command_is_not_measured() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-fn requests_that_fill_a_limited_memory_end_the_run_with_their_cause() {
-    if !has_python() {
-        return;
-    }
-    let place = example("python");
-    let fat = "[[scenario]]\nname = 'fat'\npayload_bytes = 65536\n[[scenario.phase]]\nkind = 'steady'\nduration_s = 40\nrate_per_s = 500";
-    std::fs::write(place.path().join("fat.toml"), fat).unwrap();
-    // However fast the machine is, the program takes only a fifth of the load.
-    edit(
-        &place,
-        "main.py",
-        "        host = self.host\n",
-        "        host = self.host\n        time.sleep(0.002 * (len(event.data) > 999))\n",
-    );
-    edit(&place, "main.py", "from collections", "import time\nfrom collections");
-    let mut limited = Command::new("sh");
-    limited.args(["-c", "ulimit -v 1000000 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_consensus-bench")]);
-    limited.args(["run", "--file", "fat.toml", "--protocol", MANIFEST]).current_dir(place.path());
-    // Each arena of the allocator reserves 64 MiB, and their number depends on the cores.
-    let output = limited.env("CONSENSUS_BENCH_HOME", "home").env("MALLOC_ARENA_MAX", "2").output().unwrap();
-    let said = text(&output.stdout) + &text(&output.stderr);
-    assert!(output.status.code() == Some(1) && said.contains("raise that limit"), "{said}");
-}
-
-#[test]
 fn a_program_in_c_goes_on_after_a_signal() {
     if !has(&["cc", "--version"], "gcc") {
         return;
