@@ -96,19 +96,28 @@ pub(crate) fn family_of(child: u32) -> Vec<u32> {
 fn members_of(child: u32) -> impl Iterator<Item = (u32, bool)> {
     let mark = (*RUN * IDS + u64::from(child)).to_string();
     let member = move |process: u32| {
-        let read = |file: &str| std::fs::read_to_string(format!("/proc/{process}/{file}")).ok();
-        let stat = read("stat")?;
-        let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
-        let (state, group) = (fields.next()?, fields.nth(1)?.parse::<u32>().ok()?);
         // Threads of the kernel are in no group.
-        if state == "Z" || group == 0 {
-            return None;
-        }
-        let is_marked = || Some(read("limits")?.split_once(MARK)?.1.split_ascii_whitespace().next()? == mark);
+        let group = group_of_living(process).filter(|&group| group != 0)?;
+        let is_marked = || {
+            let limits = std::fs::read_to_string(format!("/proc/{process}/limits")).ok()?;
+            Some(limits.split_once(MARK)?.1.split_ascii_whitespace().next()? == mark)
+        };
         (group == child || is_marked()?).then_some((process, group == child))
     };
     let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter_map(member)
+}
+
+/// Whether a process exists and has not ended; false where the system does not tell.
+pub(crate) fn is_alive(process: u32) -> bool {
+    group_of_living(process).is_some()
+}
+
+fn group_of_living(process: u32) -> Option<u32> {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
+    let (state, group) = (fields.next()?, fields.nth(1)?.parse().ok()?);
+    (!matches!(state, "Z" | "X")).then_some(group)
 }
 
 /// Sends a signal once to a child and to each process that it started. Returns how many of them had left its group.

@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use crate::error_messages::last_words;
 use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
 use crate::process::{Name, Processes};
-use crate::supervisor::family_of;
+use crate::supervisor::{family_of, is_alive};
 
 /// How long the tracer may take to reach all threads of a server.
 const SLOWEST_ATTACH: Duration = Duration::from_secs(10);
@@ -193,7 +193,7 @@ fn wait_for_attachment(
         let said = fs::read_to_string(errors)?;
         let count = |what: &str| said.lines().filter(|line| line.contains(what)).count();
         // A helper of the server may have ended since it was listed.
-        let is_refused = count("not permitted") > 0;
+        let is_refused = said.lines().any(is_refusal);
         if !is_refused && count(" attached") > 0 && count(" attached") + count("attach: ") >= processes {
             return Ok(());
         }
@@ -213,6 +213,13 @@ fn wait_for_attachment(
         }
         std::thread::sleep(LOOK_AGAIN_AFTER);
     }
+}
+
+/// Whether a line of the tracer says that it may not trace. The system answers the same for a process that has ended and
+/// that its parent has not yet waited for.
+fn is_refusal(line: &str) -> bool {
+    let process = || line.split_once(", ")?.1.split_once(')')?.0.parse().ok();
+    line.contains("attach: ") && line.contains("not permitted") && process().is_none_or(is_alive)
 }
 
 /// The tracer counts failures by thread, so that each would fail once.
@@ -326,6 +333,29 @@ mod tests {
             fs::write(&why, "").unwrap();
         }
         assert!(clean_ends > 0);
+    }
+
+    #[test]
+    fn a_helper_that_has_just_ended_does_not_prevent_a_fault() {
+        let Some(mut writer) = Writer::start() else { return };
+        let mut helper = Command::new("true").spawn().unwrap();
+        while is_alive(helper.id()) {
+            std::thread::sleep(LOOK_AGAIN_AFTER);
+        }
+        let processes = [helper.id(), writer.processes.of_node(0)[0]];
+        let attached =
+            writer.disks.attach(ReplicaId(0), &processes, &[], &writer.folder.path().join("calls"));
+        helper.wait().unwrap();
+        attached.unwrap();
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_living_process_that_may_not_be_traced_is_a_refusal() {
+        let line =
+            |whom: &str| format!("strace: attach: ptrace(PTRACE_SEIZE, {whom}): Operation not permitted");
+        assert!(is_refusal(&line(&std::process::id().to_string())) && is_refusal(&line("...")));
+        assert!(!is_refusal(&line("1073741823")) && !is_refusal("strace: Process 1 attached"));
     }
 
     #[test]
