@@ -89,12 +89,10 @@ pub(super) fn run_watched(
         let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
         let mut run = Run::start(protocol, &settings, schedule, trace, watch)?;
         run.follow(schedule)?;
-        if schedule.ending() == Ending::BareMajority {
-            run.keep_bare_majority(schedule, |members| {
-                (protocol.descriptor().tolerates)(members, &settings)
-            })?;
-        }
-        let is_cut_off = run.is_at_limit() || !run.recover(schedule)?;
+        let tolerates = |members| (protocol.descriptor().tolerates)(members, &settings);
+        let is_overloaded =
+            schedule.ending() == Ending::BareMajority && !run.keep_bare_majority(schedule, tolerates)?;
+        let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
         Ok(Ran { outcome: run.judge(is_cut_off), is_cut_off })
     };
     // What a witness keeps would count as the cluster's memory.

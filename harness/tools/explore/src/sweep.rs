@@ -89,7 +89,7 @@ pub struct Survey {
 impl Survey {
     /// Why a seed is [undecided](Survey::undecided).
     pub fn why_undecided() -> String {
-        format!("cut off after {MOST_EVENTS} events, by a message storm or too much work")
+        format!("cut off after at most {MOST_EVENTS} events, by a message storm or too much work")
     }
 
     /// The indices of the findings that are the first to begin with their promise.

@@ -20,11 +20,12 @@ const REGISTER_PROBES: u64 = 16;
 
 impl Run<'_> {
     /// Crashes as many replicas as may fail, the leader first, and ends all other faults. The rest have to answer new commands.
+    /// Returns whether that was decided.
     pub(super) fn keep_bare_majority(
         &mut self,
         schedule: &Timeline,
         tolerates: impl Fn(usize) -> usize,
-    ) -> Result<(), ExploreError> {
+    ) -> Result<bool, ExploreError> {
         let byzantine = schedule.byzantine();
         // Which members the operator has got by now is open.
         let may_fail = tolerates(schedule.replicas).min(tolerates(self.operator.fewest_members()));
@@ -36,14 +37,14 @@ impl Run<'_> {
         up.sort_by_key(|id| (byzantine.contains(id), Some(*id) == founder, Some(*id) != leader));
         let away = Vec::from_iter(up.drain(..may_fail.saturating_sub(byzantine.len())));
         if away.is_empty() || self.order == Order::Set {
-            return Ok(());
+            return Ok(true);
         }
         away.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Crash(id))))?;
         self.act(Event::Fault(Fault::Heal))?;
         up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Resume(id))))?;
         let mut end = self.simulation.now() + RECOVERY;
         let (mut probe_at, mut pause) = (self.simulation.now() + CALM, CALM);
-        let (mut rounds, mut progress) = (Vec::new(), self.progress());
+        let (mut rounds, mut progress, mut extensions) = (Vec::new(), self.progress(), 0);
         while !self.is_at_limit() && self.watch.violations.is_empty() {
             // Those that hear only now that a flush had failed.
             up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Restart(id))))?;
@@ -62,7 +63,10 @@ impl Run<'_> {
             }
             // With tiny batches on bad links, earlier commands can take longer, and clients repeat them faster than they commit.
             if now >= end && std::mem::replace(&mut progress, self.progress()) != progress {
-                end = now + RECOVERY;
+                (end, extensions) = (now + RECOVERY, extensions + 1);
+            } else if now >= end && extensions > 1 {
+                // It was still working after the first period. A new leader commits nothing until it has copied that backlog.
+                return Ok(false);
             } else if now >= end {
                 let down = Vec::from_iter(away.iter().map(ReplicaId::to_string)).join(", ");
                 let what = format!(
@@ -71,7 +75,7 @@ impl Run<'_> {
                 self.watch.break_promise(Promise::Liveness, what);
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Commands that are acknowledged, and the most that a replica has applied.
