@@ -44,8 +44,15 @@ impl Axis {
         (10.0 * (from + along * (to - from))).round() / 10.0
     }
 
-    fn powers_of_ten(&self) -> impl Iterator<Item = f64> {
-        (0..12).map(|power| 10f64.powi(power)).filter(|mark| (self.values.0..=self.values.1).contains(mark))
+    /// Round values, which are the closer together the shorter the axis is.
+    fn marks(&self) -> impl Iterator<Item = f64> {
+        let steps: &[f64] = match self.values.1 / self.values.0 {
+            ..4.0 => &[1.0, 1.2, 1.5, 2.0, 3.0, 5.0, 7.0],
+            4.0..300.0 => &[1.0, 2.0, 5.0],
+            _ => &[1.0],
+        };
+        let all = (0..12).flat_map(|power| steps.iter().map(move |step| step * 10f64.powi(power)));
+        all.filter(|mark| (self.values.0..=self.values.1).contains(mark))
     }
 }
 
@@ -71,7 +78,7 @@ pub fn times(title: &str, rows: &[Row]) -> Markup {
     let x = Axis::over(ends, (NAMES + 16.0, WIDTH - 80.0));
     let bottom = ROW * rows.len() as f64 + 6.0;
     let content = html! {
-        @for mark in x.powers_of_ten() {
+        @for mark in x.marks() {
             line.grid x1=(x.at(mark)) x2=(x.at(mark)) y1="0" y2=(bottom) {}
             text x=(x.at(mark)) y=(bottom + 14.0) text-anchor="middle" { (power_as_time(mark)) }
         }
@@ -141,20 +148,13 @@ pub fn lines(
     for index in 1..names.len() {
         names[index].0 = names[index].0.max(names[index - 1].0 + 14.0);
     }
-    let steps: &[f64] = match y.values.1 / y.values.0 {
-        ..4.0 => &[1.0, 1.2, 1.5, 2.0, 3.0, 5.0, 7.0],
-        4.0..300.0 => &[1.0, 2.0, 5.0],
-        _ => &[1.0],
-    };
-    let y_marks = (0..12).flat_map(|power| steps.iter().map(move |step| step * 10f64.powi(power)));
-    let y_marks = y_marks.filter(|mark| (y.values.0..=y.values.1).contains(mark));
     let content = html! {
         @for &mark in x_marks.iter().filter(|mark| (x.values.0..=x.values.1).contains(mark)) {
             text x=(x.at(mark)) y=(HEIGHT - 18.0) text-anchor="middle" { (as_count(mark)) }
         }
         text.heading x=(WIDTH / 2.0) y=(HEIGHT - 3.0) text-anchor="middle" { (x_name) }
         text.heading x="4" y="12" { (y_name) }
-        @for mark in y_marks {
+        @for mark in y.marks() {
             line.grid x1=(x.positions.0) x2=(x.positions.1) y1=(y.at(mark)) y2=(y.at(mark)) {}
             text x=(x.positions.0 - 8.0) y=(y.at(mark) + 4.0) text-anchor="end" { (y_mark(mark)) }
         }

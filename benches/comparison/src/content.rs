@@ -64,7 +64,7 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
         ("< 50.0 ms", "no outage that can be distinguished from the gaps between requests"),
         (
             "‡",
-            "not published. Every row ran again with the fault's length, the rate, the client's time-out, the duration and \
+            "not published, except for the availability. Every row ran again with the fault's length, the rate, the client's time-out, the duration and \
              the compaction interval doubled in turn, and this number changed by a factor of 1.4 or more",
         ),
         (
@@ -122,10 +122,10 @@ fn deployments(measured: &Measured) -> Option<Vec<Block>> {
              peers and clients. Commands have 128 bytes, and logs are in memory. The CPU costs of each protocol were \
              calibrated on the machine named below, without sockets and encoding, so real rates are lower. Their error is the \
              median difference from the CPU time that was measured; it is doubtful if it is above 20 % or the machine was \
-             disturbed. A line ends at the last rate that was sustained; rates above 500k/s were not tried. Settings are the \
-             defaults of our adapters. Only raft-rs, openraft and omnipaxos give the same guarantee; pbft tolerates Byzantine \
-             replicas, and half of abd's requests are reads. Libraries in other languages are missing, because their measured \
-             CPU time includes a pipe.",
+             disturbed. A line ends at the last rate that was sustained. Rates were tried in steps of 50k/s up to 500k/s, so a \
+             limit may be almost a step higher. Both axes are logarithmic. Settings are the defaults of our adapters. Only \
+             raft-rs, openraft and omnipaxos give the same guarantee; pbft tolerates Byzantine replicas, and half of abd's \
+             requests are reads. Libraries in other languages are missing, because their measured CPU time includes a pipe.",
         ),
         Block::Table(curves::ends(&rates)),
         Picture(
@@ -134,10 +134,12 @@ fn deployments(measured: &Measured) -> Option<Vec<Block>> {
             chart::lines(titles[1], size_axis, ("commits per second", chart::as_count), &growth),
         ),
         text(
-            "The same machines and settings, with 512 clients that each wait for their answer. Below each rate is the share \
-             of the busiest card's bandwidth that it takes; where that is low, the CPU or the round trips are the limit. The \
-             costs were fitted to small clusters, so such cells of large ones are uncertain. Clients of pbft send each \
-             command to every replica, which spares its leader the copies; the clients' own cards have no limit.",
+            "The same machines and settings, but election time-outs begin at about 650 ms, so that heartbeats can wait for a \
+             full card. 512 clients each wait for their answer, and the rates are counted to within 5 %. Below each rate is the \
+             share of the busiest card's bandwidth that it takes. Where that is low, the CPU or the number of clients is the \
+             limit: with abd's round trips, 512 clients can't exceed about 410k/s, which flattens its line. The costs were \
+             fitted to small clusters, so such cells of large ones are uncertain. Clients of pbft send each command to every \
+             replica, which spares its leader the copies; the clients' own cards have no limit.",
         ),
         Block::Table(curves::by_size(&sizes, 125e6)),
     ])
@@ -170,9 +172,17 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         text(
             "The longest time without a commit during a fault of 4 s under 200 requests/s, in virtual time, so the numbers \
-             are equal on every machine. Below it is the share of the fault's time with commits, which is low where outages \
-             recur. Most outages are the election time-out, which is the benchmark's setting for all rows. A row with + \
-             differs from the row above in one choice of our adapter; the adapters' READMEs list these choices.",
+             are equal on every machine. Three replicas (four for Byzantine protocols) flush their logs and have round trips \
+             of 0.5 ms; where only one follower reaches a quorum, there are five (seven). Most outages are an election \
+             time-out. The benchmark asks every row for 300 to 600 ms, and the column shows what each library can make of \
+             that; other settings are the defaults of our adapters. A row with + differs from the row above in one choice of \
+             our adapter; the adapters' READMEs list these choices.",
+        ),
+        text(
+            "Below each outage is the share of the fault's time in which no commit was overdue. It holds only for faults of \
+             4 s, and is an upper bound (\"at most\") where it fell when the rate was doubled. It is low where outages recur: \
+             Tendermint waits for a time-out whenever the faulty replica's turn comes, and commits the waiting requests in \
+             between, so its requests are late but do not fail.",
         ),
         Block::Table(tables::outages(&rows, &FAULTS_OF_LIBRARIES)),
         Folded("Safety", tables::verdicts(&rows)),

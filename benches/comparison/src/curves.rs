@@ -59,10 +59,12 @@ pub fn rate_by_size(row: &ScenarioResult) -> Line {
 pub fn ends(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
         let points = sustained(row);
+        let highest_tried = cells(row).filter_map(|cell| cell.offered_per_s).last();
         let shown = |point: Option<&[f64; 3]>| {
             point.map_or(NOTHING.into(), |&[rate, p50, p99]| {
                 format!(
-                    "{}/s\n{}, {}",
+                    "{}{}/s\n{}, {}",
+                    if Some(rate) == highest_tried { "≥ " } else { "" },
                     count(rate),
                     quantity::in_unit(p50, "ns"),
                     quantity::in_unit(p99, "ns")
@@ -94,7 +96,8 @@ pub fn by_size(rows: &[&ScenarioResult], card_bytes_per_s: f64) -> Table {
     let shown = |row: &ScenarioResult, size: usize| {
         // A protocol that lacks a size has its next larger one.
         let cell = cells(row).find(|cell| cell.replicas >= size)?;
-        let own_size = if cell.replicas == size { String::new() } else { format!(", of {}", cell.replicas) };
+        let own_size =
+            if cell.replicas == size { String::new() } else { format!("\n{} replicas", cell.replicas) };
         let rate = value(row, cell, "throughput_per_s")?;
         let bytes = |way| Some(cell.metric(&format!("busiest_card_{way}_bytes_per_commit"))?.value);
         let used = rate * bytes("in")?.max(bytes("out")?) / card_bytes_per_s;

@@ -111,7 +111,7 @@ impl Block {
                     summary { "Receipts and commands" }
                     @for part in parts {
                         a href=(part.receipt()) { (part.receipt()) }
-                        pre { (part.command_of_a_row()) }
+                        pre { (part.commands()) }
                     }
                 }
             },

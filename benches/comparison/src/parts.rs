@@ -89,12 +89,22 @@ impl Part {
         format!("{RECEIPTS}/{}.json", self.name)
     }
 
-    /// The command that repeats one row.
-    pub fn command_of_a_row(&self) -> String {
-        if self.arguments == CURVES {
-            return format!("cargo {} reproduce docs/evidence/comparison/{}", self.program, self.receipt());
+    /// The commands that repeat it, or one of its rows.
+    pub fn commands(&self) -> String {
+        let reproduce =
+            format!("cargo {} reproduce docs/evidence/comparison/{}", self.program, self.receipt());
+        let run = |protocols| {
+            format!(
+                "{SPIN_VARIABLE}=0 cargo {} run {} --protocol {protocols} --double",
+                self.program, self.arguments
+            )
+        };
+        match (self.arguments, self.protocols) {
+            (CURVES, _) => reproduce,
+            // A receipt starts no program unless its manifest is named.
+            (_, PROGRAMS) => format!("{reproduce} --protocol {PROGRAMS}\n{}", run(PROGRAMS)),
+            _ => run("ROW"),
         }
-        format!("{SPIN_VARIABLE}=0 cargo {} run {} --protocol ROW --double", self.program, self.arguments)
     }
 
     /// Runs it, and keeps what it prints and its receipt. Programs of servers are `NAME=FILE`.

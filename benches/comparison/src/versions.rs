@@ -14,12 +14,20 @@ const SUPERSEDED: [(&str, &str, u32); 9] = [
     ("serf", "0.8.", 2020),
 ];
 
+/// How the descriptions of this project's implementations begin.
+const OWN: &str = "our own";
+
 /// A protocol with its version on a second line, and the library's name too where it is another.
 pub fn with_version(protocol: &str, implementation: &str) -> String {
     let words = implementation.split([',', ':', '(']).next().unwrap_or_default().trim_end();
     let is_version =
         |(_, version): &(&str, &str)| version.starts_with(|letter: char| letter.is_ascii_digit());
-    let Some((name, version)) = words.split_once(' ').filter(is_version) else { return protocol.into() };
+    // A replica program has its language between its name and its version.
+    let of_program = || implementation.rsplit_once(' ').filter(|(name, _)| name.ends_with(')'));
+    let Some((name, version)) = words.split_once(' ').filter(is_version).or(of_program().filter(is_version))
+    else {
+        return if words.starts_with(OWN) { format!("{protocol}\n{OWN}") } else { protocol.into() };
+    };
     let old = SUPERSEDED
         .iter()
         .find(|(product, series, _)| protocol.starts_with(product) && version.starts_with(series));
@@ -30,7 +38,8 @@ pub fn with_version(protocol: &str, implementation: &str) -> String {
         }
         None => String::new(),
     };
-    format!("{protocol}\n{}{remark}", if protocol.starts_with(name) { version } else { words })
+    let library = if protocol.starts_with(name) { String::new() } else { format!("{name} ") };
+    format!("{protocol}\n{library}{version}{remark}")
 }
 
 #[cfg(test)]
@@ -47,5 +56,10 @@ mod tests {
         );
         assert_eq!(with_version("swim", "foca 2.0.0 (SWIM)"), "swim\nfoca 2.0.0");
         assert_eq!(with_version("pbft", "this repository"), "pbft");
+        assert_eq!(with_version("abd", "our own: ABD (Attiya et al. 1995)"), "abd\nour own");
+        assert_eq!(
+            with_version("etcd-raft", "etcd raft (Go) 3.4.23"),
+            "etcd-raft\netcd raft (Go) 3.4.23, old (2019)"
+        );
     }
 }
