@@ -64,6 +64,31 @@ fn a_follower_that_catches_up_does_not_stop_the_others() {
 }
 
 #[test]
+fn a_failure_behind_a_full_card_names_the_remedy() {
+    let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 1000, for_s = 2, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
+    let keys =
+        "name = 's'\nstorage = 'wal'\npayload_bytes = 4096\ndeployment = { card_bytes_per_s = 12.5e6 }";
+    let run = |timing: &str| {
+        Place::with("s.toml", format!("[[scenario]]\n{keys}\nmeasure = {measure}\n{timing}"))
+            .run("run --file s.toml --protocol openraft")
+    };
+    let said = crate::place::text(&run("").stderr);
+    assert!(said.contains("may have filled a network card"), "{said}");
+    let longer = "timing = { heartbeat_ms = 500, election_min_ms = 3000, election_max_ms = 6000 }";
+    assert!(run(longer).status.success());
+}
+
+#[test]
+fn the_summary_has_the_rate_of_the_most_clients_in_every_size_and_doubts_few_commits() {
+    let measure = "replicas = [3], clients = [1, 32], warm_up_commits = 32, commits = 128";
+    let place = exact("card_bytes_per_s = 1e7", measure);
+    let loaded = value(&cells(&place, "pbft")[1].1, "throughput_per_s");
+    let said = place.says("run --file s.toml --protocol raft-rs,pbft");
+    assert!(said.contains(&format!("{}/s (4 replicas)", consensus_bench::quantity::count(loaded))), "{said}");
+    assert!(said.contains("with 32 clients may be off by 25 %: set `commits` to 320"), "{said}");
+}
+
+#[test]
 fn clients_wait_for_the_round_trip_from_their_region() {
     let measure = "topologies = ['wan3'], replicas = [3], clients = [1], warm_up_commits = 6, commits = 60";
     let trips = |regions: &str| {

@@ -46,6 +46,17 @@ pub(crate) fn outlast_backlog(plan: &mut Plan) {
     }
 }
 
+/// What is added to the reason of a failure. Faults keep their time-outs, which the backlog of a card may outlast.
+pub(crate) fn hint_after_failure(deployment: Option<&Deployment>, work: &Work) -> &'static str {
+    match deployment.and_then(Deployment::card).and(work.event_load()) {
+        Some(_) => {
+            "; catching up may have filled a network card for longer than the time-outs: try a lower rate or a longer \
+             `[scenario.timing]`"
+        }
+        None => "",
+    }
+}
+
 struct Deployed {
     protocol: Arc<dyn Protocol>,
     deployment: Deployment,

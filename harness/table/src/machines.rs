@@ -1,11 +1,13 @@
 //! What a table in virtual time has to say about the machines of its clusters.
 
-use consensus_bench_data::plan::Deployment;
+use consensus_bench_data::plan::{Deployment, Work};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::topology;
 
 use crate::{election_time_out, quantity};
 
+/// Commits for each client from which a closed loop's rate is within 10 %.
+const FEWEST_ROUNDS: u64 = 10;
 const OWN_LINKS: &str = "Each link has its bandwidth to itself, and clients' bytes are free. That flatters large clusters and \
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
@@ -23,8 +25,19 @@ pub fn machines_note(row: &Row) -> Option<String> {
         .iter()
         .map(in_words)
         .chain(time_outs)
+        .chain(few_commits(row))
         .chain(warning)
         .reduce(|one, other| format!("{one}. {other}"))
+}
+
+/// When counting begins and ends, each client has a command that is partly done, so the error is up to clients ÷ commits.
+fn few_commits(row: &Row) -> Option<String> {
+    let (Some(_), Work::Exact(plan)) = (&row.deployment, &row.work) else { return None };
+    let clients = *plan.clients.iter().max()? as u64;
+    (plan.commits < FEWEST_ROUNDS * clients).then(|| {
+        let (error, enough) = (100 * clients / plan.commits.max(1), FEWEST_ROUNDS * clients);
+        format!("Rates with {clients} clients may be off by {error} %: set `commits` to {enough} or more")
+    })
 }
 
 fn in_words(deployment: &Deployment) -> String {

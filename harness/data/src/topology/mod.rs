@@ -237,7 +237,7 @@ impl Topology {
         Ok((0..replicas).map(|from| (0..replicas).map(|to| link(from, to)).collect()).collect())
     }
 
-    /// One-way delay from the clients' region to each replica, without jitter.
+    /// Half the round trip between the clients' region and each replica, without jitter.
     pub fn client_delays(&self, replicas: usize) -> Vec<Duration> {
         let client = match &self.client {
             Some(region) => self.index_of(region),
@@ -247,7 +247,8 @@ impl Topology {
     }
 
     fn delays_from(&self, region: usize, replicas: usize) -> Vec<Duration> {
-        (0..replicas).map(|replica| millis(self.one_way_ms[region][self.region_index(replica)])).collect()
+        let mean = |other: usize| self.one_way_ms[region][other].midpoint(self.one_way_ms[other][region]);
+        (0..replicas).map(|replica| millis(mean(self.region_index(replica)))).collect()
     }
 
     /// The longest that a message from one replica to another can be under way, loss, bandwidth and
@@ -290,7 +291,7 @@ impl Topology {
     }
 }
 
-/// The one-way delay from a region to each replica, without jitter; none if the topology has no such region.
+/// Half the round trip between a region and each replica, without jitter; none if the topology has no such region.
 pub fn delays_from(topology: &Topology, region: &str, replicas: usize) -> Option<Vec<Duration>> {
     Some(topology.delays_from(topology.regions.iter().position(|known| known == region)?, replicas))
 }

@@ -81,7 +81,7 @@ fn replicas_go_round_the_regions_and_rows_send_to_columns() {
     let links = topology.links(3).unwrap();
     assert_eq!(delays_ms(&links), [[0.0, 10.0, 0.5], [20.0, 0.0, 20.0], [0.5, 10.0, 0.0]]);
     assert!((0..3).all(|replica| links[replica][replica].is_perfect()));
-    assert_eq!(topology.client_delays(3), [0.5, 10.0, 0.5].map(ms));
+    assert_eq!(topology.client_delays(3), [0.5, 15.0, 0.5].map(ms));
     assert_eq!(topology.largest_one_way(3), ms(20.0));
     assert_eq!(topology.largest_one_way(1), Duration::ZERO);
     assert_eq!(topology.links(0).unwrap(), Vec::<Vec<LinkSpec>>::new());
@@ -96,10 +96,10 @@ fn placement_and_client_choose_regions() {
     assert_eq!(delays, [[0.0, 1.5, 20.0], [1.5, 0.0, 20.0], [10.0, 10.0, 0.0]]);
     assert_eq!(delays_ms(&topology.links(2).unwrap()), [[0.0, 1.5], [1.5, 0.0]]);
     assert_eq!(topology.largest_one_way(2), ms(1.5));
-    assert_eq!(topology.client_delays(3), [1.5, 1.5, 20.0].map(ms));
+    assert_eq!(topology.client_delays(3), [1.5, 1.5, 15.0].map(ms));
 
     let topology = two_regions("client = \"b\"").unwrap();
-    assert_eq!(topology.client_delays(3), [20.0, 1.5, 20.0].map(ms));
+    assert_eq!(topology.client_delays(3), [15.0, 1.5, 15.0].map(ms));
 }
 
 #[test]

@@ -21,6 +21,7 @@ use protocol_live::COUNT_FLUSHES;
 use super::cpu_share::cluster_cpu_share;
 use super::real_time::phases::Phases;
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
+use crate::deployed::hint_after_failure;
 use crate::host::HostError;
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
@@ -203,6 +204,9 @@ impl Job {
                 Some(Stopped::OutOfTime) => resume_unwind(panic),
                 None => result.outcome = Outcome::Failed { reason: panic_message(&*panic) },
             },
+        }
+        if let Outcome::Failed { reason } = &mut result.outcome {
+            reason.push_str(hint_after_failure(self.deployment.as_ref(), &self.work));
         }
         if !result.safety.violations.is_empty() {
             result.outcome = Outcome::Unsafe;

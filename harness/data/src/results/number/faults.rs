@@ -93,7 +93,11 @@ impl FaultResult {
         }
         let lasted_throughout = |cycle: &&FaultCycle| match self.tolerated {
             true => {
-                let longest_ns = cycle.first_commit_ns.unwrap_or(u64::MAX).max(cycle.unavailability_ns);
+                // Where most requests were served during the fault, a longer outage came after it.
+                let due = cycle.rate_before_per_s * cycle.fault_ns as f64 / 1e9;
+                let served_most = cycle.acknowledged_during as f64 > due / 2.0;
+                let outage_ns = if served_most { 0 } else { cycle.unavailability_ns };
+                let longest_ns = cycle.first_commit_ns.unwrap_or(u64::MAX).max(outage_ns);
                 longest_ns as f64 >= NEARLY_ALL * cycle.fault_ns as f64
             }
             false => cycle.unavailability_ns as f64 >= THROUGHOUT * cycle.fault_ns as f64,

@@ -61,6 +61,15 @@ fn an_outage_is_measured_only_between_the_gaps_of_the_load_and_the_end_of_the_fa
 }
 
 #[test]
+fn an_outage_after_the_end_of_the_fault_is_measured() {
+    let mut late = fault(&[3_650]);
+    late.cycles[0].first_commit_ns = Some(378 * MS);
+    assert_eq!(outage(&late), "≥ 2.50 s");
+    late.cycles[0].acknowledged_during = 2_100;
+    assert_eq!(outage(&late), "3.65 s (n=1)");
+}
+
+#[test]
 fn gaps_before_the_fault_raise_the_resolution() {
     let mut noisy = fault(&[20, 25, 40]);
     assert_eq!(outage(&noisy), "25.0 ms (20.0 to 40.0, n=3)");

@@ -125,11 +125,11 @@ pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, 
         return Some((found, None));
     }
     let key = Key::of(metric);
-    let Part::Cell { place, .. } = &key.part else { return None };
+    let Part::Cell { place, load, .. } = &key.part else { return None };
     let of = |cell: &ExactCell| {
         let found = cell.metric(&key.name_in_part())?;
-        let same_place = matches!(part_of(result, cell), Part::Cell { place: own, .. } if own == *place);
-        same_place.then(|| (found.clone(), Some(cell.replicas)))
+        let wanted = Part::Cell { place: place.clone(), replicas: cell.replicas, load: *load };
+        (part_of(result, cell) == wanted).then(|| (found.clone(), Some(cell.replicas)))
     };
     result.exact.as_ref()?.cells.iter().find_map(of)
 }
