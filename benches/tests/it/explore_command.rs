@@ -27,6 +27,12 @@ fn a_new_leader_that_copies_a_long_backlog_is_not_blamed_for_a_stall() {
 }
 
 #[test]
+fn a_byzantine_replica_that_meets_its_own_forgotten_vote_violates_nothing() {
+    let said = Place::new().says("explore --protocol tendermint-mac --wide --first-seed 1383 --seeds 1");
+    assert!(said.contains("no violations"), "{said}");
+}
+
+#[test]
 fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
     let said = Place::new().says("explore --protocol openraft --wide --first-seed 320 --seeds 1");
     assert!(said.contains("no violations"), "{said}");

@@ -93,7 +93,7 @@ pub(super) fn run_watched(
         let is_overloaded =
             schedule.ending() == Ending::BareMajority && !run.keep_bare_majority(schedule, tolerates)?;
         let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
-        Ok(Ran { outcome: run.judge(is_cut_off), is_cut_off })
+        Ok(Ran { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
     // What a witness keeps would count as the cluster's memory.
     let long_run = || match schedule.ending() {

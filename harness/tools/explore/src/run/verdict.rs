@@ -5,12 +5,16 @@ use protocol_core::{AppliedLog, IdSet, Observation, ReplicaId, ReplicaStatus};
 
 use super::Run;
 use crate::outcome::{Outcome, Promise};
+use crate::timeline::Timeline;
 
 impl Run<'_> {
     /// The outcome without its violations, which the watch has.
-    pub(super) fn judge(&mut self, is_cut_off: bool) -> Outcome {
+    pub(super) fn judge(&mut self, schedule: &Timeline, is_cut_off: bool) -> Outcome {
         self.watch.catch_up();
-        let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
+        let (mut logs, observation) = (self.simulation.audit(), self.simulation.observe());
+        // A restart makes a Byzantine replica honest, and its library may then complain of what the replica itself had sent.
+        let byzantine = schedule.byzantine();
+        logs.retain(|(id, log)| !(byzantine.contains(id) && breaks_rules(log)));
         self.check_end(&logs, &observation, is_cut_off);
         let digest =
             |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;
