@@ -65,7 +65,7 @@ fn a_follower_that_catches_up_does_not_stop_the_others() {
 
 #[test]
 fn a_failure_behind_a_full_card_names_the_remedy() {
-    let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 1000, for_s = 2, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
+    let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 1000, for_s = 2, after_s = 3, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
     let keys =
         "name = 's'\nstorage = 'wal'\npayload_bytes = 4096\ndeployment = { card_bytes_per_s = 12.5e6 }";
     let run = |timing: &str| {
