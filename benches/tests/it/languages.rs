@@ -230,7 +230,7 @@ fn a_program_that_hangs_is_killed_with_what_it_started() {
     let place = broken("hang");
     let error = place.refuses(&format!("run --protocol {MANIFEST} --scenario cost"), 1);
     assert!(
-        error.contains("did not answer a frame within 8s") && error.ends_with("about to fail\n"),
+        error.contains("did not answer a frame within ") && error.ends_with("about to fail\n"),
         "{error}"
     );
     let runs = |pid: &str| std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty());

@@ -15,14 +15,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use nix::time::clock_getcpuclockid;
 use nix::unistd::Pid;
-use protocol_core::locked;
+use protocol_core::{locked, patient};
 use protocol_live::{die_with_parent, end_group};
 
 use crate::frame::{self, NoFrame, input};
 use crate::message::MessageType;
 
-/// A child hangs if one answer takes this many checks. Checks are counted, so that a suspended machine is no hang.
-const CHECKS_UNTIL_HUNG: u32 = 80;
+/// A child hangs if one answer takes this long on an idle machine.
+const PATIENCE: Duration = Duration::from_secs(8);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A child that has closed its standard output gets this many milliseconds to exit, so that its status is known.
 const MS_TO_EXIT: u32 = 2_000;
@@ -182,7 +182,7 @@ impl Output {
             Some(status) => format!("ended ({status})"),
             None if self.watch.hung.load(Relaxed) => format!(
                 "did not answer a frame within {:?}: it hangs, or does not flush its standard output",
-                CHECK_EVERY * CHECKS_UNTIL_HUNG
+                patient(PATIENCE)
             ),
             None => "closed its standard output".into(),
         });
@@ -212,16 +212,17 @@ impl Drop for Output {
 /// pipes open. Returns its status if it had ended by itself.
 fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) -> Option<ExitStatus> {
     let runs = |process: &mut process::Child| matches!(process.try_wait(), Ok(None));
-    let (mut seen, mut checks) = (0, 0);
-    while checks < CHECKS_UNTIL_HUNG
+    // The time is counted in checks, so that a suspended machine is no hang.
+    let (mut seen, mut waited, patience) = (0, Duration::ZERO, patient(PATIENCE));
+    while waited < patience
         && runs(process)
         && stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout)
     {
         let exchanges = watch.exchanges.load(Relaxed);
-        checks = if exchanges == seen && exchanges % 2 == 1 { checks + 1 } else { 0 };
+        waited = if exchanges == seen && exchanges % 2 == 1 { waited + CHECK_EVERY } else { Duration::ZERO };
         seen = exchanges;
     }
-    watch.hung.store(checks == CHECKS_UNTIL_HUNG, Relaxed);
+    watch.hung.store(waited >= patience, Relaxed);
     for _ in (0..MS_TO_EXIT).take_while(|_| watch.closed.load(Relaxed) && runs(process)) {
         std::thread::sleep(Duration::from_millis(1));
     }
