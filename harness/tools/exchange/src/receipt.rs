@@ -18,6 +18,7 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
+use consensus_bench_data::analysis::paired_ratio;
 use consensus_bench_data::plan::StoredWork;
 use consensus_bench_data::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
@@ -134,7 +135,9 @@ impl ReceiptRow {
                 let headline = |row: &ScenarioResult| {
                     number(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
                 };
-                Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?)?))
+                let paired = paired_ratio(base, result, name)
+                    .map(|paired| [paired.lower, paired.upper].map(|end| end / paired.ratio));
+                Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?, paired)?))
             };
             (base.protocol.clone(), IN_RATIOS.iter().filter_map(ratio).collect())
         };
@@ -188,10 +191,16 @@ impl Bounded {
         Bounded(value, lower.min(value), upper.max(value))
     }
 
-    /// What the intervals of both leave possible.
-    fn ratio(Bounded(value, lower, upper): Bounded, Bounded(base, least, most): Bounded) -> Option<Bounded> {
-        (least > 0.0)
-            .then(|| Bounded::new([value / base, lower / most / BETWEEN_RUNS, upper / least * BETWEEN_RUNS]))
+    /// `paired` has the ends of the interval from pairs of blocks, as factors of its value. Without it, the interval is what
+    /// those of both rows leave possible.
+    fn ratio(
+        Bounded(value, lower, upper): Bounded,
+        Bounded(base, least, most): Bounded,
+        paired: Option<[f64; 2]>,
+    ) -> Option<Bounded> {
+        let ratio = value / base;
+        let [lower, upper] = paired.map_or([lower / most, upper / least], |ends| ends.map(|end| end * ratio));
+        (least > 0.0).then(|| Bounded::new([ratio, lower / BETWEEN_RUNS, upper * BETWEEN_RUNS]))
     }
 }
 
