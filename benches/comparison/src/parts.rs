@@ -25,8 +25,6 @@ const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
 const LIBRARIES: &str = "consensus-bench";
 const EXTRA: &str = "consensus-bench-extra";
 const SERVERS: &str = "consensus-bench-servers";
-const ORDERED: &str =
-    "raft-rs,openraft,omnipaxos,pbft,pbft-signed,tendermint-mac,tendermint,abd,dynamo,no-op";
 const WITH_LEADER: &str =
     "raft-rs,raft-rs+messages_wait,openraft,omnipaxos,omnipaxos+messages_wait,pbft,tendermint-mac";
 const RAFT: &str = "raft-rs,openraft";
@@ -34,6 +32,7 @@ const RAFT: &str = "raft-rs,openraft";
 const VALKEY: &str = "redis-valkey";
 
 const LATENCY: &str = "--file benches/comparison/scenarios.toml --scenario latency";
+const LATENCY_OF_BYZANTINE: &str = "--file benches/comparison/scenarios.toml --scenario latency_of_byzantine";
 const LATENCY_OF_SERVERS: &str = "--file benches/comparison/scenarios.toml --scenario latency_of_servers";
 const GOSSIP: &str = "--file benches/comparison/scenarios.toml --scenario gossip";
 const OUTAGES: &str = "--file benches/comparison/scenarios.toml --scenario outages";
@@ -60,8 +59,9 @@ pub static PARTS: &[Part] = &[
     part("curves-omnipaxos", LIBRARIES, CURVES, "omnipaxos"),
     part("curves-pbft", LIBRARIES, CURVES, "pbft"),
     part("curves-abd", LIBRARIES, CURVES, "abd"),
-    part("latency", LIBRARIES, LATENCY, ORDERED),
-    part("latency-extra", EXTRA, LATENCY, "simplex,hotstuff"),
+    part("latency", LIBRARIES, LATENCY, "raft-rs,openraft,omnipaxos,abd,dynamo,no-op"),
+    part("latency-byzantine", LIBRARIES, LATENCY_OF_BYZANTINE, "pbft,pbft-signed,tendermint-mac,tendermint"),
+    part("latency-extra", EXTRA, LATENCY_OF_BYZANTINE, "simplex,hotstuff"),
     part("latency-servers", SERVERS, LATENCY_OF_SERVERS, "etcd,zookeeper,rabbitmq,nats,redis,redis-valkey"),
     part("latency-gossip", LIBRARIES, GOSSIP, "plumtree,swim"),
     part("latency-gossipsub", EXTRA, GOSSIP, "gossipsub"),
