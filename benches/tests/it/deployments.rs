@@ -6,6 +6,8 @@ use crate::place::Place;
 use crate::plans::rows;
 
 const CARD: f64 = 12.5e6;
+const ON_CARDS: &str =
+    "name = 's'\nstorage = 'wal'\npayload_bytes = 4096\ndeployment = { card_bytes_per_s = 12.5e6 }";
 
 fn exact(deployment: &str, measure: &str) -> Place {
     let measure = format!("kind = 'exact', recovery = false, {measure}");
@@ -54,9 +56,7 @@ fn the_commands_of_clients_pass_the_card_of_every_replica_that_they_go_to() {
 #[test]
 fn a_follower_that_catches_up_does_not_stop_the_others() {
     let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 500, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
-    let keys =
-        "name = 's'\nstorage = 'wal'\npayload_bytes = 4096\ndeployment = { card_bytes_per_s = 12.5e6 }";
-    let place = Place::with("s.toml", format!("[[scenario]]\n{keys}\nmeasure = {measure}"));
+    let place = Place::with("s.toml", format!("[[scenario]]\n{ON_CARDS}\nmeasure = {measure}"));
     for row in rows(&place, "--protocol raft-rs,openraft") {
         let outage_ns = crate::plans::value(&row, "crash_follower_unavailability_ns");
         assert!(outage_ns < 50e6, "{}: {outage_ns} ns", row.protocol);
@@ -66,10 +66,8 @@ fn a_follower_that_catches_up_does_not_stop_the_others() {
 #[test]
 fn a_failure_behind_a_full_card_names_the_remedy() {
     let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 1000, for_s = 2, after_s = 3, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
-    let keys =
-        "name = 's'\nstorage = 'wal'\npayload_bytes = 4096\ndeployment = { card_bytes_per_s = 12.5e6 }";
     let run = |timing: &str| {
-        Place::with("s.toml", format!("[[scenario]]\n{keys}\nmeasure = {measure}\n{timing}"))
+        Place::with("s.toml", format!("[[scenario]]\n{ON_CARDS}\nmeasure = {measure}\n{timing}"))
             .run("run --file s.toml --protocol openraft")
     };
     let said = crate::place::text(&run("").stderr);

@@ -187,7 +187,9 @@ impl Job {
         }
         let (mut result, mut record) = (self.blank(), Record::default());
         let mut served_nothing = false;
-        match catch_unwind(AssertUnwindSafe(|| measure(&mut result, &mut record))) {
+        let measured = catch_unwind(AssertUnwindSafe(|| measure(&mut result, &mut record)));
+        let has_panicked = measured.is_err();
+        match measured {
             Ok(Ok(())) => {}
             // What was cut off has not failed.
             Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
@@ -205,7 +207,7 @@ impl Job {
                 None => result.outcome = Outcome::Failed { reason: panic_message(&*panic) },
             },
         }
-        if let Outcome::Failed { reason } = &mut result.outcome {
+        if !has_panicked && let Outcome::Failed { reason } = &mut result.outcome {
             reason.push_str(hint_after_failure(self.deployment.as_ref(), &self.work));
         }
         if !result.safety.violations.is_empty() {
