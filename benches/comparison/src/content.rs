@@ -153,7 +153,8 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
             "The median of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that sign \
-             would queue at the higher rate, and gossip gets 400 updates at 20/s. Servers first warm up with 12,000 requests. \
+             would queue at the higher rate, and gossip gets 400 updates at 20/s. Servers first warm up with 12,000 requests; \
+             even then, compiling takes up to a third of the CPU time of zookeeper, in bursts. \
              Three replicas (four for Byzantine protocols) are connected by TCP on one machine, and flush their logs where they \
              keep any. Compare only systems under one heading, and use the times to compare, not to plan. Replicas of a library \
              share one thread and have their client next to the leader; servers are processes, and their times include a client's \
