@@ -152,17 +152,18 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
-            "The median of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that sign \
-             would queue at the higher rate, and gossip gets 400 updates at 20/s. Servers first warm up with 12,000 requests; \
-             even then, compiling takes up to a third of the CPU time of zookeeper, in bursts. \
-             Three replicas (four for Byzantine protocols) are connected by TCP on one machine, and flush their logs where they \
-             keep any. Compare only systems under one heading, and use the times to compare, not to plan. Replicas of a library \
-             share one thread and have their client next to the leader; servers are processes, and their times include a client's \
-             round trip through a proxy. The replicas of pbft-signed and tendermint check all their signatures on their one \
-             thread, so their times include waiting for each other. Settings are the defaults of our adapters. All threads sleep \
-             between requests. no-op does only one round trip and one fsync per command, so it shows what the benchmark, its \
-             sockets and its log take. At these rates most CPU time goes into waking up, so it is not the cost of a commit. Half \
-             of the requests of abd and dynamo are reads, which usually need no fsync, so their medians can be below that of no-op.",
+            "The median of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that sign would \
+             queue at the higher rate, and gossip gets 400 updates at 20/s. Requests that met a stall of the machine are left \
+             out. Servers first warm up with 12,000 requests; even then, compiling takes up to a third of the CPU time of \
+             zookeeper, in bursts. Three replicas (four for Byzantine protocols) are connected by TCP on one machine, and flush \
+             their logs where they keep any. Compare only systems under one heading, and use the times to compare, not to plan. \
+             Replicas of a library share one thread and have their client next to the leader; servers are processes, and their \
+             times include a client's round trip through a proxy. The replicas of pbft-signed and tendermint check all their \
+             signatures on their one thread, so their times include waiting for each other. Settings are the defaults of our \
+             adapters. All threads sleep between requests. no-op does only one round trip and one fsync per command, so it shows \
+             what the benchmark, its sockets and its log take. At these rates most CPU time goes into waking up, so it is not the \
+             cost of a commit. Half of the requests of abd and dynamo are reads, which usually need no fsync, so their medians \
+             can be below that of no-op.",
         ),
         Folded("Medians and CPU time", tables::latency(&rows)),
     ])

@@ -213,8 +213,10 @@ impl Drop for Output {
 fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) -> Option<ExitStatus> {
     let runs = |process: &mut process::Child| matches!(process.try_wait(), Ok(None));
     // The time is counted in checks, so that a suspended machine is no hang.
-    let (mut seen, mut waited, patience) = (0, Duration::ZERO, patient(PATIENCE));
-    while waited < patience
+    let (mut seen, mut waited) = (0, Duration::ZERO);
+    // The load is looked up late, because a child that is starting would count as load.
+    let is_hung = |waited| waited >= PATIENCE && waited >= patient(PATIENCE);
+    while !is_hung(waited)
         && runs(process)
         && stop.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout)
     {
@@ -222,7 +224,7 @@ fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) 
         waited = if exchanges == seen && exchanges % 2 == 1 { waited + CHECK_EVERY } else { Duration::ZERO };
         seen = exchanges;
     }
-    watch.hung.store(waited >= patience, Relaxed);
+    watch.hung.store(is_hung(waited), Relaxed);
     for _ in (0..MS_TO_EXIT).take_while(|_| watch.closed.load(Relaxed) && runs(process)) {
         std::thread::sleep(Duration::from_millis(1));
     }

@@ -1,37 +1,32 @@
 //! Blocks of two rows that were measured under the same load: the pairs of a paired comparison.
 
-use consensus_bench_stats::{self as stats, PairedRatio};
-
 use crate::results::{Interval, ScenarioResult};
 
 /// With more than this share of the blocks left out, for a value that is zero or missing, the rest
 /// does not speak for the phase: a row that stood still for a while would be judged by when it ran.
 const LEFT_OUT_AT_MOST: f64 = 0.1;
 
-const RESAMPLES: usize = 1_000;
-
-/// The ratio of the second row to the first, from their blocks of the measured phase. Noise that both rows met cancels.
-/// None when blocks don't know the metric, or when the rows did not run under the same load.
-pub fn paired_ratio(first: &ScenarioResult, second: &ScenarioResult, metric: &str) -> Option<PairedRatio> {
-    stats::paired_ratio(&pairs(first, second, metric)?, RESAMPLES, first.scenario.seed)
-}
-
-/// The metric's values in the blocks of both rows at the same offset. Blocks that only one row has, because it made up for a
-/// stall of the machine, count as left out.
-fn pairs(first: &ScenarioResult, second: &ScenarioResult, metric: &str) -> Option<Vec<(f64, f64)>> {
+/// The metric's values in the blocks of the measured phase, of both rows at the same offset. None
+/// when blocks don't know the metric, or when the rows did not run under the same load: after an
+/// adaptive ramp went different ways, or when they have different blocks.
+pub(super) fn pairs(
+    first: &ScenarioResult,
+    second: &ScenarioResult,
+    metric: &str,
+) -> Option<Vec<(f64, f64)>> {
     let value = value_of(metric)?;
     let (first, second) = (measured_blocks(first)?, measured_blocks(second)?);
     let same_load = |(a, b): (&Interval, &Interval)| {
         (a.offered_per_s - b.offered_per_s).abs() <= 1e-9 * a.offered_per_s.abs()
     };
-    if !first.iter().zip(second).all(same_load) {
+    if first.len() != second.len() || !first.iter().zip(second).all(same_load) {
         return None;
     }
     let usable = |value: &f64| *value > 0.0 && value.is_finite();
     let both = |(a, b)| Some(value(a).filter(usable)?).zip(value(b).filter(usable));
     let pairs: Vec<(f64, f64)> = first.iter().zip(second).filter_map(both).collect();
-    let all = first.len().max(second.len());
-    ((all - pairs.len()) as f64 <= LEFT_OUT_AT_MOST * all as f64).then_some(pairs)
+    let left_out = first.len() - pairs.len();
+    (left_out as f64 <= LEFT_OUT_AT_MOST * first.len() as f64).then_some(pairs)
 }
 
 fn measured_blocks(row: &ScenarioResult) -> Option<&[Interval]> {

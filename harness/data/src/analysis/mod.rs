@@ -16,7 +16,6 @@ mod scalability;
 
 use effort::Effort;
 
-pub use blocks::paired_ratio;
 pub use released::{are_peers, compare_protocols, is_same_scenario, rankings};
 pub use scalability::{Rounds, scalability};
 

@@ -28,6 +28,8 @@ const RANKED: [&str; 10] = [
 /// The highest rate that held a target. Its bounds are the brackets of the searches.
 const SUSTAINABLE: &str = "sustainable_per_s";
 
+const RESAMPLES: usize = 1_000;
+
 /// Ranges of fewer observations are widened: two ranges of three from one distribution are apart in one case of ten.
 const ENOUGH_FOR_A_RANGE: u64 = 4;
 
@@ -132,7 +134,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
         Better::Higher => b.metric.value.total_cmp(&a.metric.value),
         _ => a.metric.value.total_cmp(&b.metric.value),
     });
-    let (places, basis) = places(&entries);
+    let (places, basis) = places(&entries, group.scenario().seed);
     Some(Ranking {
         scenario: group.scenario().name.clone(),
         network: group.network(),
@@ -150,10 +152,10 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
 
 /// Places of entries in their order. A new place begins only where every row before differs from every row after, so
 /// no order is stated between rows that overlap.
-fn places(entries: &[Entry]) -> (Vec<Place>, Basis) {
+fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     let mut basis = Basis::Paired;
     let mut compared = |a: &Entry, b: &Entry| {
-        let compared = compare(a, b);
+        let compared = compare(a, b, seed);
         basis = basis.max(compared.basis);
         compared
     };
@@ -188,8 +190,8 @@ struct Compared {
     basis: Basis,
 }
 
-fn compare(better: &Entry, other: &Entry) -> Compared {
-    by_blocks(better, other).or_else(|| by_intervals(better, other)).unwrap_or_else(|| Compared {
+fn compare(better: &Entry, other: &Entry, seed: u64) -> Compared {
+    by_blocks(better, other, seed).or_else(|| by_intervals(better, other)).unwrap_or_else(|| Compared {
         tied: better.metric.value == other.metric.value,
         ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
             value,
@@ -201,10 +203,11 @@ fn compare(better: &Entry, other: &Entry) -> Compared {
     })
 }
 
-fn by_blocks(better: &Entry, other: &Entry) -> Option<Compared> {
+fn by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compared> {
     // A latency outside the machine's stalls has its own name, which blocks don't know: theirs have the
     // stalls.
-    let found = blocks::paired_ratio(better.row, other.row, &better.metric.name)?;
+    let pairs = blocks::pairs(better.row, other.row, &better.metric.name)?;
+    let found = stats::paired_ratio(&pairs, RESAMPLES, seed)?;
     // The order is that of the totals. Blocks that say the opposite don't support it.
     let opposite = match better.metric.better {
         Better::Higher => found.lower > 1.0,

@@ -125,9 +125,8 @@ fn blocks_under_another_load_or_with_gaps_are_not_paired() {
     };
     assert_eq!(basis(|_| ()), Basis::Paired);
     assert_eq!(basis(|blocks| blocks[9].offered_per_s = 1_100.0), Basis::Intervals);
-    // One block in ten may be without a partner or a value, two may not.
-    assert_eq!(basis(|blocks| blocks.push(blocks[0].clone())), Basis::Paired);
-    assert_eq!(basis(|blocks| blocks.truncate(8)), Basis::Intervals);
+    assert_eq!(basis(|blocks| blocks.truncate(9)), Basis::Intervals);
+    // One block in ten may be without a value, two may not.
     assert_eq!(basis(|blocks| blocks[3].p50_ns = 0), Basis::Paired);
     assert_eq!(basis(|blocks| blocks[3..5].iter_mut().for_each(|block| block.p50_ns = 0)), Basis::Intervals);
 

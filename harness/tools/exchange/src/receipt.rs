@@ -18,7 +18,6 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
-use consensus_bench_data::analysis::paired_ratio;
 use consensus_bench_data::plan::StoredWork;
 use consensus_bench_data::results::{
     Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
@@ -135,9 +134,7 @@ impl ReceiptRow {
                 let headline = |row: &ScenarioResult| {
                     number(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
                 };
-                let paired = paired_ratio(base, result, name)
-                    .map(|paired| [paired.lower, paired.upper].map(|end| end / paired.ratio));
-                Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?, paired)?))
+                Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?)?))
             };
             (base.protocol.clone(), IN_RATIOS.iter().filter_map(ratio).collect())
         };
@@ -191,16 +188,16 @@ impl Bounded {
         Bounded(value, lower.min(value), upper.max(value))
     }
 
-    /// `paired` has the ends of the interval from pairs of blocks, as factors of its value. Without it, the interval is what
-    /// those of both rows leave possible.
-    fn ratio(
-        Bounded(value, lower, upper): Bounded,
-        Bounded(base, least, most): Bounded,
-        paired: Option<[f64; 2]>,
-    ) -> Option<Bounded> {
+    /// The errors of both rows add in quadrature, as logarithms. Noise that both met in their turns cancels, so this is
+    /// rather too wide.
+    fn ratio(Bounded(value, lower, upper): Bounded, Bounded(base, least, most): Bounded) -> Option<Bounded> {
+        let error = |one: f64, other: f64| one.ln().hypot(other.ln()).exp() * BETWEEN_RUNS;
         let ratio = value / base;
-        let [lower, upper] = paired.map_or([lower / most, upper / least], |ends| ends.map(|end| end * ratio));
-        (least > 0.0).then(|| Bounded::new([ratio, lower / BETWEEN_RUNS, upper * BETWEEN_RUNS]))
+        let ends = match value > 0.0 {
+            true => [ratio / error(value / lower, most / base), ratio * error(upper / value, base / least)],
+            false => [0.0, upper / least * BETWEEN_RUNS],
+        };
+        (least > 0.0).then(|| Bounded::new([ratio, ends[0], ends[1]]))
     }
 }
 

@@ -2,15 +2,10 @@ use std::path::Path;
 
 use super::*;
 use consensus_bench_data::plan::Plans;
-use consensus_bench_data::results::Interval;
 use consensus_bench_data::{files, scenario, text};
 
 /// Two protocols in turns: the second takes so long, and sends so many messages.
 fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
-    Receipt::of(&run(first_ns, second_ns, messages))
-}
-
-fn run(first_ns: f64, second_ns: f64, messages: f64) -> RunResults {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     run.results.truncate(2);
     for (result, ns) in run.results.iter_mut().zip([first_ns, second_ns]) {
@@ -20,7 +15,7 @@ fn run(first_ns: f64, second_ns: f64, messages: f64) -> RunResults {
         result.metrics = vec![Metric::measured("response_ns_p50", ns, Some((0.98 * ns, 1.02 * ns)), 100)];
     }
     run.results[1].metrics.push(Metric::exact("messages_per_read", messages));
-    run
+    Receipt::of(&run)
 }
 
 fn written(receipt: &Receipt) -> (tempfile::NamedTempFile, String) {
@@ -127,26 +122,15 @@ fn times_may_differ_as_machines_do_and_alone_reproduce_nothing() {
 }
 
 #[test]
-fn noise_that_both_rows_met_leaves_their_ratio_decided_and_noise_of_one_row_does_not() {
-    const NOISE: [u64; 8] = [100, 220, 90, 160, 70, 250, 110, 180];
-    let with_blocks = |medians: [[u64; 8]; 2]| {
-        let mut run = run(100.0, 300.0, 4.0);
-        for (result, medians) in run.results.iter_mut().zip(medians) {
-            let ns = result.metrics[0].value;
-            result.metrics[0] = Metric::measured("response_ns_p50", ns, Some((ns / 1.4, ns * 1.4)), 100);
-            let blocks = &mut result.phases[result.scenario.measured_phase().unwrap()].intervals;
-            *blocks = Vec::from(medians.map(|p50_ns| Interval { p50_ns, ..blocks[0].clone() }));
-        }
-        Receipt::of(&run)
-    };
-    let shared = with_blocks([NOISE, NOISE.map(|ns| 3 * ns)]);
-    assert_eq!(shared.rows[1].ratios[&shared.rows[0].protocol]["response_ns_p50"], Bounded(3.0, 2.727, 3.3));
-    assert_eq!(finding(&shared, &shared, "response_ns_p50", true), Finding::Agrees);
-    let alone = with_blocks([NOISE, [300; 8]]);
-    assert_eq!(
-        finding(&alone, &alone, "response_ns_p50", true),
-        Finding::Undecided("the interval crosses the margin")
-    );
+fn the_errors_of_two_rows_add_in_quadrature_and_that_of_one_row_stays_whole() {
+    let around = |value: f64, error: f64| Bounded(value, value / error.exp(), value * error.exp());
+    let (one, zero) = (around(1.0, 0.0), around(0.0, 0.0));
+    // 0.3 and 0.4 give 0.5, and e to the power of 0.5, times 1.1, is 1.8136.
+    assert_eq!(Bounded::ratio(around(6.0, 0.3), around(2.0, 0.4)), Some(Bounded(3.0, 1.654, 5.441)));
+    // A burst in one block moves a row's value, and its interval still holds what the other blocks show.
+    assert_eq!(Bounded::ratio(Bounded(6.0, 1.1, 20.0), one), Some(Bounded(6.0, 1.0, 22.0)));
+    assert_eq!(Bounded::ratio(Bounded(1.0, 0.0, 2.0), one), Some(Bounded(1.0, 0.0, 2.2)));
+    assert_eq!([Bounded::ratio(zero, one), Bounded::ratio(one, zero)], [Some(zero), None]);
 }
 
 #[test]
