@@ -154,7 +154,7 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
         text(
             "The median of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that sign would \
              queue at the higher rate, and gossip gets 400 updates at 20/s. Requests that met a stall of the machine are left \
-             out. Servers first warm up with 12,000 requests; even then, compiling takes up to a third of the CPU time of \
+             out. Servers first warm up with 12,000 requests; even then, compiling takes a notable part of the CPU time of \
              zookeeper, in bursts. Three replicas (four for Byzantine protocols) are connected by TCP on one machine, and flush \
              their logs where they keep any. Compare only systems under one heading, and use the times to compare, not to plan. \
              Replicas of a library share one thread and have their client next to the leader; servers are processes, and their \
