@@ -152,11 +152,12 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
-            "The median of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that sign would \
-             queue at the higher rate, and gossip gets 400 updates at 20/s. Requests that met a stall of the machine are left \
-             out. Servers first warm up with 12,000 requests; even then, compiling takes a notable part of the CPU time of \
-             zookeeper, in bursts. Three replicas (four for Byzantine protocols) are connected by TCP on one machine, and flush \
-             their logs where they keep any. Compare only systems under one heading, and use the times to compare, not to plan. \
+            "The median of 4,000 requests at 200/s, or of 12,000 for servers. Byzantine protocols get 1,500 requests at 50/s, \
+             because those that sign would queue at the higher rate, and gossip gets 400 updates at 20/s. Requests that met a \
+             stall of the machine are left out. Servers first warm up with another 12,000 requests; even then, compiling takes a \
+             notable part of the CPU time of zookeeper, in bursts. Three replicas (four for Byzantine protocols) are connected by \
+             TCP on one machine. Those that keep a log flush it before they answer, except nats and redis. Compare only systems \
+             under one heading, and use the times to compare, not to plan. \
              Replicas of a library share one thread and have their client next to the leader; servers are processes, and their \
              times include a client's round trip through a proxy. The replicas of pbft-signed and tendermint check all their \
              signatures on their one thread, so their times include waiting for each other. Settings are the defaults of our \
@@ -176,8 +177,8 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
         text(
             "The longest time without a commit during a fault of 4 s under 200 requests/s, in virtual time, so the numbers \
              are equal on every machine. Three replicas (four for Byzantine protocols) flush their logs and have round trips \
-             of 0.5 ms; where only one follower reaches a quorum, there are five (seven). Most outages are an election \
-             time-out. The benchmark asks every row for 300 to 600 ms, and the column shows what each library can make of \
+             of 0.5 ms; where only one follower reaches a quorum, there are five (seven for pbft). Most outages are an \
+             election time-out. The benchmark asks every row for 300 to 600 ms, and the column shows what each library can make of \
              that; other settings are the defaults of our adapters. A row with + differs from the row above in one choice of \
              our adapter; the adapters' READMEs list these choices.",
         ),
@@ -233,7 +234,8 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
         text(
             "Messages between replicas for a single command, counted in virtual time. Batches share their messages, so a \
              loaded cluster needs far fewer for each command. Half of the commands of abd and dynamo are reads, so their \
-             figure for a commit is the mean of a read and a write.",
+             figure for a commit is the mean of a read and a write. Settings are the defaults of our adapters; with them, \
+             raft-rs and openraft announce each commit to their followers in a second round.",
         ),
         Folded("Commits and reads in the smallest cluster", tables::messages(&measured.rows("cost"))),
     ])

@@ -41,7 +41,7 @@ fn a_leader_commits_what_its_card_can_copy_to_its_followers() {
 
 #[test]
 fn the_commands_of_clients_pass_the_card_of_every_replica_that_they_go_to() {
-    let measure = "replicas = [4, 16], clients = [64], warm_up_commits = 128, commits = 640";
+    let measure = "replicas = [4, 16, 31], clients = [64], warm_up_commits = 128, commits = 640";
     for (_, cell) in cells(&exact("card_bytes_per_s = { in = 12.5e6, out = 1e9 }", measure), "pbft") {
         let bytes = value(&cell, "busiest_card_in_bytes_per_commit");
         let share = value(&cell, "throughput_per_s") * bytes / CARD;

@@ -5,7 +5,7 @@ use consensus_bench::results::ScenarioResult;
 use crate::place::Place;
 use crate::plans::{rows, value};
 
-const PLAIN_RAFT: &str = "--protocol raft-rs --set pre_vote_flag=0 --set check_quorum_flag=0";
+const PLAIN: &str = "--set pre_vote_flag=0 --set check_quorum_flag=0";
 
 #[test]
 fn only_omni_paxos_survives_all_three_cases_of_partial_connectivity() {
@@ -21,8 +21,10 @@ fn only_omni_paxos_survives_all_three_cases_of_partial_connectivity() {
         Vec::from_iter(rows(&place, arguments).iter().map(outcome))
     };
     assert_eq!(outcomes("--protocol omnipaxos"), ["recovers", "recovers", "goes on"]);
-    assert_eq!(outcomes("--protocol raft-rs"), ["recovers", "stands still", "goes on"]);
-    assert_eq!(outcomes(PLAIN_RAFT), ["recovers", "stands still", "recovers"]);
+    for raft in ["--protocol raft-rs", "--protocol openraft"] {
+        assert_eq!(outcomes(raft), ["recovers", "stands still", "goes on"], "{raft}");
+    }
+    assert_eq!(outcomes(&format!("--protocol raft-rs {PLAIN}")), ["recovers", "stands still", "recovers"]);
 }
 
 #[test]
@@ -37,9 +39,11 @@ fn raft_elects_sooner_with_more_randomness_and_with_shorter_time_outs() {
     )
     .unwrap();
     let median_ms = |(range, ticks)| {
-        let row =
-            rows(&place, &format!("{PLAIN_RAFT} --scenario from_{range} --set heartbeat_ticks={ticks}"))
-                .remove(0);
+        let row = rows(
+            &place,
+            &format!("--protocol raft-rs {PLAIN} --scenario from_{range} --set heartbeat_ticks={ticks}"),
+        )
+        .remove(0);
         value(&row, "crash_leader_unavailability_ns") / 1e6
     };
     let medians =

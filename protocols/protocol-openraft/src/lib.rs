@@ -70,6 +70,9 @@ const KEPT_ENTRIES: Tunable = Tunable::linear("kept_entries", (0.0, 1e9), 1000.0
 const PROMPT_STEP_DOWN: Tunable = Tunable::flag("prompt_step_down_flag", false)
     .about("1: a leader that was removed hands over at once; 0: after the library's 150 ms")
     .trades("whether followers hear from the old leader that its removal is committed");
+const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
+    .about("1: a leader that hears no majority stops its heartbeats, so that the others can elect a new one")
+    .trades("whether a leader that has lost its quorum gives way");
 
 /// Followers grant a leader half of the longest time-out as a lease, in which it has to be heard from again.
 const LEASE: Constraint = Constraint {
@@ -122,6 +125,7 @@ impl Protocol for Openraft {
                 Timing::PRE_VOTE,
                 Change::LASTING_LEARNERS,
                 Application::DELAY,
+                CHECK_QUORUM,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
             // Its assertions allocate.
@@ -236,10 +240,9 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         // was committed is not in our log.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(settings.get(&Timing::PRE_VOTE) != 0.0),
-        // As in the other Raft adapters, a leader that hears of no quorum gives way. The library's leader only falls silent
-        // for so long, in which the others elect another, and then tries again; this is the shortest
-        // time it takes.
-        quorum_loss_probe_interval: Some(2 * longest),
+        // The library's leader does not step down. It falls silent for this long, the shortest time that the library
+        // allows, and then tries again.
+        quorum_loss_probe_interval: (settings.get(&CHECK_QUORUM) != 0.0).then_some(2 * longest),
         ..Config::default()
     };
     if settings.get(&PROMPT_STEP_DOWN) != 0.0 {
