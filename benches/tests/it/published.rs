@@ -25,6 +25,7 @@ fn only_omni_paxos_survives_all_three_cases_of_partial_connectivity() {
         assert_eq!(outcomes(raft), ["recovers", "stands still", "goes on"], "{raft}");
     }
     assert_eq!(outcomes(&format!("--protocol raft-rs {PLAIN}")), ["recovers", "stands still", "recovers"]);
+    assert_eq!(outcomes(&format!("--protocol openraft {PLAIN} --scenario quorum_loss")), ["stands still"]);
 }
 
 #[test]
