@@ -205,7 +205,8 @@ fn outages_of_servers(measured: &Measured) -> Option<Vec<Block>> {
              compare settings and are not ranked: etcd and RabbitMQ have their makers' time-outs, but ZooKeeper's tick of 500 \
              ms and the 1 s after which Redis's sentinels give up a master are ours. After a kill, our Redis client tries \
              every node, and so finds the new master before the sentinels name it. Four faults can show that a server loses \
-             writes, but not that it never does.",
+             writes, but not that it never does. The availability below an outage holds only for these faults: a killed leader \
+             restarts after 9 s, and a pause lasts 12 s.",
         ),
         Block::Table(tables::outages(&rows, &FAULTS_OF_SERVERS)),
         Block::Table(tables::verdicts(&rows)),
