@@ -54,6 +54,29 @@ fn the_commands_of_clients_pass_the_card_of_every_replica_that_they_go_to() {
 }
 
 #[test]
+fn a_follower_may_take_long_to_catch_up_through_a_slow_card() {
+    // With one client the cell also hands over to a follower that is cut off.
+    let place = exact("card_bytes_per_s = 1.25e6", "replicas = [3], clients = [1, 64], commits = 640");
+    let per_s = value(&cells(&place, "raft-rs")[1].1, "throughput_per_s");
+    assert!((0.9..=1.0).contains(&(per_s * 2.0 * 4096.0 / 1.25e6)), "{per_s}/s");
+}
+
+#[test]
+fn a_region_that_a_topology_lacks_is_refused_with_its_line() {
+    let place = exact("cores = 1", "replicas = [3], topologies = ['t.toml']");
+    let head = "name = 't'\nregions = ['north']\none_way_ms = [[1]]\n";
+    for (more, expected) in [
+        ("client = 'east'", "t.toml: line 4: client = `east`"),
+        ("placement = [\n'north',\n'east']", "t.toml: line 6: placement[1] = `east`"),
+    ] {
+        std::fs::write(place.path().join("t.toml"), format!("{head}{more}")).unwrap();
+        let output = place.run("run --file s.toml --protocol raft-rs");
+        let said = crate::place::text(&output.stderr);
+        assert!(output.status.code() == Some(2) && said.contains(expected), "{said}");
+    }
+}
+
+#[test]
 fn a_follower_that_catches_up_does_not_stop_the_others() {
     let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 500, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
     let place = Place::with("s.toml", format!("[[scenario]]\n{ON_CARDS}\nmeasure = {measure}"));

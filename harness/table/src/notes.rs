@@ -182,7 +182,9 @@ fn said_of_each(
     said.into_iter().map(|(words, names)| (words, names.join(", "))).collect()
 }
 
-fn span([shortest, longest]: [f64; 2]) -> String {
+fn span(ends_ms: [f64; 2]) -> String {
+    // Whole nanoseconds, because stored milliseconds may have a rounding error.
+    let [shortest, longest] = ends_ms.map(|ms| (ms * 1e6).round() / 1e6);
     if shortest == longest { format!("{longest} ms") } else { format!("{shortest} to {longest} ms") }
 }
 
@@ -215,6 +217,11 @@ mod tests {
     use consensus_bench_data::results::TimingUsed;
 
     use super::*;
+
+    #[test]
+    fn a_time_out_has_no_rounding_error() {
+        assert_eq!(span([0.25, 8.059 * 1e3]), "0.25 to 8059 ms");
+    }
 
     #[test]
     fn what_registers_showed_stands_with_what_was_promised() {

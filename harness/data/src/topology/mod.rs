@@ -13,6 +13,7 @@ use protocol_core::LinkSpec;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use toml::de::DeTable;
 
 /// The topologies that ship with the harness, with the files they are read from.
 const BUILT_IN: [(&str, &str); 7] = [
@@ -156,6 +157,27 @@ pub enum TopologyError {
         /// How many there are.
         replicas: usize,
     },
+}
+
+impl TopologyError {
+    /// The message, with the line where a file names a region that it lacks. The released variant has no field for a line.
+    pub(crate) fn with_line(&self) -> String {
+        let message = self.to_string();
+        let TopologyError::UnknownRegion { file, key, .. } = self else { return message };
+        let Some(line) = text::read(Path::new(file)).ok().and_then(|text| line_of(&text, key)) else {
+            return message;
+        };
+        format!("{file}: line {line}{}", &message[file.len()..])
+    }
+}
+
+/// The line of a key such as `client`, or of an entry such as `placement[1]`.
+fn line_of(text: &str, key: &str) -> Option<usize> {
+    let (name, index) = key.trim_end_matches(']').split_once('[').unwrap_or((key, ""));
+    let table = DeTable::parse(text).ok()?.into_inner();
+    let value = table.get(name)?;
+    let entry = index.parse::<usize>().ok().and_then(|index| value.get_ref().as_array()?.get(index));
+    Some(text::line_at(text, entry.unwrap_or(value).span().start))
 }
 
 /// The names of the built-in topologies.

@@ -170,7 +170,10 @@ impl VirtualClients {
     /// Lets replicas catch up for as long as they make progress, and checks what they applied and what clients read. The
     /// last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
-        let (mut before, mut wait_ns) = (None, SETTLING_NS);
+        let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLING_NS, 0);
+        // On a network card, what a replica lacks may wait for long behind copies of what it has.
+        let patience_ns =
+            if self.simulation.card_bytes().is_empty() { 0 } else { STALLED_AFTER_S * SECOND_NS };
         loop {
             self.simulation.run_until(Time(self.now().0.saturating_add(wait_ns)));
             // A replica shows no progress while it applies a batch, which may hold all commands.
@@ -178,7 +181,9 @@ impl VirtualClients {
             self.take_answers();
             let now = self.simulation.observe();
             let progress = progress(&now, self.submitted);
-            if !self.is_ordered || settled(&now, 0) || before.replace(progress) >= Some(progress) {
+            let stands = before.replace(progress) >= Some(progress);
+            stands_ns = if stands { wait_ns.saturating_add(stands_ns) } else { 0 };
+            if !self.is_ordered || settled(&now, 0) || stands_ns > patience_ns {
                 break;
             }
         }
