@@ -45,9 +45,9 @@ pub fn faults_table(rows: &[&Row]) -> String {
     let lost: Vec<String> = rows.iter().filter(measured).map(|result| verdict(result)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
-         Outage: the longest time without a commit. Available: the share of the fault's time with commits.\n\
-         (1/3): reached in 1 of 3 cycles. New leader: time until another leader was elected. In a leaderless protocol,\n\
-         replica 0 counts as the leader."
+         Outage: the longest time without a commit, during or after the fault. Available: the share of the fault's time with\n\
+         commits. (1/3): reached in 1 of 3 cycles. New leader: time until another leader was elected. In a leaderless\n\
+         protocol, replica 0 counts as the leader."
     );
     let mut parts = vec![table.terminal(), legend];
     parts.extend(fault_lengths(rows, &names_of(rows)));

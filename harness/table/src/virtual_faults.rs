@@ -53,10 +53,10 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
     format!(
         "Virtual time, all costs zero: the same numbers on every machine. Each fault is injected once under each of\n\
          {seeds} seeds. Times are medians over the seeds, from the start of the fault (!: first commit from its end).\n\
-         Outage: the longest time without a commit. First commit: the first answer to a request due after the fault began.\n\
-         Available: the share of the fault's time with commits, over all outages. Caught up: time from the end of the\n\
-         fault until every replica had applied all commands applied by then, to 0.1 ms. Failed: requests not answered\n\
-         within {timeout_ms} ms, summed over all seeds."
+         Outage: the longest time without a commit, during or after the fault. Available: the share of the fault's time with\n\
+         commits, over all outages. First commit: the first answer to a request due after the fault began. Caught up: time\n\
+         from the end of the fault until every replica had applied all commands applied by then, to 0.1 ms. Failed: requests\n\
+         not answered within {timeout_ms} ms, summed over all seeds."
     )
 }
 
