@@ -1,10 +1,12 @@
 //! The scenarios of the curves, with the calibrated costs of one protocol.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use consensus_bench::files::write_atomically;
 use serde_json::Value;
+
+use crate::cargo::cargo;
 
 const SCENARIOS: &str = include_str!("../curves.toml");
 /// In the description of a scenario, what stands before the error of its costs.
@@ -13,7 +15,7 @@ pub const FIT: &str = "median error of the costs: ";
 /// Calibrates a protocol on this machine, and writes the scenarios with its costs. Returns their file.
 pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf, String> {
     let (costs, file) = (data.join("costs.json"), data.join(format!("curves-{protocol}.toml")));
-    let mut calibrate = Command::new("cargo");
+    let mut calibrate = cargo();
     calibrate.args(["consensus-bench", "calibrate", "--protocol", protocol, "--output"]).arg(&costs);
     if !calibrate.stdout(Stdio::null()).status().is_ok_and(|status| status.success()) {
         return Err(format!("{protocol} was not calibrated: its command says why"));

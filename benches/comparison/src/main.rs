@@ -3,6 +3,7 @@
 //! Every number comes from a command that anyone can call, and the page names it.
 
 mod calibrated;
+mod cargo;
 mod chart;
 mod content;
 mod curves;

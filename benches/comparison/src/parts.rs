@@ -1,10 +1,12 @@
 //! What is measured: one command for each part.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use consensus_bench::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench::files::write_atomically;
+
+use crate::cargo::cargo;
 
 /// One run of a program, whose results are a file of the data folder.
 pub struct Part {
@@ -119,7 +121,7 @@ impl Part {
         let arguments = format!("{} run {scenarios} --protocol {protocols} --double", self.program);
         eprintln!("{}: cargo {arguments}", self.name);
         let (results, receipt) = (data.join(format!("{}.json", self.name)), data.join(self.receipt()));
-        let mut command = Command::new("cargo");
+        let mut command = cargo();
         command.args(arguments.split(' ')).args(["--format", "json", "--no-history", "--quiet"]);
         // Threads of servers sleep between requests, so those of libraries do too.
         command.env(SPIN_VARIABLE, "0");
@@ -134,12 +136,8 @@ impl Part {
             return Err(format!("{}: {}: its command says why", self.name, output.status));
         }
         write_atomically(&results, &output.stdout).map_err(|error| error.to_string())?;
-        let written = Command::new("cargo")
-            .args([self.program, "receipt"])
-            .arg(results)
-            .arg("--output")
-            .arg(receipt)
-            .status();
+        let written =
+            cargo().args([self.program, "receipt"]).arg(results).arg("--output").arg(receipt).status();
         if written.is_ok_and(|status| status.success()) {
             Ok(())
         } else {
