@@ -62,6 +62,19 @@ fn a_follower_may_take_long_to_catch_up_through_a_slow_card() {
 }
 
 #[test]
+fn a_follower_may_take_long_to_catch_up_through_a_slow_link() {
+    let measure = "kind = 'exact', recovery = false, replicas = [3], clients = [1, 64], commits = 640, topologies = ['t.toml']";
+    let place = Place::with(
+        "s.toml",
+        format!("[[scenario]]\nname = 's'\npayload_bytes = 4096\nmeasure = {{ {measure} }}\n"),
+    );
+    let topology = "name = 't'\nregions = ['a']\none_way_ms = [[0.25]]\nbandwidth_bytes_per_s = 1.25e5";
+    std::fs::write(place.path().join("t.toml"), topology).unwrap();
+    let per_s = value(&cells(&place, "raft-rs")[0].1, "throughput_per_s");
+    assert!((0.9..=1.0).contains(&(per_s * 4096.0 / 1.25e5)), "{per_s}/s");
+}
+
+#[test]
 fn a_region_that_a_topology_lacks_is_refused_with_its_line() {
     let place = exact("cores = 1", "replicas = [3], topologies = ['t.toml']");
     let head = "name = 't'\nregions = ['north']\none_way_ms = [[1]]\n";
