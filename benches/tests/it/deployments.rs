@@ -62,14 +62,17 @@ fn a_follower_may_take_long_to_catch_up_through_a_slow_card() {
 }
 
 #[test]
-fn a_follower_may_take_long_to_catch_up_through_a_slow_link() {
+fn a_failure_behind_a_full_link_names_a_remedy_that_works() {
     let measure = "kind = 'exact', recovery = false, replicas = [3], clients = [1, 64], commits = 640, topologies = ['t.toml']";
-    let place = Place::with(
-        "s.toml",
-        format!("[[scenario]]\nname = 's'\npayload_bytes = 4096\nmeasure = {{ {measure} }}\n"),
-    );
+    let scenario = format!("[[scenario]]\nname = 's'\npayload_bytes = 4096\nmeasure = {{ {measure} }}\n");
+    let place = Place::with("s.toml", scenario.clone());
     let topology = "name = 't'\nregions = ['a']\none_way_ms = [[0.25]]\nbandwidth_bytes_per_s = 1.25e5";
     std::fs::write(place.path().join("t.toml"), topology).unwrap();
+    let said = crate::place::text(&place.run("run --file s.toml --protocol raft-rs").stderr);
+    assert!(said.contains("filled a link") && said.contains("`[scenario.timing]`"), "{said}");
+
+    let timing = "timing = { heartbeat_ms = 1000, election_min_ms = 10000, election_max_ms = 20000 }";
+    std::fs::write(place.path().join("s.toml"), scenario + timing).unwrap();
     let per_s = value(&cells(&place, "raft-rs")[0].1, "throughput_per_s");
     assert!((0.9..=1.0).contains(&(per_s * 4096.0 / 1.25e5)), "{per_s}/s");
 }
@@ -83,9 +86,11 @@ fn a_region_that_a_topology_lacks_is_refused_with_its_line() {
         ("placement = [\n'north',\n'east']", "t.toml: line 6: placement[1] = `east`"),
     ] {
         std::fs::write(place.path().join("t.toml"), format!("{head}{more}")).unwrap();
-        let output = place.run("run --file s.toml --protocol raft-rs");
-        let said = crate::place::text(&output.stderr);
-        assert!(output.status.code() == Some(2) && said.contains(expected), "{said}");
+        for command in ["run --file s.toml --protocol raft-rs", "quorums abd --topology t.toml"] {
+            let output = place.run(command);
+            let said = crate::place::text(&output.stderr);
+            assert!(output.status.code() == Some(2) && said.contains(expected), "{said}");
+        }
     }
 }
 

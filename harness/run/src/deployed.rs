@@ -46,14 +46,18 @@ pub(crate) fn outlast_backlog(plan: &mut Plan) {
     }
 }
 
-/// What is added to the reason of a failure. Faults keep their time-outs, which the backlog of a card may outlast.
+/// What is added to the reason of a failure. Time-outs grow neither under faults nor for a topology's links, so a backlog may
+/// outlast them.
 pub(crate) fn hint_after_failure(deployment: Option<&Deployment>, work: &Work) -> &'static str {
-    match deployment.and_then(Deployment::card).and(work.event_load()) {
-        Some(_) => {
-            "; catching up may have filled a network card for longer than the time-outs: try a lower rate or a longer \
-             `[scenario.timing]`"
-        }
-        None => "",
+    let has_limited_links =
+        |name: &str| topology::resolve(name).is_ok_and(|topology| topology.bandwidth_bytes_per_s.is_some());
+    if deployment.and_then(Deployment::card).and(work.event_load()).is_some() {
+        "; catching up may have filled a network card for longer than the time-outs: try a lower rate or a longer \
+         `[scenario.timing]`"
+    } else if work.topologies().iter().any(|name| has_limited_links(name)) {
+        "; the load may have filled a link for longer than the time-outs: try less load or a longer `[scenario.timing]`"
+    } else {
+        ""
     }
 }
 

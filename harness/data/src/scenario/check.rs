@@ -188,7 +188,7 @@ impl Checker<'_> {
             file: self.file.into(),
             scenario: self.scenario.into(),
             key,
-            reason: printable(&error.with_line()),
+            reason: printable(&error.to_string()),
         })
     }
 

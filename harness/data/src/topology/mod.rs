@@ -141,7 +141,7 @@ pub enum TopologyError {
     #[error("{file}: regions names `{region}` twice; rename one of them")]
     RepeatedRegion { file: String, region: String },
     /// A region that isn't there.
-    #[error("{file}: {key} = `{region}` is not in `regions`; available: {known}")]
+    #[error("{}: {key} = `{region}` is not in `regions`; available: {known}", with_line(file, key))]
     UnknownRegion { file: String, key: String, region: String, known: String },
     /// Fewer places than replicas. It is known only together with the cluster, when the file is not
     /// at hand any more.
@@ -159,16 +159,10 @@ pub enum TopologyError {
     },
 }
 
-impl TopologyError {
-    /// The message, with the line where a file names a region that it lacks. The released variant has no field for a line.
-    pub(crate) fn with_line(&self) -> String {
-        let message = self.to_string();
-        let TopologyError::UnknownRegion { file, key, .. } = self else { return message };
-        let Some(line) = text::read(Path::new(file)).ok().and_then(|text| line_of(&text, key)) else {
-            return message;
-        };
-        format!("{file}: line {line}{}", &message[file.len()..])
-    }
+/// A file's name, with the line of a key if the file can be read. The released error has no field for a line.
+fn with_line(file: &str, key: &str) -> String {
+    let line = text::read(Path::new(file)).ok().and_then(|text| line_of(&text, key));
+    line.map_or_else(|| file.into(), |line| format!("{file}: line {line}"))
 }
 
 /// The line of a key such as `client`, or of an entry such as `placement[1]`.

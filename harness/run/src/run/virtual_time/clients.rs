@@ -32,8 +32,6 @@ pub(crate) struct VirtualClients {
     is_ordered: bool,
     /// What a replica takes to apply one command.
     delivery_ns: f64,
-    /// Whether messages may have to wait for the bandwidth of a link.
-    has_limited_links: bool,
     /// What the simulation took from the heap so far; none where that is not an exact count.
     heap: Option<ThreadHeapCounts>,
 }
@@ -67,7 +65,6 @@ impl VirtualClients {
             workload,
             is_ordered: descriptor.order == Order::Total,
             delivery_ns: spec.costs.delivery_ns,
-            has_limited_links: spec.links.iter().flatten().any(|link| link.bandwidth.is_some()),
             heap: ThreadHeapCounts::now()
                 .filter(|_| !descriptor.particulars.heap_varies)
                 .map(|_| ThreadHeapCounts::default()),
@@ -174,9 +171,9 @@ impl VirtualClients {
     /// last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
         let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLING_NS, 0);
-        // Where bandwidth is limited, what a replica lacks may wait for long behind other messages.
-        let is_limited = self.has_limited_links || !self.simulation.card_bytes().is_empty();
-        let patience_ns = if is_limited { STALLED_AFTER_S * SECOND_NS } else { 0 };
+        // On a network card, what a replica lacks may wait for long behind copies of what it has.
+        let patience_ns =
+            if self.simulation.card_bytes().is_empty() { 0 } else { STALLED_AFTER_S * SECOND_NS };
         loop {
             self.simulation.run_until(Time(self.now().0.saturating_add(wait_ns)));
             // A replica shows no progress while it applies a batch, which may hold all commands.
