@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use consensus_bench_data::results::{OF_PROGRAMS, Outcome, THROUGH_PIPE};
+use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome, THROUGH_PIPE};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
@@ -74,6 +74,10 @@ fn table(rows: &Rows) -> String {
         fault_lengths(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
     {
         parts.push(format!("Available: the share of the fault's time with commits. {lengths}"));
+        let mut faults = rows.shown().flat_map(|row| &row.faults);
+        if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
+            parts.push("An outage beside 100 % came after its fault, or was too short to count.".into());
+        }
     }
     parts.extend(of_columns);
     if shows_phases(rows) {
@@ -81,6 +85,12 @@ fn table(rows: &Rows) -> String {
     }
     parts.extend(notes(rows));
     parts.join("\n")
+}
+
+/// Whether a fault has an outage that does not lower its availability.
+fn has_uncounted_outage(fault: &FaultResult) -> bool {
+    fault.number("availability_ratio").is_some_and(|share| share.metric.value >= 1.0)
+        && fault.number("unavailability_ns").is_some_and(|outage| outage.kind.is_value())
 }
 
 /// One table, or two that both begin with the names. Columns stay in pairs, such as an outage and its availability.

@@ -1,5 +1,5 @@
 use consensus_bench_data::analysis::{Rounds, scalability};
-use consensus_bench_data::results::{FaultResult, KneeLimit, Metric};
+use consensus_bench_data::results::{KneeLimit, Metric};
 use consensus_bench_run::measure::fault_metrics_of_scenario;
 
 use super::*;
@@ -90,6 +90,22 @@ fn an_availability_stands_beside_each_outage_and_wide_tables_come_in_parts() {
     assert_eq!(cells_of(&shown, "protocol"), ["a", "available", "b", "available"], "{shown}");
     assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");
     assert!(shown.contains("Faults last ") && !shown.contains("majority"), "{shown}");
+}
+
+#[test]
+fn an_outage_beside_full_availability_is_explained() {
+    let is_explained = |availability, outage_ns| {
+        let mut result = of_kind("fault_tolerance");
+        result.faults.truncate(1);
+        result.faults[0].metrics = vec![
+            Metric::measured("availability_ratio", availability, None, 2),
+            Metric::measured("unavailability_ns", outage_ns, None, 2),
+        ];
+        result.metrics = fault_metrics_of_scenario(&result.faults);
+        brief_tables([&result]).contains("came after its fault")
+    };
+    assert!(is_explained(1.0, 1e8));
+    assert!(!is_explained(0.9, 1e8) && !is_explained(1.0, 1.0));
 }
 
 #[test]
