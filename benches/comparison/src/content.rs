@@ -64,8 +64,9 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
         ("< 50.0 ms", "no outage that can be distinguished from the gaps between requests"),
         (
             "‡",
-            "not published, except for the availability. Every row ran again with the fault's length, the rate, the client's time-out, the duration and \
-             the compaction interval doubled in turn, and this number changed by a factor of 1.4 or more",
+            "not published. Every row ran again with the fault's length, the rate, the client's time-out, the duration and the \
+             compaction interval doubled in turn, and this number changed by a factor of 1.4 or more. An availability is \
+             published if it changed only with the first two",
         ),
         (
             "old",
@@ -201,12 +202,18 @@ fn outages_of_servers(measured: &Measured) -> Option<Vec<Block>> {
         Picture("outages", title, chart::times(title, &tables::outage_times(&rows, &FAULTS_OF_SERVERS))),
         text(
             "Two kills and two pauses of each leader, under 50 requests/s on a shared machine. A killed process closes its \
-             connections, which tells the others at once; a paused one is silent, like a host that lost power. These numbers \
-             compare settings and are not ranked: etcd and RabbitMQ have their makers' time-outs, but ZooKeeper's tick of 500 \
-             ms and the 1 s after which Redis's sentinels give up a master are ours. After a kill, our Redis client tries \
-             every node, and so finds the new master before the sentinels name it. Four faults can show that a server loses \
-             writes, but not that it never does. The availability below an outage holds only for these faults: a killed leader \
-             restarts after 9 s, and a pause lasts 12 s.",
+             connections, on which ZooKeeper and RabbitMQ elect before their time-out; a paused one is silent, like a host that \
+             lost power. The availability below an outage holds only for these faults: a killed leader restarts after 9 s, and a \
+             pause lasts 12 s. Four faults can show that a server loses writes, but not that it never does. With so few, a random \
+             wait can also make a number seem to follow a doubled setting (‡); after a kill, RabbitMQ's followers wait 100 to \
+             600 ms.",
+        ),
+        text(
+            "These numbers compare settings and are not ranked. etcd and RabbitMQ have their makers' defaults. RabbitMQ's \
+             time-out is our estimate, because its failure detector takes 5 to 11 s. ZooKeeper's tick of 500 ms is ours, and so \
+             are the 1 s after which Redis's sentinels give up a master and their failover time-out of 5 s. After a kill, our \
+             Redis client tries every node, and so finds the new master before the sentinels name it. To run redis-valkey, add \
+             --program redis-valkey=FILE with the path of valkey-server.",
         ),
         Block::Table(tables::outages(&rows, &FAULTS_OF_SERVERS)),
         Block::Table(tables::verdicts(&rows)),
