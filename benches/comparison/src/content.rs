@@ -210,7 +210,7 @@ fn outages_of_servers(measured: &Measured) -> Option<Vec<Block>> {
         ),
         text(
             "These numbers compare settings and are not ranked. etcd and RabbitMQ have their makers' defaults. RabbitMQ's \
-             time-out is our estimate, because its failure detector takes 5 to 11 s. ZooKeeper's tick of 500 ms is ours, and so \
+             time-out is our estimate, because its source gives a wait of 5 to 11 s. ZooKeeper's tick of 500 ms is ours, and so \
              are the 1 s after which Redis's sentinels give up a master and their failover time-out of 5 s. After a kill, our \
              Redis client tries every node, and so finds the new master before the sentinels name it. To run redis-valkey, add \
              --program redis-valkey=FILE with the path of valkey-server.",
