@@ -25,6 +25,36 @@ pub struct NamedManifest {
     pub path: PathBuf,
 }
 
+/// The meaning of a word that stands where a protocol is expected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Referent<'a> {
+    /// A protocol of the suite. A bare name is one even if a folder has that name too, because naming a manifest runs its
+    /// commands.
+    Name,
+    /// A path that does not end like a manifest. If it is a folder, its `protocol.toml` is meant.
+    Path,
+    /// The file of a manifest.
+    Manifest {
+        /// Its path.
+        path: &'a str,
+        /// The text after the path, such as a read mode.
+        variant: &'a str,
+    },
+}
+
+impl Referent<'_> {
+    /// Returns what a word refers to. Only its spelling decides, so the answer is the same in every folder and at every time.
+    pub fn of(word: &str) -> Referent<'_> {
+        const EXTENSION: &str = ".toml";
+        let parts = word.to_ascii_lowercase().rfind(EXTENSION).map(|at| word.split_at(at + EXTENSION.len()));
+        match parts.filter(|(_, variant)| variant.is_empty() || variant.starts_with([':', '+', '@'])) {
+            Some((path, variant)) => Referent::Manifest { path, variant },
+            None if word == "." || word.contains('/') => Referent::Path,
+            None => Referent::Name,
+        }
+    }
+}
+
 /// The manifests of this process.
 pub fn all() -> Vec<NamedManifest> {
     let beside = std::env::current_exe().and_then(|program| std::fs::read_to_string(file_beside(&program)));
@@ -75,6 +105,24 @@ pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_spelling_tells_names_from_paths_and_manifests() {
+        let manifest = |path, variant| Referent::Manifest { path, variant };
+        for (word, expected) in [
+            ("raft-rs", Referent::Name),
+            ("raft-rs+messages_wait:lease@processes", Referent::Name),
+            ("x.tomly", Referent::Name),
+            (".", Referent::Path),
+            ("./folder", Referent::Path),
+            ("x.toml/", Referent::Path),
+            ("a+b/x.toml", manifest("a+b/x.toml", "")),
+            ("X.TOML", manifest("X.TOML", "")),
+            ("./x.toml+fast:index", manifest("./x.toml", "+fast:index")),
+        ] {
+            assert_eq!(Referent::of(word), expected, "{word}");
+        }
+    }
 
     #[test]
     fn commands_of_hints_name_the_manifest_and_other_text_stays() {

@@ -1,5 +1,6 @@
 //! The tools: what each is for, what it takes, and which command it is.
 
+use consensus_bench_data::named_manifests::Referent;
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
 use serde_json::{Value, json};
 
@@ -17,6 +18,8 @@ enum Kind {
     Word,
     /// A flag with a value.
     Flag(&'static str),
+    /// A flag whose value is never a protocol, and may contain a slash.
+    Text(&'static str),
     /// A flag with several values, separated by commas.
     Names(&'static str),
     /// `--set NAME=VALUE` for each.
@@ -99,7 +102,7 @@ pub(crate) const COMMANDS: [Command; 9] = [
         arguments: &[
             argument(
                 "base",
-                Kind::Flag("--base"),
+                Kind::Text("--base"),
                 "The commit to compare with; by default the committed baselines",
             ),
             argument(
@@ -122,12 +125,12 @@ pub(crate) const COMMANDS: [Command; 9] = [
             required("protocol", Kind::Flag("--protocol"), "The protocol, as shown by `list`"),
             argument(
                 "base",
-                Kind::Flag("--base"),
+                Kind::Text("--base"),
                 "The commit to compare with; by default the merge base of HEAD and its base branch",
             ),
             argument(
                 "patch",
-                Kind::Flag("--patch"),
+                Kind::Text("--patch"),
                 "A changed library in place of the one that HEAD uses, as CRATE=PATH: raft=../raft-rs. Not with `base`",
             ),
         ],
@@ -188,7 +191,7 @@ impl Command {
     pub(crate) fn tool(&self) -> Tool {
         let schema = |argument: &Argument| {
             let mut schema = match argument.kind {
-                Kind::Word | Kind::Flag(_) => json!({ "type": "string" }),
+                Kind::Word | Kind::Flag(_) | Kind::Text(_) => json!({ "type": "string" }),
                 Kind::Names(_) => json!({ "type": "array", "items": { "type": "string" } }),
                 Kind::Settings => json!({ "type": "object", "additionalProperties": { "type": "number" } }),
             };
@@ -233,18 +236,22 @@ impl Command {
 impl Argument {
     fn add(&self, value: &Value, line: &mut Vec<String>) -> Result<(), String> {
         let wrong = |what: &str| format!("`{}`: {what}", self.name);
+        // The commands of a manifest are for a person to start. The command line splits lists at commas.
+        let is_name = |word: &str| {
+            matches!(self.kind, Kind::Text(_))
+                || word.split(',').map(str::trim).chain([word]).all(|one| Referent::of(one) == Referent::Name)
+        };
         // What begins with a dash would be an option of the command.
         let word = |value: &Value| match value.as_str().map(str::trim) {
-            // The commands of a manifest are for a person to start.
-            Some(word) if word.contains(".toml") => {
-                Err(wrong("manifests can only be named on the command line"))
+            Some(word) if !is_name(word) => {
+                Err(wrong("manifests and other paths can only be named on the command line: give a name"))
             }
             Some(word) if !word.is_empty() && !word.starts_with('-') => Ok(word.to_string()),
             _ => Err(wrong(&format!("{value} is not a name"))),
         };
         match self.kind {
             Kind::Word => line.push(word(value)?),
-            Kind::Flag(flag) => line.extend([flag.to_string(), word(value)?]),
+            Kind::Flag(flag) | Kind::Text(flag) => line.extend([flag.to_string(), word(value)?]),
             Kind::Names(flag) => {
                 // Some assistants send one name as a text.
                 let names = match value {
@@ -297,6 +304,30 @@ mod tests {
     }
 
     #[test]
+    fn no_spelling_of_a_manifest_reaches_a_command() {
+        let folders =
+            [".", " . ", "./folder", "folder/", "../folder", "/folder", "a/b", "raft-rs,./folder", "abd, ."];
+        let files =
+            ["x.toml", "./x.toml", "X.TOML", "x.Toml:lease", "x.toml+fast", "x.toml@processes", "x.toml,abd"];
+        for spelling in folders.into_iter().chain(files) {
+            for (tool, given) in [
+                ("run", json!({ "scenarios": ["a"], "protocols": ["abd", spelling] })),
+                ("run", json!({ "scenarios": ["a"], "protocols": spelling })),
+                ("compare", json!({ "a": spelling, "b": "latest" })),
+                ("compare", json!({ "a": "latest", "b": spelling })),
+                ("gate", json!({ "protocols": [spelling] })),
+                ("prove", json!({ "protocol": spelling })),
+                ("recommend", json!({ "protocols": [spelling] })),
+            ] {
+                let error = line(tool, given).unwrap_err();
+                assert!(error.contains("can only be named on the command line"), "{spelling}: {error}");
+            }
+        }
+        let of_branch = line("gate", json!({ "base": "origin/main" }));
+        assert_eq!(of_branch.unwrap(), "gate --format markdown --base origin/main");
+    }
+
+    #[test]
     fn what_is_not_an_argument_never_becomes_an_option() {
         for (tool, given, expected) in [
             ("run", json!({}), "needs `scenarios`"),
@@ -307,7 +338,6 @@ mod tests {
                 "takes no `output`; it takes: scenarios",
             ),
             ("run", json!({ "scenarios": ["a"], "settings": { "x": "y" } }), "is not a number"),
-            ("run", json!({ "scenarios": ["a"], "protocols": ["./x.toml"] }), "manifests can only be named"),
             ("recommend", json!({ "run": "-x" }), "is not a name"),
             ("prove", json!({ "base": "main" }), "needs `protocol`"),
             ("compare", json!({ "a": 5, "b": "latest" }), "5 is not a name"),

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::named_manifests::{self, NamedManifest};
+use consensus_bench_data::named_manifests::{self, NamedManifest, Referent};
 use consensus_bench_gate::gate::as_typed;
 use consensus_bench_run::manifests::{self, read};
 use consensus_bench_run::suite::Suite;
@@ -16,7 +16,6 @@ use super::failure::Failure;
 use super::step_line;
 use crate::place::start_again;
 
-const EXTENSION: &str = ".toml";
 /// The manifest of a folder.
 const USUAL: &str = "protocol.toml";
 
@@ -25,11 +24,10 @@ pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
     let mut named = named_manifests::all();
     let known = named.len();
     for protocol in protocols {
-        // A bare name is that of a protocol, even if a folder has it too: naming a manifest runs its commands.
-        if (protocol.contains('/') || protocol == ".") && Path::new(protocol).is_dir() {
+        if Referent::of(protocol) != Referent::Name && Path::new(protocol).is_dir() {
             *protocol = Path::new(protocol).join(USUAL).display().to_string();
         }
-        let Some((typed, variant)) = split(protocol) else { continue };
+        let Referent::Manifest { path: typed, variant } = Referent::of(protocol) else { continue };
         let path = std::path::absolute(typed).map_err(|error| Failure::usage(format!("{typed}: {error}")))?;
         match named.iter().find(|one| one.path == path) {
             Some(one) => *protocol = format!("{}{variant}", one.name),
@@ -58,13 +56,6 @@ pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Resu
     }
 }
 
-/// The path of a manifest, and what follows it, such as a read mode.
-fn split(protocol: &str) -> Option<(&str, &str)> {
-    let (path, variant) =
-        protocol.split_at(protocol.to_ascii_lowercase().rfind(EXTENSION)? + EXTENSION.len());
-    (variant.is_empty() || variant.starts_with([':', '+', '@'])).then_some((path, variant))
-}
-
 /// Builds a manifest's program, tries it if it is a replica, and returns the name of its protocol.
 fn prepare(typed: &str) -> Result<String, Failure> {
     let located = read(Path::new(typed)).map_err(|why| Failure::usage(format!("{typed}: {why}")))?;
@@ -81,17 +72,4 @@ fn prepare(typed: &str) -> Result<String, Failure> {
         program.try_out().map_err(|error| failed(error.to_string()))?;
     }
     Ok(name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_path_is_told_from_a_name_and_from_its_variant() {
-        assert_eq!(split("a+b/x.toml"), Some(("a+b/x.toml", "")));
-        assert_eq!(split("X.TOML"), Some(("X.TOML", "")));
-        assert_eq!(split("./x.toml+fast:index"), Some(("./x.toml", "+fast:index")));
-        assert_eq!([split("raft-rs"), split("x.tomly")], [None, None]);
-    }
 }
