@@ -4,7 +4,5 @@ use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    // In the overview the curve of `throughput` and the response times of `low_load` stand for it.
-    bench::overview(&[], &[], &suite())
-        .unwrap_or_else(|| bench::scenarios_of(&["high_load"], &FAMILIES, &suite()))
+    bench::scenarios_of(&["high_load"], &FAMILIES, &suite())
 }

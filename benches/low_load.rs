@@ -4,5 +4,5 @@ use consensus_bench::bench;
 use consensus_bench_suite::suite;
 
 fn main() -> std::process::ExitCode {
-    bench::overview(&["low_load"], &[], &suite()).unwrap_or_else(|| bench::scenarios(&["low_load"], &suite()))
+    bench::scenarios(&["low_load"], &suite())
 }

@@ -4,6 +4,5 @@ use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    bench::overview(&["resources"], &FAMILIES, &suite())
-        .unwrap_or_else(|| bench::scenarios_of(&["resources", "resources_wal"], &FAMILIES, &suite()))
+    bench::scenarios_of(&["resources", "resources_wal"], &FAMILIES, &suite())
 }

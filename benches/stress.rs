@@ -4,6 +4,5 @@ use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};
 
 fn main() -> std::process::ExitCode {
-    bench::overview(&["stress"], &FAMILIES, &suite())
-        .unwrap_or_else(|| bench::scenarios_of(&["stress"], &FAMILIES, &suite()))
+    bench::scenarios_of(&["stress"], &FAMILIES, &suite())
 }

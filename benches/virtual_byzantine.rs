@@ -4,6 +4,5 @@ use consensus_bench::bench;
 use consensus_bench_suite::suite;
 
 fn main() -> std::process::ExitCode {
-    bench::overview(&["virtual_byzantine"], &["pbft"], &suite())
-        .unwrap_or_else(|| bench::scenarios(&["virtual_byzantine"], &suite()))
+    bench::scenarios(&["virtual_byzantine"], &suite())
 }

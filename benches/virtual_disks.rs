@@ -4,5 +4,5 @@ use consensus_bench::bench;
 use consensus_bench_suite::suite;
 
 fn main() -> std::process::ExitCode {
-    bench::overview(&[], &[], &suite()).unwrap_or_else(|| bench::scenarios(&["virtual_disks"], &suite()))
+    bench::scenarios(&["virtual_disks"], &suite())
 }

@@ -1,19 +1,10 @@
-//! The targets of one `cargo bench`: each is its own process, and the user wants one answer.
-//!
-//! They know each other by cargo's process, which is the parent of all. Each leaves the answer as far as it goes, so
-//! that one which fails loses nothing; the last one also prints it.
+//! The targets of one `cargo bench`, which know each other by cargo's process. Each target measures and judges its own
+//! rows. They share only a page, and the knowledge that a filter has matched.
 
-pub(crate) mod targets;
-
-use std::path::Path;
-
-use consensus_bench_data::caller::{calling_cargo, command_line};
+use consensus_bench_data::caller::calling_cargo;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::store::{RESULTS_FILE, Store};
-use consensus_bench_gate::baseline::Deferred;
 use serde::{Deserialize, Serialize};
-
-use self::targets::{Asked, own_name};
 
 /// Where the runs of the last call are kept, within the home.
 const FILE: &str = "cargo-bench.json";
@@ -48,9 +39,12 @@ struct Made {
     call: Call,
     /// Ids of runs, in their order.
     runs: Vec<String>,
-    /// What they left to the comparison with a baseline.
+    /// Whether the filter has matched in a target.
+    #[serde(default)]
+    has_matched: bool,
+    /// The benchmarks that a target ran in place of another target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    deferred: Vec<Deferred>,
+    stood_in: Vec<String>,
 }
 
 impl Call {
@@ -60,42 +54,22 @@ impl Call {
         Some(Call { process, started_unix_s })
     }
 
-    /// Whether this process ends the call, as far as runs go; none when that can't be known. Cargo stops at a target that
-    /// fails, unless it is asked to go on.
-    pub(crate) fn ends_here(self, has_failed: bool) -> Option<bool> {
-        let asked = Asked::parse(&command_line(self.process)?)?;
-        if has_failed && !asked.goes_on {
-            return Some(true);
-        }
-        asked.ends_with(&own_name()?, Path::new(&std::env::var_os("CARGO_MANIFEST_DIR")?))
+    /// Returns the benchmarks that earlier targets ran in place of others, or `None` if the filter has not matched yet.
+    pub(crate) fn matched(self, store: &Store) -> Option<Vec<String>> {
+        let made = self.made(store);
+        made.has_matched.then_some(made.stood_in)
     }
 
-    /// Whether cargo runs the usual targets, because none is named.
-    pub(crate) fn runs_all_targets(self) -> bool {
-        command_line(self.process)
-            .and_then(|line| Asked::parse(&line))
-            .is_some_and(|asked| asked.names_none())
-    }
-
-    /// The runs that the call made so far, in their order.
-    pub(crate) fn runs(self, store: &Store) -> Vec<String> {
-        self.made(store).runs
-    }
-
-    /// What its targets so far have left to the comparison with a baseline.
-    pub(crate) fn deferred(self, store: &Store) -> Vec<Deferred> {
-        self.made(store).deferred
-    }
-
-    /// Leaves a scenario to that comparison.
-    pub(crate) fn defer(self, store: &Store, scenario: Deferred) -> Result<(), FileError> {
+    /// Records that the filter has matched, and which benchmarks this target runs in place of others.
+    pub(crate) fn note_match(self, store: &Store, stood_in: Vec<String>) -> Result<(), FileError> {
         let mut made = self.made(store);
-        made.deferred.push(scenario);
+        made.has_matched = true;
+        made.stood_in.extend(stood_in);
         RUNS.write(&store.home.join(FILE), &made)
     }
 
     fn made(self, store: &Store) -> Made {
-        let nothing = Made { call: self, runs: Vec::new(), deferred: Vec::new() };
+        let nothing = Made { call: self, runs: Vec::new(), has_matched: false, stood_in: Vec::new() };
         made(store).filter(|made| made.call == self).unwrap_or(nothing)
     }
 
@@ -110,6 +84,8 @@ impl Call {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use consensus_bench_data::files;
 
     use super::*;
@@ -121,15 +97,17 @@ mod tests {
         let call = Call { process: 7, started_unix_s: 100 };
         assert_eq!(call.add(&store, "a").unwrap(), ["a"]);
         assert_eq!(call.add(&store, "b").unwrap(), ["a", "b"]);
-        assert_eq!(call.runs(&store), ["a", "b"]);
+        assert_eq!(call.matched(&store), None);
+        call.note_match(&store, vec!["wan/pbft/exact".into()]).unwrap();
+        assert_eq!(call.matched(&store).unwrap(), ["wan/pbft/exact"]);
         let later = Call { started_unix_s: 101, ..call };
-        assert!(later.runs(&store).is_empty());
+        assert_eq!(later.matched(&store), None);
         assert_eq!(later.add(&store, "c").unwrap(), ["c"]);
         // Files of before they had a version are read as well.
         let text = std::fs::read_to_string(home.path().join(FILE)).unwrap();
         assert!(text.contains("\"schema_version\": 1,"), "{text}");
         std::fs::write(home.path().join(FILE), text.replace("\"schema_version\": 1,", "")).unwrap();
-        assert_eq!(later.runs(&store), ["c"]);
+        assert_eq!(later.made(&store).runs, ["c"]);
         std::fs::write(home.path().join(FILE), "{").unwrap();
         assert_eq!(later.add(&store, "d").unwrap(), ["d"]);
     }

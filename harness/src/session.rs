@@ -5,11 +5,12 @@ mod baseline;
 mod compared;
 mod doubled;
 mod ending;
+mod overview;
 mod pace;
 mod profiles;
 mod trials;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -24,6 +25,7 @@ use consensus_bench_data::store::{
     RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
 use consensus_bench_data::topology;
+use consensus_bench_gate::life::run_with_fresh_lives;
 use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress, Verbosity};
@@ -31,7 +33,7 @@ use consensus_bench_load::quantity::counted;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;
-use consensus_bench_run::suite::Suite;
+use overview::Overview;
 use pace::Pace;
 use protocol_core::Descriptor;
 use thiserror::Error;
@@ -82,7 +84,7 @@ pub struct SessionOptions {
     pub report: Report,
     /// How its results are kept in the history; none keeps them out, as for a mere test.
     pub history: Option<Retention>,
-    /// The `cargo bench` that it is a part of, whose targets end with one page and one summary.
+    /// The `cargo bench` that it is a part of, whose targets share one page.
     pub call: Option<Call>,
     /// A mere test, whose numbers are worth no page, and no place among the runs.
     pub is_test: bool,
@@ -97,6 +99,8 @@ pub struct Session {
     label: String,
     options: SessionOptions,
     baseline: Option<RecordedRows>,
+    /// Whether the run began with a baseline, which its comparison takes.
+    has_baseline: bool,
     results: RunResults,
     plans: RunPlans,
     pace: Pace,
@@ -108,10 +112,11 @@ pub struct Session {
     fails_on_regression: bool,
     /// Every row is run again with each of these doubled.
     knobs: Vec<Knob>,
-    /// The protocols that the last target of a plain `cargo bench` profiles, and tries settings of.
-    to_profile: Option<Suite>,
-    /// Whether it is part of an overview that is compared with a baseline, and so prints only the answer.
-    only_compares: bool,
+    /// The parts that only the overview has.
+    overview: Option<Overview>,
+    /// The number of rows whose tables are printed, and the notes that those tables had.
+    shown: usize,
+    said: BTreeSet<String>,
     stopped: bool,
     worst: u8,
 }
@@ -153,6 +158,7 @@ impl Session {
             history: None,
             label: label.into(),
             options,
+            has_baseline: baseline.is_some(),
             baseline,
             results,
             plans: RunPlans::default(),
@@ -161,8 +167,9 @@ impl Session {
             details: false,
             fails_on_regression: false,
             knobs: Vec::new(),
-            to_profile: None,
-            only_compares: false,
+            overview: None,
+            shown: 0,
+            said: BTreeSet::new(),
             stopped: false,
             worst: EXIT_OK,
         })
@@ -232,7 +239,7 @@ impl Session {
         self.keep_topologies(job);
         let progress = Progress::default();
         let line = Line::show(id, &progress, self.options.verbosity);
-        let row = job.run(&folder.path, &progress);
+        let row = run_with_fresh_lives(job, &folder.path, &progress);
         drop(line);
         self.enter(id, job, &folder, row);
     }
@@ -322,7 +329,7 @@ impl Session {
             self.results.complete = !self.is_over();
             self.results.analysis = Some(analysis_of(&self.rows()));
             self.write("results", &folder);
-            if self.details || !self.only_compares {
+            if self.details || !self.only_compares() {
                 self.show(&folder);
             }
             self.use_baselines();
@@ -330,10 +337,10 @@ impl Session {
             if !self.options.is_test {
                 reported = self.report(&folder);
             }
-        } else {
-            self.compare_other_targets();
+        } else if self.only_compares() {
+            self.use_baselines();
         }
-        if !self.only_compares {
+        if !self.only_compares() {
             self.tell(reported);
         }
         if interrupt::requested() {

@@ -54,16 +54,6 @@ fn parent(facts: ProcessRefreshKind) -> Option<Parent> {
     })
 }
 
-/// How a process was called, word by word.
-pub fn command_line(process: u32) -> Option<Vec<String>> {
-    let process = Pid::from_u32(process);
-    let mut system = System::new();
-    let with_command = ProcessRefreshKind::nothing().with_cmd(UpdateKind::Always);
-    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[process]), true, with_command);
-    let words = system.process(process)?.cmd().iter().map(|word| word.to_string_lossy().into_owned());
-    Some(words.collect())
-}
-
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
@@ -79,6 +69,5 @@ mod tests {
         let caller = std::fs::read_link(format!("/proc/{parent}/cwd")).unwrap_or_default();
         let here = std::env::current_dir().unwrap();
         assert_eq!(folder_of_caller(), if name.starts_with(CARGO) { caller } else { here });
-        assert_eq!(command_line(std::process::id()).unwrap(), std::env::args().collect::<Vec<_>>());
     }
 }

@@ -4,9 +4,38 @@
 use crate::results::key::Part;
 use crate::results::metrics::RUNG_CPU;
 use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
+use crate::scenario::{StorageConfig, TransportKind};
 
 /// The highest rate that holds the target.
 pub const HIGHEST_RATE: &str = "sustainable_per_s";
+/// The same on clusters that are seconds old, where the highest rate is that of an aged one.
+pub const YOUNG_RATE: &str = "young_sustainable_per_s";
+/// The commands that the aged cluster had committed.
+pub const AGED_BY: &str = "aged_by_commands";
+/// The part of [`SATURATED_CPU`] that the harness's clients and driver take.
+pub const HARNESS_CPU: &str = "harness_cpu_ns_per_commit";
+/// The time of a fixed computation between the probes, which shows the machine's speed.
+pub const FIXED_COMPUTATION: &str = "fixed_computation_ns";
+/// The commands of a long life.
+pub const LIFE_COMMANDS: &str = "life_commands";
+/// The time that the replicas' clocks showed at its end.
+pub const LIFE_AGE: &str = "life_age_ns";
+/// The longest time for which the replicas of a long life held up their commands.
+pub const LONGEST_PAUSE: &str = "longest_pause_ns";
+/// The commands before that pause.
+pub const PAUSE_PLACE: &str = "longest_pause_after_commands";
+/// The time per commit in the first tenth of a long life, without pauses.
+pub const YOUNG_COST: &str = "young_ns_per_commit";
+/// The same in its last tenth.
+pub const AGED_COST: &str = "aged_ns_per_commit";
+/// [`AGED_COST`] divided by [`YOUNG_COST`].
+pub const AGEING: &str = "ageing_factor";
+/// The most memory that the replicas held in the last quarter of a long life.
+pub const SETTLED_MEMORY: &str = "settled_heap_bytes";
+/// The growth of that memory per command; a result has it only if the memory has not settled.
+pub const UNSETTLED_GROWTH: &str = "unsettled_bytes_per_commit";
+/// The flushes that a write to an idle cluster waits for, one after the other.
+pub const FLUSHES: &str = "flushes_in_sequence";
 /// The CPU time of all replicas per commit, while they have more work than they can do.
 pub const SATURATED_CPU: &str = "saturated_cpu_ns_per_commit";
 /// The heap that all replicas of a library hold after [`MEMORY_COMMANDS`] commands.
@@ -18,6 +47,18 @@ pub const AVAILABILITY: &str = "crash_leader_availability_ratio";
 
 /// Most protocols keep something of every command for a while, so memory is read after a fixed number of them.
 pub const MEMORY_COMMANDS: u64 = 10_000;
+
+/// Returns whether a result's replicas have sockets and a log on disk.
+pub fn is_durable(result: &ScenarioResult) -> bool {
+    result.scenario.network.kind == TransportKind::Tcp && result.scenario.storage == StorageConfig::Wal
+}
+
+/// Returns the highest rate of clusters that are seconds old, which is what other short measurements compare with.
+pub fn young_rate(result: &ScenarioResult) -> Option<Number> {
+    let mut highest = result.number(HIGHEST_RATE)?;
+    highest.metric.value = result.metric(YOUNG_RATE).map_or(highest.metric.value, |young| young.value);
+    Some(highest)
+}
 
 /// The metric with the median CPU time per commit of the probes at one rate.
 pub fn cpu_of_rung(rate_per_s: f64, cpu_ns: f64, probes: usize) -> Metric {

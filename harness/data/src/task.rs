@@ -165,6 +165,7 @@ fn load_of(scenario: &Scenario, work: &Work) -> Value {
 fn events_of(work: &Work) -> Value {
     match work {
         Work::Groups { counts } => json!({ "groups": counts }),
+        Work::LongLife(span) => json!({ "long_life": span }),
         Work::Events { load, faults, timeline } => {
             let written_out = |event: &Event| Event {
                 at_s: event.at_s.filter(|&at_s| at_s != 0.0).or(Some(0.0)),

@@ -64,7 +64,8 @@ impl PhaseKind {
 }
 
 /// The adaptive ramp: after each interval the rate rises while more than 95 % of what was sent
-/// succeeded, and falls when less than 80 % did, never below 1/s.
+/// succeeded, and falls when less than 80 % did, never below 1/s. In a stress phase it always rises, and the phase ends
+/// after three intervals in a row with at most 95 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Ramp {

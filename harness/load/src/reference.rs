@@ -38,6 +38,23 @@ pub const SILENCE: Tunable = Tunable::logarithmic("silence_ms", (0.0, 5_000.0), 
 pub const SILENCE_PERIOD: Tunable = Tunable::logarithmic("silence_period_ms", (0.0, 10_000.0), 0.0)
     .about("the time after which the silence begins again while the former leader is down; 0 for never");
 
+/// A pause.
+pub const PAUSE: Tunable = Tunable::logarithmic("pause_ms", (0.0, 5_000.0), 0.0)
+    .about("CPU time that the leader spends once in every 100,000 commands, on either clock");
+/// The commands between two pauses.
+pub const PAUSE_EVERY: u64 = 100_000;
+/// Ageing.
+pub const AGEING: Tunable = Tunable::linear("ageing_percent", (0.0, 10_000.0), 0.0)
+    .about("growth of work_us after 200,000 commands; unless it is 0, the work is done in virtual time too");
+/// The commands after which the work has grown.
+pub const OLD_AFTER: u64 = 200_000;
+/// Memory that settles.
+pub const KEPT_COMMANDS: Tunable = Tunable::logarithmic("kept_commands", (0.0, 1e9), 0.0)
+    .about("the number of commands after which the leader keeps no more; 0 for no limit");
+/// Flushes in sequence.
+pub const FLUSHES: Tunable = Tunable::linear("flushes", (0.0, 10.0), 0.0)
+    .about("flushes of the leader's log that a command waits for, one after the other");
+
 /// The protocol with planted properties.
 pub struct Reference;
 
@@ -47,7 +64,19 @@ impl Protocol for Reference {
             implementation: "planted properties",
             commit_means: "applied by the leader after the planted work and delay",
             tolerates: |replicas, _| (replicas - 1) / 2,
-            tunables: &[WORK, DELAY, TAIL, TAIL_SHARE, KEPT, SILENCE, SILENCE_PERIOD],
+            tunables: &[
+                WORK,
+                DELAY,
+                TAIL,
+                TAIL_SHARE,
+                KEPT,
+                SILENCE,
+                SILENCE_PERIOD,
+                PAUSE,
+                AGEING,
+                KEPT_COMMANDS,
+                FLUSHES,
+            ],
             ..Descriptor::new(REFERENCE, Family::Quorum)
         }
     }
@@ -58,8 +87,15 @@ impl Protocol for Reference {
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let ns = |tunable: &Tunable, unit_ns: f64| (spec.settings.get(tunable) * unit_ns).round() as u64;
+        let ageing = spec.settings.get(&AGEING) / 100.0;
+        let work_ns = if spec.virtual_time && ageing == 0.0 { 0 } else { ns(&WORK, 1e3) };
         let planted = Planted {
-            work_ns: if spec.virtual_time { 0 } else { ns(&WORK, 1e3) },
+            work_ns: [work_ns, (work_ns as f64 * (1.0 + ageing)) as u64],
+            pause_ns: ns(&PAUSE, 1e6),
+            flushes: spec.settings.get(&FLUSHES) as u64,
+            kept_commands: Some(spec.settings.get(&KEPT_COMMANDS) as u64)
+                .filter(|&most| most > 0)
+                .unwrap_or(u64::MAX),
             delays_ns: [ns(&DELAY, 1e3), ns(&TAIL, 1e3)],
             tail_share: spec.settings.get(&TAIL_SHARE) / 100.0,
             kept_bytes: spec.settings.get(&KEPT) as usize,

@@ -6,6 +6,7 @@ mod admission;
 /// The one measured block, and the open loop. They are for the crates of the harness, and not exported to programs.
 pub mod block {
     pub use crate::run::block::*;
+    pub use crate::run::core_use::CoreUse;
     pub use crate::run::open::{OpenClients, OpenLoad, check_book};
 }
 pub mod costs;
@@ -21,6 +22,10 @@ pub mod job {
     pub use crate::pair::Job;
     pub use crate::run::needs::Needs;
     pub use crate::suite::job_of;
+}
+/// Long lives. They are for the crates of the harness, and not exported to programs.
+pub mod life {
+    pub use crate::run::life::{Life, Pause, simulated_life};
 }
 pub mod manifests;
 pub mod measure;

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Phase, Ramp, Scenario};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp, Scenario};
 use protocol_core::Order;
 
 use crate::pair::Job;
@@ -12,6 +12,8 @@ use crate::run::estimate_capacity;
 
 /// A ramp ends at this many times the capacity.
 const OVERLOAD: f64 = 1.5;
+/// The same for a stress phase, which ends by itself soon after the breaking point. The estimate may be half the capacity.
+const OVERLOAD_OF_STRESS: f64 = 3.0;
 /// A constant load takes at most this share of the capacity.
 const UTILISATION: f64 = 0.5;
 /// Constant loads up to this rate are the same for all protocols, so that their response times compare.
@@ -56,6 +58,9 @@ fn needed_capacity(phases: &[Phase]) -> Option<(f64, bool)> {
     };
     let highest = phases.iter().map(last_rate).max_by(f64::total_cmp)?;
     match phases.iter().any(|phase| phase.ramp.is_some()) {
+        true if phases.iter().any(|phase| phase.kind == PhaseKind::Stress) => {
+            Some((highest / OVERLOAD_OF_STRESS, true))
+        }
         true => Some((highest / OVERLOAD, true)),
         false => (highest > LIGHT_PER_S).then_some((highest / UTILISATION, false)),
     }
@@ -112,7 +117,7 @@ mod tests {
             scale(&mut earlier.phases, nearest_step(factor));
             let scaled = job.clone().scaled(&written.clone().into(), Some(&earlier), Path::new("unused"));
             assert_eq!(scaled.pair.scenario, earlier);
-            assert_eq!(earlier.phases[3].ramp.unwrap().increment_per_s, (150_000.0 * factor).round());
+            assert_eq!(earlier.phases[3].ramp.unwrap().increment_per_s, (75_000.0 * factor).round());
         }
     }
 }

@@ -30,6 +30,9 @@ pub fn beyond_one_load(work: &Work, measurement: &str) -> Option<String> {
         Work::Groups { .. } => Some(format!(
             "{measurement} measures one cluster, not many groups; choose a scenario such as `low_load`"
         )),
+        Work::LongLife(_) => Some(format!(
+            "{measurement} measures a young cluster, not a long life; choose a scenario such as `high_load`"
+        )),
         Work::Scalability(sweep) => one_size(&sweep.replicas),
         Work::Exact(plan) if plan.topologies.len() > 1 => {
             let known = plan.topologies.join(", ");

@@ -10,16 +10,16 @@ use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::interrupt;
+use consensus_bench_run::block::CoreUse;
 use consensus_bench_run::run::{ClosedStage, Limits, Pair};
 use consensus_bench_run::suite::Suite;
 use criterion::measurement::WallTime;
-use criterion::{BenchmarkGroup, BenchmarkId, Criterion, Throughput};
+use criterion::{BenchmarkGroup, BenchmarkId, Criterion, PlottingBackend, Throughput};
 use protocol_core::{Family, Operation, Order};
 
-use super::BenchArgs;
-use super::args::Manner;
+use super::args::{BenchArgs, Manner, hide_baseline_from_criterion};
 use super::aside::Aside;
-use super::profiler::committed;
+use super::profiler::{PprofProfiler, committed};
 use super::samples::Samples;
 use super::times::{Timed, times_table};
 use crate::session::Session;
@@ -28,6 +28,32 @@ use crate::session::Session;
 pub(super) const SAMPLE_LIMIT: Duration = Duration::from_secs(60);
 /// Commands of the round that shows that the cluster works, before Criterion sees it.
 const PROBE_COMMANDS: u64 = 100;
+
+/// Criterion as all targets use it: short, because a closed loop repeats itself thousands of times
+/// per sample, and obedient to the command line.
+pub fn criterion() -> Criterion {
+    configured_criterion(|criterion| criterion)
+}
+
+/// The same with other defaults, which the command line overrides.
+pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criterion {
+    // Criterion panics where a filter is not a regular expression.
+    BenchArgs::from_env();
+    hide_baseline_from_criterion();
+    // It complains that gnuplot is missing before anyone could choose what draws.
+    let aside = Aside::everything().ok();
+    let criterion = Criterion::default();
+    drop(aside);
+    let criterion = criterion
+        .plotting_backend(PlottingBackend::Plotters)
+        .sample_size(15)
+        .warm_up_time(Duration::from_millis(300))
+        .measurement_time(Duration::from_millis(1000))
+        // Fifty times as many, as is usual, take longer than the measurement, for the third digit of an interval.
+        .nresamples(2_000)
+        .with_profiler(PprofProfiler::default());
+    defaults(criterion).configure_from_args()
+}
 
 /// What a target needs for its closed loops.
 pub(super) struct ClosedLoops<'a> {
@@ -52,6 +78,7 @@ impl ClosedLoops<'_> {
         let mut group = self.criterion.benchmark_group(&scenario.name);
         group.throughput(Throughput::Elements(1));
         let (mut times, mut without, mut reading) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut disturbed = Vec::new();
         for protocol in suite.all() {
             // A closed loop waits for every answer, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
@@ -63,15 +90,25 @@ impl ClosedLoops<'_> {
                 continue;
             }
             let pair = protocol.pair(scenario, Limits::default());
+            let mut waited = Vec::new();
             for &clients in clients {
                 let parameter = parameter(clients);
                 let id = [scenario.name.as_str(), &protocol.name, &parameter];
                 let started = SystemTime::now();
-                if let Err(reason) = closed_loop(&mut group, self.args, &pair, clients, talks) {
-                    session.failed(&id.join("/"), &reason);
+                match closed_loop(&mut group, self.args, &pair, clients, talks) {
+                    Ok(share) => waited.push(share),
+                    Err(reason) => {
+                        session.failed(&id.join("/"), &reason);
+                        continue;
+                    }
+                }
+                if !(measures && self.args.wants(&id.join("/"))) {
                     continue;
                 }
-                let Some(time) = self.samples.measured(id, started).filter(|_| measures) else { continue };
+                let Some(time) = self.samples.measured(id, started) else {
+                    session.failed(&id.join("/"), &self.samples.why_unmeasured());
+                    continue;
+                };
                 if let Err(reason) = self.samples.save(id) {
                     session.failed(&id.join("/"), &reason);
                 }
@@ -86,14 +123,17 @@ impl ClosedLoops<'_> {
                 let stored = self.samples.beside.as_ref().and_then(|name| self.samples.stored(id, name));
                 times.push(Timed { protocol: protocol.name.clone(), clients, time, stored });
             }
+            disturbed.extend(CoreUse::disturbance(&waited).map(|why| format!("* {}: {why}", protocol.name)));
         }
         quietly(talks, || group.finish());
         let table = times_table(&scenario.name, &times, self.samples.beside.as_deref());
         // Criterion's own lines say the same.
         if !table.is_empty() && !talks {
             say!("{table}");
-            reading.iter().for_each(|line| say!("{line}"));
-            if !without.is_empty() {
+            disturbed.iter().for_each(|line| say!("{line}"));
+            // The overview's summary says it.
+            reading.iter().filter(|_| !session.is_overview()).for_each(|line| say!("{line}"));
+            if !without.is_empty() && !session.is_overview() {
                 let names = without.join(", ");
                 say!(
                     "Not timed here: {names}. One update that gossip fails to deliver would stop this long loop."
@@ -154,14 +194,15 @@ pub(super) fn launched(pair: &Pair, folder: &std::path::Path) -> Result<ClosedSt
     Ok(stage)
 }
 
-/// Times commits with `clients` requests in flight. What fails is returned, and no number is given.
+/// Times commits with `clients` requests in flight. What fails is returned, and no number is given. Returns the share
+/// of the time in which other programs had the cluster's core.
 pub(super) fn closed_loop(
     group: &mut BenchmarkGroup<'_, WallTime>,
     args: &BenchArgs,
     pair: &Pair,
     clients: usize,
     talks: bool,
-) -> Result<(), String> {
+) -> Result<f64, String> {
     let id = format!("{}/{}/{}", pair.scenario.name, pair.name, parameter(clients));
     let wanted = !args.list && args.wants(&id);
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
@@ -171,10 +212,13 @@ pub(super) fn closed_loop(
         let why = "`--profile-time` samples this process only, and the replicas run in others";
         return Err(format!("{why}: attach `perf record -p` to those"));
     }
+    let core_use = || stage.as_ref().map(|closed| CoreUse::of(&**closed.stage().cluster()));
+    let before = core_use();
     timed(group, (&pair.name, clients), talks, |commands| {
         let Some(stage) = &stage else { unreachable!("Criterion runs what the filter wants") };
         checked_round(stage, clients, commands, SAMPLE_LIMIT)
-    })
+    })?;
+    Ok(core_use().zip(before).map_or(0.0, |(after, before)| after.share_waited_since(&before)))
 }
 
 /// Commands of each client in a round, at least, when there are several.

@@ -1,40 +1,58 @@
 //! Filters that match nothing. A slip such as `raft_rs` for `raft-rs` must not look like a run in which all is well.
+//!
+//! A target cannot know whether cargo will run another one. So the first target without a match of its own runs what the
+//! filter matches among all scenarios, and fails if that is nothing.
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::store::Store;
 use consensus_bench_run::suite::Suite;
-use protocol_core::Order;
 
-use super::{BenchArgs, COMMIT_CLIENTS, Closed, closed, configured_plans};
-use crate::call::targets::{Others, other_targets};
+use super::args::BenchArgs;
+use super::environment::configured_plans;
+use super::piece::{Closed, Piece, Unusable};
+use crate::call::Call;
 
-/// The exit code of a target in which nothing matches, which is then said; none where something does, or where nothing has
-/// to.
-pub(super) fn without_match(
-    args: &BenchArgs,
-    suite: &Suite,
-    plans: &[(&Plan, Suite)],
-    loops: Closed,
-) -> Option<u8> {
-    let pattern = asked(args)?;
-    let mut all = plans.iter().flat_map(|(plan, suite)| ids(args, suite, std::slice::from_ref(*plan), loops));
-    if all.any(|id| args.wants(&id)) {
-        return None;
+/// The reason why a target runs nothing.
+pub(super) enum Unmatched {
+    /// An earlier target of the same `cargo bench` has run what the filter matches.
+    Served,
+    /// The filter matches no benchmark, as the text explains.
+    Nothing(String),
+}
+
+/// Returns the pieces that a target runs under the filter.
+pub(super) fn matched(own: Vec<Piece>, suite: &Suite, args: &BenchArgs) -> Result<Vec<Piece>, Unmatched> {
+    let Some(pattern) = asked(args) else { return Ok(own) };
+    let (call, store) = (Call::of_this_process(), Store::from_environment(""));
+    let earlier = call.and_then(|call| call.matched(&store));
+    // A piece with reads has the ids of the plain scenario, but does other work.
+    let is_open = |piece: &Piece| {
+        let done = earlier.as_deref().filter(|_| piece.plan.read_percent.is_none()).unwrap_or_default();
+        piece.wanted(args).iter().any(|id| !done.contains(id))
+    };
+    let (mut pieces, mut stood_in) = (Vec::from_iter(own.into_iter().filter(is_open)), Vec::new());
+    if pieces.is_empty() && earlier.is_none() {
+        pieces = Vec::from_iter(everything(suite).unwrap_or_default().into_iter().filter(is_open));
+        stood_in = pieces.iter().flat_map(|piece| piece.wanted(args)).collect();
     }
-    match other_targets() {
-        // It is meant for another target, as `wan` is in `cargo bench -- wan`.
-        Others::Ours if matches_elsewhere(args, suite) => Some(EXIT_OK),
-        Others::Unknown => {
-            eprintln!("nothing here matches `{pattern}`");
-            Some(EXIT_OK)
+    match (pieces.is_empty(), earlier) {
+        (true, Some(_)) => Err(Unmatched::Served),
+        (true, None) => {
+            let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
+            Err(Unmatched::Nothing(explained(pattern, &names)))
         }
-        Others::None | Others::Ours => {
-            let names: Vec<&str> = suite.all().iter().map(|protocol| protocol.name.as_str()).collect();
-            eprintln!("error: {}", explained(pattern, &names));
-            Some(EXIT_BASELINE)
+        (false, _) => {
+            // Without the note, a later target only runs the same benchmarks again.
+            call.map(|call| call.note_match(&store, stood_in));
+            Ok(pieces)
         }
     }
+}
+
+/// Returns the closed loops of `commit` and every scenario, as their own targets run them.
+pub(super) fn everything(suite: &Suite) -> Result<Vec<Piece>, Unusable> {
+    let plans = configured_plans()?.all.into_iter();
+    let scenarios = plans.filter_map(|plan| Piece::of(plan, suite, Closed::Scenario).ok());
+    Ok([Piece::commit(suite)?].into_iter().chain(scenarios).collect())
 }
 
 /// What has to match something; none without a filter, and in lists, which may be empty.
@@ -53,42 +71,6 @@ fn explained(pattern: &str, protocols: &[&str]) -> String {
         None => format!("they are called SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", ")),
     };
     format!("no benchmark matches `{pattern}`, so nothing ran; {hint} `-- --list` lists all benchmarks")
-}
-
-/// The benchmarks of a target.
-fn ids(args: &BenchArgs, suite: &Suite, plans: &[Plan], loops: Closed) -> Vec<String> {
-    let mut ids = Vec::new();
-    for Plan { scenario, work, .. } in plans {
-        let own = [scenario.clients];
-        let clients: &[usize] = match loops {
-            Closed::Only(clients) => clients,
-            Closed::Scenario if *work == Work::Load => &own,
-            Closed::Scenario | Closed::Nothing | Closed::Overview => &[],
-        };
-        for protocol in suite.all() {
-            if protocol.protocol.descriptor().order != Order::Set {
-                let name = |clients: &usize| {
-                    format!("{}/{}/{}", scenario.name, protocol.name, closed::parameter(*clients))
-                };
-                ids.extend(clients.iter().map(name));
-            }
-            if !matches!(loops, Closed::Only(_)) && !args.profile {
-                ids.push(format!("{}/{}/{}", scenario.name, protocol.name, work.id()));
-            }
-        }
-    }
-    ids
-}
-
-/// Whether any target of these scenarios would have a match.
-fn matches_elsewhere(args: &BenchArgs, suite: &Suite) -> bool {
-    let plans = configured_plans().map(|file| file.all).unwrap_or_default();
-    let commit = [Plan::from(Scenario::named("commit"))];
-    let all = [
-        ids(args, suite, &plans, Closed::Scenario),
-        ids(args, suite, &commit, Closed::Only(&COMMIT_CLIENTS)),
-    ];
-    all.iter().flatten().any(|id| args.wants(id))
 }
 
 #[cfg(test)]

@@ -19,10 +19,12 @@ use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 
 use super::args::{BenchArgs, Manner};
+use super::closed::configured_criterion;
 use super::closed::{SAMPLE_LIMIT, checked_round, launched, measures, parameter, quietly, talks, timed};
+use super::piece::commit_scenario;
 use super::samples::{Samples, Time};
+use super::target::{failed, usage};
 use super::times::{Timed, shown};
-use super::{commit_scenario, configured_criterion, failed, usage};
 
 /// Blocks of each side that Criterion asks for, and how long all of them take together: short enough that what the
 /// machine does meanwhile hits both sides of a pair.

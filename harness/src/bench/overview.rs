@@ -1,38 +1,90 @@
-//! A plain `cargo bench`, which answers the main questions for one protocol of each family. Its targets leave out what
-//! another target or the gate's exact tier measures too.
+//! The overview, which answers the main questions for one protocol of each family. It leaves out what another scenario or the
+//! gate's exact tier measures too.
 
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::{FaultTarget, PhaseKind};
+use consensus_bench_run::suite::{Registration, Suite};
 
-use super::args::Manner;
-use super::{BenchArgs, FILE_VARIABLE, PROTOCOLS_VARIABLE, chosen_preset};
-use crate::call::Call;
+use super::args::BenchArgs;
+use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
+use super::matching::everything;
+use super::piece::{Closed, Piece, Unusable};
+use super::target::Target;
 
+const LABEL: &str = "overview";
+/// The scenarios that have a table of their own, and run first.
+const WITH_TABLES: [&str; 5] = ["cost", "wan", "long_life", "scalability", "stress"];
+/// The scenarios that only the summary and the report show.
+const SUMMARISED: [&str; 6] =
+    ["virtual_byzantine", "low_load", "resources", "throughput", "durable", "fault_tolerance"];
 /// Faults of a list that run in real time.
 const FAULTS: usize = 1;
-/// Sizes of a sweep.
-const FIRST: usize = 3;
+/// Sizes of a sweep, and its numbers of clients. Only the best loop of each size is shown.
+const SIZES: usize = 3;
+const CLIENTS: [usize; 2] = [16, 256];
 /// The phases before the ladder of rates, in seconds. Each of its clusters repeats the warm-up.
 const WARM_UP_S: f64 = 0.1;
 const RAMP_S: f64 = 0.5;
+/// The ladder ends when the highest rate is known this well. A shared machine's speed varies by more.
+const PRECISION: f64 = 0.06;
 
-/// Whether nobody has chosen targets, benchmarks, protocols or scenarios.
-pub(super) fn is_plain(args: &BenchArgs) -> bool {
-    let BenchArgs { filter, exact, save_baseline, baseline, test, list, profile, .. } = args;
-    // A comparison of the overview measures too little to be saved.
-    let chooses = filter.is_some() || exact.is_some() || save_baseline.is_some() && baseline.is_some();
-    let only_tries = *test || *list || *profile || Manner::from_env().has_format;
-    let mut variables = [FILE_VARIABLE, PROTOCOLS_VARIABLE].into_iter();
-    let is_set = chosen_preset().is_some() || variables.any(|variable| std::env::var_os(variable).is_some());
-    !(chooses || only_tries || is_set) && Call::of_this_process().is_some_and(Call::runs_all_targets)
+/// Returns the overview of the protocols that are chosen, or all scenarios where the filter chooses among those.
+pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<Target, Unusable> {
+    let suite = suite.select(&chosen_protocols(usual, args))?;
+    if args.list || std::env::var_os(FILE_VARIABLE).is_some() {
+        return Ok(Target::of(LABEL, everything(&suite)?));
+    }
+    let Some(named) = named_protocols(&pieces(&suite)?, &suite, args) else {
+        return Ok(Target::of(LABEL, everything(&suite)?));
+    };
+    let pieces = pieces(&suite.select(&named)?)?;
+    Ok(Target { summarised: Some(&SUMMARISED), ..Target::of(LABEL, pieces) })
 }
 
-/// The plan with only its first faults and sizes in real time, and with a shorter ramp before a search.
-pub(super) fn shortened(mut plan: Plan) -> Plan {
+fn pieces(suite: &Suite) -> Result<Vec<Piece>, Unusable> {
+    let (file, mut pieces) = (configured_plans()?, vec![Piece::commit(suite)?]);
+    for name in WITH_TABLES.iter().chain(&SUMMARISED) {
+        let plan = if has_quick_loads() { shortened(file.take(name)?) } else { file.take(name)? };
+        let mut piece = Piece::of(plan, suite, Closed::Nothing)?;
+        if *name == "virtual_byzantine" {
+            let tolerant = suite.all().iter().filter(|one| is_byzantine(one));
+            match Vec::from_iter(tolerant.map(|one| one.name.clone())) {
+                names if names.is_empty() => continue,
+                names => piece.suite = piece.suite.select(&names)?,
+            }
+        }
+        pieces.push(piece);
+    }
+    Ok(pieces)
+}
+
+fn is_byzantine(one: &Registration) -> bool {
+    one.protocol.descriptor().family == protocol_core::Family::Byzantine
+}
+
+/// Returns the protocols whose benchmarks the filter wants, if it wants all benchmarks of each of them.
+fn named_protocols(pieces: &[Piece], suite: &Suite, args: &BenchArgs) -> Option<Vec<String>> {
+    let mut named = Vec::new();
+    for protocol in suite.all() {
+        let ids = Vec::from_iter(pieces.iter().flat_map(|piece| piece.ids_of(protocol, args)));
+        match ids.iter().filter(|id| args.wants(id)).count() {
+            0 => {}
+            wanted if wanted == ids.len() => named.push(protocol.name.clone()),
+            _ => return None,
+        }
+    }
+    (!named.is_empty()).then_some(named)
+}
+
+/// Returns the plan with only its first faults and sizes in real time, and with a shorter ramp before a search.
+fn shortened(mut plan: Plan) -> Plan {
     if let Work::Throughput(_) = plan.work {
         for phase in &mut plan.scenario.phases {
-            let longest_s = if phase.kind == PhaseKind::WarmUp { WARM_UP_S } else { RAMP_S };
-            phase.duration_s = phase.duration_s.min(longest_s);
+            match phase.kind {
+                PhaseKind::WarmUp => phase.duration_s = phase.duration_s.min(WARM_UP_S),
+                _ if phase.ramp.is_some() => phase.duration_s = phase.duration_s.min(RAMP_S),
+                _ => {}
+            }
         }
     }
     let is_real = !plan.work.is_virtual();
@@ -42,7 +94,11 @@ pub(super) fn shortened(mut plan: Plan) -> Plan {
             faults.retain(|fault| fault.target != Some(FaultTarget::Majority));
             faults.truncate(FAULTS);
         }
-        Work::Scalability(sweep) => sweep.replicas.truncate(FIRST),
+        Work::Scalability(sweep) => {
+            sweep.replicas.truncate(SIZES);
+            sweep.clients = CLIENTS.into();
+        }
+        Work::Throughput(search) => search.precision = search.precision.max(PRECISION),
         _ => {}
     });
     plan
@@ -53,6 +109,20 @@ mod tests {
     use consensus_bench_data::plan::Plans;
 
     use super::*;
+
+    #[test]
+    fn only_a_filter_of_whole_protocols_gives_an_overview() {
+        let suite = Suite::default().select(&["no-op".into(), "reference".into()]).unwrap();
+        let named = |filter: &str| {
+            let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
+            named_protocols(&pieces(&suite).unwrap(), &suite, &args)
+        };
+        assert_eq!(named("no-op").unwrap(), ["no-op"]);
+        assert_eq!(named("/").unwrap(), ["no-op", "reference"]);
+        for filter in ["wan", "wan/no-op", "wan|no-op", "no_op"] {
+            assert_eq!(named(filter), None, "{filter}");
+        }
+    }
 
     #[test]
     fn only_what_takes_real_time_is_shortened_and_stays_valid() {

@@ -92,6 +92,14 @@ impl Samples {
         }
     }
 
+    /// Returns the reason why a benchmark that ran has no time, with the remedy.
+    pub(super) fn why_unmeasured(&self) -> String {
+        format!(
+            "Criterion left no result in {}; make that folder writable, or set CRITERION_HOME to another",
+            self.home.display()
+        )
+    }
+
     /// The time under a name; none when there is none that can be read.
     pub(super) fn stored(&self, id: [&str; 3], name: &str) -> Option<Time> {
         let text = std::fs::read(self.folder(id).join(name).join("estimates.json")).ok()?;

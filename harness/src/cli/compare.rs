@@ -20,7 +20,7 @@ use consensus_bench_run::suite::{Suite, job_of};
 use protocol_core::Operation;
 
 use super::failure::Failure;
-use super::gate::Judging;
+use super::gate::{ChosenCluster, Judging};
 use super::{Format, budget, step_line, store};
 
 const FOR_RUNS: &str = "For runs and baselines";
@@ -47,6 +47,8 @@ pub(super) struct Compare {
     /// Slows down commits of the second side by this share, for studies
     #[arg(long, hide = true, value_name = "SHARE", help_heading = FOR_RUNS)]
     plant: Option<f64>,
+    #[command(flatten)]
+    cluster: ChosenCluster,
     #[command(flatten)]
     pub(super) judging: Judging,
 }
@@ -111,9 +113,9 @@ impl Compare {
             Kind::Run => self.of_runs(suite, store),
             Kind::Program => {
                 let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
-                judging.of_programs(&suite.select(&judging.protocol)?, &programs)
+                judging.of_programs(&suite.select(&judging.protocol)?, &programs, self.cluster)
             }
-            Kind::Protocol => judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?]),
+            Kind::Protocol => judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?], self.cluster),
         }
     }
 
@@ -147,6 +149,10 @@ impl Compare {
         let mut flags = Vec::new();
         if kind == Kind::Run {
             flags.extend(self.judging.given());
+            flags.extend([
+                ("network", self.cluster.network.is_some()),
+                ("storage", self.cluster.storage.is_some()),
+            ]);
             flags.push(("format markdown", format == OutputFormat::Markdown));
             flags.push(("format junit", format == OutputFormat::Junit));
         } else {

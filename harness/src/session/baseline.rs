@@ -1,5 +1,5 @@
 //! What a run does with baselines: it saves its numbers with its program, and lets an earlier program run beside this
-//! one. The targets of one `cargo bench` are judged together, at the end of the last.
+//! one.
 
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
@@ -7,15 +7,13 @@ use consensus_bench_compare::compare_rows;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::{Plan, RecordedRows, RunRows};
+use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::RESULTS_FILE;
 use consensus_bench_gate::baseline::{
-    Deferred, OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, why_unusable, why_work_is_not_judged,
+    OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, why_unusable, why_work_is_not_judged,
 };
 use consensus_bench_report::report::page::answer_page;
-use consensus_bench_run::job::{Job, job_of};
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
 
 use super::{Report, Session, print_saved};
@@ -33,58 +31,17 @@ impl Session {
         Session { fails_on_regression: fails || from_environment, ..self }
     }
 
-    /// Tells the session about protocols that other targets ran.
+    /// Tells the session about protocols that it may compare without a row of its own.
     pub(crate) fn knowing(mut self, suite: &Suite) -> Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
         self
     }
 
-    /// Makes it a part of the overview's comparison with a baseline, and returns whether there is one. An error says why the
-    /// baseline is of no use.
-    pub(crate) fn compare_overview(&mut self) -> Result<bool, String> {
-        let Some((baseline, call)) = self.baseline.as_ref().zip(self.options.call) else { return Ok(false) };
-        let is_first = call.runs(&self.store).is_empty() && call.deferred(&self.store).is_empty();
-        if let Some(why) = is_first.then(|| why_unusable(&self.store, baseline, |_| true)).flatten() {
-            return Err(format!("baseline `{}`: {why}", baseline.name));
-        }
-        self.only_compares = true;
-        Ok(true)
-    }
-
-    /// Leaves a plan in real time to the comparison at the end of the last target.
-    pub(crate) fn defer(&mut self, plan: &Plan, suite: &Suite) {
-        let lacks_it =
-            |baseline: &&RecordedRows| baseline.rows().all(|one| one.row.scenario.name != plan.scenario.name);
-        if let Some(baseline) =
-            self.baseline.as_ref().filter(lacks_it).filter(|_| !self.options.baselines.lenient)
-        {
-            let (name, scenario) = (&baseline.name, &plan.scenario.name);
-            eprintln!(
-                "error: baseline `{name}` lacks `{scenario}`: save the whole overview again, or name the targets that it has"
-            );
-            self.baseline = None;
-            self.end_with(EXIT_BASELINE);
-            return;
-        }
-        let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
-        let protocols =
-            jobs.filter(|job| job.refusal().is_none()).map(|job| (job.pair.name, job.pair.settings));
-        let deferred = std::env::current_exe().map_err(|error| error.to_string()).and_then(|program| {
-            let deferred =
-                Deferred { scenario: plan.scenario.name.clone(), program, protocols: protocols.collect() };
-            self.options
-                .call
-                .map_or(Ok(()), |call| call.defer(&self.store, deferred))
-                .map_err(|error| error.to_string())
-        });
-        deferred.unwrap_or_else(|reason| self.failed(&plan.scenario.name, &reason));
-    }
-
     /// Says before the start which scenarios a baseline can't judge, and returns whether they may run. A run that is to fail
     /// on a regression is refused. A `cargo bench` goes on, because cargo would skip its other targets, and fails at the end.
     pub(super) fn admits_to_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
-        let Some(baseline) = &self.baseline else { return true };
+        let Some(baseline) = self.baseline.as_ref().filter(|_| !self.is_overview()) else { return true };
         let is_run = |row: &Row| {
             jobs.iter()
                 .any(|(_, job)| job.pair.scenario.name == row.scenario.name && job.pair.name == row.protocol)
@@ -107,14 +64,6 @@ impl Session {
         true
     }
 
-    /// Where this target measured nothing, those before it may still wait for their comparison.
-    pub(super) fn compare_other_targets(&mut self) {
-        let has_runs = self.options.call.is_some_and(|call| !call.runs(&self.store).is_empty());
-        if let Some(baseline) = self.baseline.take().filter(|_| has_runs || self.only_compares) {
-            self.compare_with(&baseline);
-        }
-    }
-
     pub(super) fn use_baselines(&mut self) {
         if let Some(baseline) = self.baseline.take() {
             self.compare_with(&baseline);
@@ -125,42 +74,21 @@ impl Session {
     }
 
     fn compare_with(&mut self, baseline: &RecordedRows) {
-        let mut now = RecordedRows {
-            name: "this run".into(),
-            runs: vec![RunRows::new(self.results.clone(), &self.plans)],
-        };
-        // The overview goes on, and names at its end what the baseline lacks.
-        let needs_a_row = !(self.options.baselines.lenient || self.only_compares || self.folder.is_none());
+        let deferred = self.overview.as_ref().map(|overview| overview.deferred.clone()).unwrap_or_default();
+        let mut run = RunRows::new(self.results.clone(), &self.plans);
+        // An overview that is saved has measured what its comparison judges by blocks.
+        run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.scenario.name));
+        let now = RecordedRows { name: "this run".into(), runs: vec![run] };
+        // The overview names in its answer what the baseline lacks.
+        let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
             self.end_with(EXIT_BASELINE);
-        }
-        if let Some(call) = self.options.call {
-            if call.ends_here(self.worst != EXIT_OK || self.is_over()) == Some(false) {
-                if !self.only_compares && self.folder.is_some() {
-                    say!("baseline `{}`: compared at the end of the last target", baseline.name);
-                }
-                return;
-            }
-            let read = |run: &String| RunRows::read(&self.store.home.join(run).join(RESULTS_FILE));
-            match call.runs(&self.store).iter().map(read).collect::<Result<Vec<_>, _>>() {
-                Ok(earlier) => drop(now.runs.splice(0..0, earlier)),
-                Err(error) => return self.failed("baseline", &error.to_string()),
-            }
         }
         if self.is_over() {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
-        let deferred = self.options.call.map(|call| call.deferred(&self.store)).unwrap_or_default();
-        let has_real_time = baseline.rows().any(|one| !one.row.work.is_virtual());
-        // A failure ends `cargo bench` before the later targets can defer anything.
-        if self.only_compares && deferred.is_empty() && has_real_time && self.worst == EXIT_OK {
-            return self.failed(
-                "baseline",
-                "the scenarios that earlier targets queued for the comparison are missing; run one `cargo bench` at a time",
-            );
-        }
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
         let how = Rematch { store: &self.store, known: &known, budget, planted: None };
         let sides = [
@@ -194,7 +122,7 @@ impl Session {
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.end_with(code);
         }
-        if self.only_compares {
+        if self.is_overview() {
             let path = self.store.home.join(PAGE);
             match write_atomically(&path, answer_page(answer).as_bytes()) {
                 Ok(()) => say!("report: {}", path.display()),

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::channel;
 
 use consensus_bench_data::row::Row;
+use consensus_bench_gate::life::run_with_fresh_lives;
 use consensus_bench_gate::turns::{can_take_turns, run_in_turns};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress};
@@ -70,9 +71,10 @@ impl Session {
     }
 }
 
-/// Virtual time passes alike whatever else runs, and hooks expect to be alone.
+/// Virtual time passes alike whatever else runs, a simulated life leaves out its waits for a core, and hooks expect to be alone.
 fn can_run_at_once(jobs: &[(String, Job)]) -> bool {
-    let fits = |job: &Job| job.work.is_virtual() && job.pair.scenario.hooks.is_empty();
+    let fits =
+        |job: &Job| (job.work.is_virtual() || job.has_simulated_life()) && job.pair.scenario.hooks.is_empty();
     jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(job))
 }
 
@@ -87,7 +89,7 @@ fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Ve
             scope.spawn(move || {
                 let take = || (!interrupt::requested()).then(|| next.fetch_add(1, Relaxed));
                 while let Some((place, (_, job))) = take().and_then(|place| Some((place, jobs.get(place)?))) {
-                    sender.send((place, job.run(folder, &Progress::default()))).ok();
+                    sender.send((place, run_with_fresh_lives(job, folder, &Progress::default()))).ok();
                 }
             });
         }

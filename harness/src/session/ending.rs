@@ -1,31 +1,24 @@
-//! How a run ends for people: its table, its page, and the summary, which the targets of one `cargo bench`
-//! print once.
+//! How a run ends for people: its tables, its page, and the summary.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use consensus_bench_advise::advice::advise_rows;
-use consensus_bench_advise::measured::is_measured;
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
 use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::{NO_OP, Outcome, THROUGH_PIPE};
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_model::expectation::against;
-use consensus_bench_report::report::brief::brief_tables;
+use consensus_bench_report::report::brief::new_tables;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::subject::beyond_one_load;
-use consensus_bench_table::{full_tables, ranking_table};
+use consensus_bench_table::{full_tables, ranking_table, read_notes, results_of};
 
 use super::{Report, Session};
 use crate::advice::{self, Background, code_advice};
 use crate::place::are_servers;
-
-/// Profiles and trials together take at most 20 s: after this time no round of a trial starts.
-const TIME_FOR_ADVICE: Duration = Duration::from_secs(18);
 
 impl Session {
     /// Prints what was measured.
@@ -39,9 +32,7 @@ impl Session {
                 }
                 say!("results: {}", folder.path.display());
             }
-            // Cargo has just named the target.
-            Report::Tables if self.options.call.is_some() => say!("{}", brief_tables(&self.rows())),
-            Report::Tables => say!("\n{}", brief_tables(&self.rows())),
+            Report::Tables => self.show_new_rows(),
             Report::Json => match serde_json::to_string_pretty(&self.planned()) {
                 Ok(json) => say!("{json}"),
                 Err(error) => self.failed("results as JSON", &error.to_string()),
@@ -49,6 +40,26 @@ impl Session {
         }
         if self.options.report == Report::Tables {
             self.show_doubled();
+        }
+    }
+
+    /// Prints the small tables of the rows that have none yet, without the notes that earlier tables had.
+    pub(crate) fn show_new_rows(&mut self) {
+        if self.details || self.only_compares() || self.options.report != Report::Tables {
+            return;
+        }
+        let rows = self.rows().split_off(self.shown);
+        self.shown += rows.len();
+        let mut rows = Vec::from_iter(&rows);
+        if let Some(overview) = &self.overview {
+            rows.retain(|row| !overview.summarised.contains(&row.scenario.name.as_str()));
+            // The summary has these notes.
+            self.said.extend(read_notes(&results_of(&rows)));
+        }
+        if !rows.is_empty() {
+            // Cargo has just named the target.
+            let gap = if self.options.call.is_some() { "" } else { "\n" };
+            say!("{gap}{}", new_tables(rows, &mut self.said));
         }
     }
 
@@ -61,8 +72,8 @@ impl Session {
         }
     }
 
-    /// Writes the page beside the results, and that of all targets of this `cargo bench` so far; returns what the larger
-    /// one shows, and where it is. A page that can't be written fails the run, but loses nothing else.
+    /// Writes the page beside the results, and that of all targets of this `cargo bench` so far. Returns this run's material, and
+    /// the path of the larger page. A page that can't be written fails the run, but loses nothing else.
     pub(super) fn report(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
         let material =
             Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
@@ -71,73 +82,44 @@ impl Session {
             self.failed("report", &error.to_string());
             return None;
         }
-        match self.report_on_call(folder) {
-            Ok(Some(all)) => return Some(all),
-            Ok(None) => {}
-            Err(error) => self.failed("report on all targets", &error.to_string()),
-        }
-        Some((material, path))
+        let of_all = self.report_on_call(folder).unwrap_or_else(|error| {
+            self.failed("report on all targets", &error.to_string());
+            None
+        });
+        Some((material, of_all.unwrap_or(path)))
     }
 
-    /// None while there is but one target.
-    fn report_on_call(&self, folder: &RunFolder) -> Result<Option<(Material, PathBuf)>, StoreError> {
+    /// Returns the path of the page of all targets, or `None` while there is but one target.
+    fn report_on_call(&self, folder: &RunFolder) -> Result<Option<PathBuf>, StoreError> {
         let Some(call) = self.options.call else { return Ok(None) };
         let runs = call.add(&self.store, &folder.id)?;
         if runs.len() < 2 {
             return Ok(None);
         }
-        let (material, path) = self.of_targets(&runs)?;
-        write_atomically(&path, page(&material).as_bytes())?;
-        Ok(Some((material, path)))
+        let path = self.store.home.join(DEFAULT_FILE);
+        write_atomically(&path, page(&Material::of_targets(&self.store, &runs)?).as_bytes())?;
+        Ok(Some(path))
     }
 
-    fn of_targets(&self, runs: &[String]) -> Result<(Material, PathBuf), StoreError> {
-        Ok((Material::of_targets(&self.store, runs)?, self.store.home.join(DEFAULT_FILE)))
-    }
-
-    /// Prints the summary of the results, and where their page is. The targets of one `cargo bench` print it
-    /// once, at the end of the last; where it can't be known which that is, each says where the page is.
+    /// Prints the summary of the results, and where their page is.
     pub(super) fn tell(&mut self, reported: Option<(Material, PathBuf)>) {
-        if self.options.report != Report::Tables || self.options.is_test {
+        let Some((mut material, mut path)) = reported.filter(|_| self.options.report == Report::Tables)
+        else {
             return;
-        }
-        let has_failed = self.worst != EXIT_OK || self.is_over();
-        let is_last = self.options.call.map_or(Some(true), |call| call.ends_here(has_failed));
-        let reported = match is_last {
-            Some(true) => reported.or_else(|| self.of_other_targets()),
-            Some(false) => None,
-            None => reported,
         };
-        let Some((mut material, mut path)) = reported else { return };
-        if let Some(suite) = self.to_profile.take().filter(|_| is_last == Some(true)) {
-            if !has_failed {
-                let until = Instant::now() + TIME_FOR_ADVICE;
-                self.profile(&suite, &material);
-                self.try_settings(&suite, &material, until);
-                (material, path) = self.with_measured_advice().unwrap_or((material, path));
-            }
-            // A plain `cargo bench` recommends only what it has measured.
-            material.advice.iter_mut().for_each(|advice| advice.recommendations.retain(is_measured));
+        if self.is_overview() {
+            // The newest overview has a fixed address.
+            path = self.store.home.join(DEFAULT_FILE);
+            material = self.with_measured_advice(material, &path);
         }
-        if is_last == Some(true) {
-            say!("\n{}", terminal::summary(&material, terminal::colours()));
-        }
+        say!("\n{}", terminal::summary(&material, terminal::colours()));
         for line in against(&self.store.home, &self.results.results) {
             say!("{line}");
         }
-        if is_last == Some(true) && !terminal::is_by_family(&material) {
+        if !terminal::is_by_family(&material) {
             self.tell_of_code();
         }
         say!("report: {}", path.display());
-    }
-
-    /// Reads the runs of all targets again, and writes their page with the profiles and trials.
-    fn with_measured_advice(&mut self) -> Option<(Material, PathBuf)> {
-        let (material, path) = self.of_other_targets()?;
-        if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
-            self.failed("report on all targets", &error.to_string());
-        }
-        Some((material, path))
     }
 
     /// Prints which place in the code costs most, or how to find it. Only replicas in this process can be profiled.
@@ -156,17 +138,5 @@ impl Session {
         if let Some(line) = code_advice::in_a_line(&self.store, build, &measured) {
             say!("{line}");
         }
-    }
-
-    /// What the targets before this one left, when a filter leaves nothing to measure here.
-    fn of_other_targets(&mut self) -> Option<(Material, PathBuf)> {
-        let runs = self.options.call?.runs(&self.store);
-        let found = match runs.as_slice() {
-            [] => return None,
-            [one] => Material::load(&self.store, one)
-                .map(|material| (material, self.store.home.join(one).join(DEFAULT_FILE))),
-            several => self.of_targets(several),
-        };
-        found.map_err(|error| self.failed("report on all targets", &error.to_string())).ok()
     }
 }

@@ -1,4 +1,4 @@
-//! The short profiles at the end of a plain `cargo bench`, one for each family, and the advice on code that follows from them.
+//! The short profiles at the end of the overview, one for each family, and the advice on code that follows from them.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use consensus_bench_advise::trial::pair_of;
 use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::summary::{HIGHEST_RATE, YOUNG_RATE};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_profile::take_profile;
@@ -25,11 +26,6 @@ const TIME: Duration = Duration::from_millis(1_300);
 const FEWEST_CLIENTS: usize = 64;
 
 impl Session {
-    /// Ends with profiles and trials of these protocols, if it is the last target.
-    pub(crate) fn profiling(self, suite: Option<&Suite>) -> Session {
-        Session { to_profile: suite.cloned(), ..self }
-    }
-
     /// Profiles what stands for each family in the material.
     pub(super) fn profile(&self, suite: &Suite, material: &Material) {
         for family in families(material) {
@@ -84,7 +80,8 @@ fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> Loa
     };
     match order {
         Order::Set => {
-            let rate = highest("sustainable_per_s").or_else(|| highest("throughput_per_s"));
+            let rate =
+                highest(YOUNG_RATE).or_else(|| highest(HIGHEST_RATE)).or_else(|| highest("throughput_per_s"));
             LoadKind::Open { rate_per_s: rate.unwrap_or(1.0).round() }
         }
         _ => LoadKind::Closed { clients: result.scenario.clients.max(FEWEST_CLIENTS) },

@@ -1,4 +1,4 @@
-//! The short trials at the end of a plain `cargo bench`, which recommends no setting without its measured gain and price.
+//! The short trials at the end of the overview, which recommends no setting without its measured gain and price.
 
 use std::time::{Duration, Instant};
 
@@ -73,7 +73,8 @@ fn candidate<'a>(
                 material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
             let (run, row) =
                 rows.find(|(_, row)| row.protocol == protocol && row.scenario.name == one.scenario)?;
-            let is_one_load = !matches!(row.work, Work::Events { .. } | Work::Groups { .. });
+            let is_one_load =
+                !matches!(row.work, Work::Events { .. } | Work::Groups { .. } | Work::LongLife(_));
             (is_one_load && row.outcome == Outcome::Completed).then_some((one, run, row))
         })
 }

@@ -3,6 +3,7 @@
 
 mod counts;
 mod events;
+mod life;
 mod loads;
 mod sweep;
 
@@ -57,8 +58,9 @@ impl Layout {
             Work::Load => loads::load(first, shown),
             Work::Latency => loads::latency(first, shown),
             Work::Resources => loads::resources(first, shown),
-            Work::Throughput(_) => loads::throughput(first),
+            Work::Throughput(_) => loads::throughput(first, shown),
             Work::Groups { .. } => loads::groups(first, rows),
+            Work::LongLife(_) => life::layout(first, shown),
             Work::Scalability(sweep) => sweep::layout(first, sweep, shown),
             Work::Exact(plan) => counts::layout(first, plan, shown),
             Work::Events { load, .. } => events::layout(load, rows, shown),

@@ -73,6 +73,9 @@ pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> 
     rows.iter().copied().filter(|row| shows_numbers(row))
 }
 
+#[doc(hidden)]
+pub use throughput::lowered_by_age;
+
 /// The results of rows, for the released functions that need nothing of their plans.
 #[doc(hidden)]
 pub fn results_of<'a>(rows: &[&'a Row]) -> Vec<&'a ScenarioResult> {

@@ -3,7 +3,7 @@
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::cpu_at;
+use consensus_bench_data::summary::{AGED_BY, HIGHEST_RATE, YOUNG_RATE, cpu_at};
 
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
@@ -41,9 +41,10 @@ pub fn throughput_table(rows: &[&Row]) -> String {
         let name = &result.row_name();
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point, cpu_at(result, point))));
     }
+    let aged = String::from_iter(rows.iter().filter_map(|(row, _)| Some(lowered_by_age(row)? + ".\n")));
     format!(
         "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, without a growing queue.\nOptimal: the best interval of \
-         the ramp that reached this success ratio.\n\nLatency against throughput\n{}",
+         the ramp that reached this success ratio.\n{aged}\nLatency against throughput\n{}",
         summary.terminal(),
         first.knee.target_p99_ms,
         quantity::share(first.knee.target_success),
@@ -91,6 +92,20 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
         cpu_ns.map_or_else(|| NOTHING.into(), |cpu_ns| quantity::in_unit(cpu_ns, "ns")),
         verdict.into(),
     ]
+}
+
+/// Returns a sentence on a highest rate that is lower than that of the ladder's young clusters.
+pub fn lowered_by_age(row: &Row) -> Option<String> {
+    let [aged, young, commands] =
+        [HIGHEST_RATE, YOUNG_RATE, AGED_BY].map(|name| Some(row.metric(name)?.value));
+    let [aged, young] = [aged?, young?].map(|rate| quantity::in_unit(rate, "1/s"));
+    let commands = quantity::count(commands?);
+    (aged != young).then(|| {
+        format!(
+            "{} sustains {young} when young, and {aged} with the pauses and costs of {commands} commands",
+            row.protocol
+        )
+    })
 }
 
 #[cfg(test)]

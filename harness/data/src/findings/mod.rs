@@ -17,12 +17,12 @@ pub use crate::released::failure::NOT_SERVED;
 pub use facts::{Background, Facts, Places};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
-    CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, PROXY, RULES, Rule, UNBATCHED,
+    CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES, Rule, UNBATCHED,
     explains_disturbance, find,
 };
 pub use tunables::Knob;
 
-use rules::{idle_after_failure, is_affordable_linger, quota, stalled_leader, unbatched};
+use rules::{idle_after_failure, is_affordable_linger, long_life, quota, stalled_leader, unbatched};
 
 use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
 use crate::row::Row;
@@ -44,7 +44,7 @@ pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Backgro
     let facts = Facts::of_row(row, descriptor, background);
     let of_row = [quota(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();
     let of_cost = facts.iter().filter_map(|facts| unbatched(facts, row));
-    let all = facts.iter().flat_map(find).chain(of_row).chain(of_cost);
+    let all = facts.iter().flat_map(find).chain(of_row).chain(of_cost).chain(long_life(row));
     for found in all.filter(|found| !is_affordable_linger(found, row)) {
         match kept.iter_mut().find(|other| is_same(other, &found)) {
             Some(other) if other.impact < found.impact => *other = found,

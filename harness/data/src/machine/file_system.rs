@@ -28,6 +28,13 @@ pub fn free_bytes(folder: &Path) -> Option<u64> {
     Some(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
+/// Returns a temporary folder whose flushes cost nothing, or `None` where no such file system has room for logs.
+pub fn folder_in_memory() -> Option<TempDir> {
+    const ROOM: u64 = 512 << 20;
+    let shared = Path::new("/dev/shm");
+    (in_memory(shared).is_some() && free_bytes(shared)? >= ROOM).then(|| tempfile::tempdir_in(shared).ok())?
+}
+
 /// A temporary folder for logs: beside this program where the usual one is in memory.
 pub fn log_folder() -> io::Result<TempDir> {
     let usual = tempfile::tempdir()?;

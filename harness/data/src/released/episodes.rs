@@ -5,6 +5,7 @@ use crate::results::ScenarioResult;
 use crate::results::topic::groups_in;
 use crate::scenario::FaultTarget;
 use crate::scenario::plan::{Event, EventKind, Work};
+use crate::summary::LIFE_COMMANDS;
 
 const TARGETS: [FaultTarget; 4] =
     [FaultTarget::Leader, FaultTarget::Follower, FaultTarget::Minority, FaultTarget::Majority];
@@ -12,6 +13,7 @@ const TARGETS: [FaultTarget; 4] =
 /// What the scenario says, unless the result shows that something else ran. The events of a timeline are lost.
 pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
     match Work::from(&result.scenario) {
+        Work::Resources if result.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
         Work::Resources if result.scenario.phases.is_empty() => Work::Groups { counts: groups_in(result) },
         Work::Events { load, faults: listed, .. } => {
             let find = |name: &str| listed.iter().copied().find(|event| event.name() == name);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::row::Row;
 use crate::scenario::Scenario;
-use crate::scenario::plan::{Deployment, Event, Work};
+use crate::scenario::plan::{Deployment, Event, Lifespan, Work};
 
 /// What is done to a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -22,6 +22,11 @@ pub enum StoredWork {
     Groups {
         /// The numbers of groups that are measured.
         counts: Vec<u64>,
+    },
+    /// One cluster has a long life.
+    LongLife {
+        /// The length of that life.
+        span: Lifespan,
     },
     /// Events happen under a constant load.
     Events {
@@ -40,6 +45,7 @@ impl From<&Row> for StoredWork {
         let deployment = row.deployment.clone();
         match row.work.clone() {
             Work::Groups { counts } => StoredWork::Groups { counts },
+            Work::LongLife(span) => StoredWork::LongLife { span },
             Work::Events { faults, timeline, .. } => StoredWork::Events { faults, timeline, deployment },
             _ => StoredWork::Loads { deployment },
         }
@@ -56,7 +62,7 @@ impl StoredWork {
     pub fn deployment(&self) -> Option<Deployment> {
         match self {
             StoredWork::Loads { deployment } | StoredWork::Events { deployment, .. } => deployment.clone(),
-            StoredWork::Groups { .. } => None,
+            StoredWork::Groups { .. } | StoredWork::LongLife { .. } => None,
         }
     }
 
@@ -69,9 +75,12 @@ impl StoredWork {
             (StoredWork::Groups { counts }, Work::Resources | Work::Groups { .. }) => {
                 Some(Work::Groups { counts })
             }
+            (StoredWork::LongLife { span }, Work::Resources | Work::Groups { .. }) => {
+                Some(Work::LongLife(span))
+            }
             (StoredWork::Loads { .. }, Work::Events { .. } | Work::Groups { .. }) => None,
             (StoredWork::Loads { .. }, work) => Some(work),
-            (StoredWork::Events { .. } | StoredWork::Groups { .. }, _) => None,
+            (StoredWork::Events { .. } | StoredWork::Groups { .. } | StoredWork::LongLife { .. }, _) => None,
         }
     }
 }

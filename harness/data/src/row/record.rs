@@ -14,6 +14,12 @@ pub struct Record {
     /// The episodes that were measured.
     #[serde(default)]
     pub episodes: Vec<EpisodeRecord>,
+    /// The function in which a long life had its longest pause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_in: Option<String>,
+    /// The commands that a long life was to have, if it reached its time limit before them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub life_planned: Option<u64>,
 }
 
 /// What happened in one episode.
@@ -89,7 +95,7 @@ pub enum Demand {
 impl Record {
     /// Whether nothing is known.
     pub fn is_empty(&self) -> bool {
-        self.episodes.is_empty()
+        *self == Record::default()
     }
 
     /// The cycles of the episode with this name; none if it was not measured, and in older files.

@@ -63,6 +63,7 @@ fn shorten(work: &mut Work) {
                 load.for_s = if all_run { load.for_s.min(PHASE_S) } else { load.for_s };
             }
         }
+        Work::LongLife(span) => (span.commands, span.limit_s) = (Some(10_000), 1.0),
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
     }
 }

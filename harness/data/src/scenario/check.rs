@@ -49,6 +49,16 @@ impl Checker<'_> {
         self.check_hooks(&scenario.hooks)?;
         match work {
             Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+            Work::LongLife(span) => {
+                self.within(
+                    "measure.commands",
+                    span.commands.unwrap_or(10_000) as f64,
+                    1e4,
+                    1e9,
+                    "10000 to 1000000000",
+                )?;
+                self.within("measure.limit_s", span.limit_s, 0.1, 86_400.0, "0.1 to 86400")?;
+            }
             Work::Throughput(search) => self.check_knee_search(search)?,
             Work::Scalability(sweep) => self.check_sweep(sweep)?,
             Work::Exact(plan) => self.check_exact(scenario, plan)?,

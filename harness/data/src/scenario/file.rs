@@ -109,9 +109,11 @@ pub(super) fn known_profiles() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")
 }
 
-/// The scenarios of a built-in profile.
+/// The scenarios of a built-in profile, without the long life, which a [`Scenario`] cannot hold.
 pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    Plans::of_profile(name)?.scenarios()
+    let mut plans = Plans::of_profile(name)?;
+    plans.all.retain(|plan| !matches!(plan.work, super::plan::Work::LongLife(_)));
+    plans.scenarios()
 }
 
 /// The scenarios of a file. Paths in it are relative to it.

@@ -63,6 +63,7 @@ enum MeasureTable {
     Members(EventsTable),
     Joining(EventsTable),
     Groups(GroupsTable),
+    LongLife(super::plan::Lifespan),
     Exact(ExactPlan),
     VirtualFaultTolerance(EventsTable),
     VirtualDisks(EventsTable),
@@ -130,7 +131,8 @@ impl ScenarioTable {
         scenario.phases.iter_mut().for_each(Phase::settle_duration);
         work.write_into(&mut scenario);
         // What states neither events nor groups may imply them.
-        let is_stated = work.events().next().is_some() || matches!(work, Work::Groups { .. });
+        let is_stated =
+            work.events().next().is_some() || matches!(work, Work::Groups { .. } | Work::LongLife(_));
         let hint = hint_for(&scenario).filter(|_| !is_stated && !lists_sizes);
         let work = if hint.is_some() { Work::from(&scenario) } else { work };
         let (read_percent, deployment) = (self.read_percent, self.deployment);
@@ -147,6 +149,7 @@ impl MeasureTable {
             MeasureTable::Resources => Ok(Work::Resources),
             MeasureTable::Scalability(sweep) => Ok(Work::Scalability(sweep)),
             MeasureTable::Exact(plan) => Ok(Work::Exact(plan)),
+            MeasureTable::LongLife(span) => Ok(Work::LongLife(span)),
             MeasureTable::Groups(GroupsTable { groups }) => {
                 Ok(Work::Groups { counts: groups.unwrap_or(Work::GROUPS.into()) })
             }

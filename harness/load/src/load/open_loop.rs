@@ -36,6 +36,8 @@ const MORE_FOR_STALLS: f64 = 0.5;
 /// The ramp rises above this share of success, and falls below that one.
 const RAMP_UP_ABOVE: f64 = 0.95;
 const RAMP_DOWN_BELOW: f64 = 0.8;
+/// The ramp of a stress phase ends after this many overloaded intervals in a row.
+const OVERLOADED_FOR: usize = 3;
 
 /// What was recorded in one interval.
 pub struct IntervalRecord {
@@ -149,7 +151,7 @@ fn run(
         lateness: Recorder::new(load.timeout).queue_delay,
     };
     let mut records: Vec<IntervalRecord> = Vec::with_capacity(intervals.planned);
-    let mut rate = phase.rate_per_s;
+    let (mut rate, mut overloaded) = (phase.rate_per_s, 0);
     let run_delay = run_delay_ns();
     let mut start = Moment::now(pacer, load);
     let mut waited_for_turns_ns = 0;
@@ -199,16 +201,21 @@ fn run(
             break;
         }
         let adapts = phase.ramp.filter(|ramp| ramp.increment_per_s != 0.0 && records.len() < intervals.most);
+        let mut succeeded = success(asked);
         if let (Some(others), Some(_)) = (&mut others, adapts) {
-            let all = others.sum(asked);
-            rate = next_rate(rate, phase.ramp, success(all));
+            succeeded = success(others.sum(asked));
             let now = Moment::now(pacer, load);
             // The schedule stands still meanwhile.
             sending.origin_ns += now.at_ns - start.at_ns;
             start = now;
-        } else {
-            rate = next_rate(rate, phase.ramp, success(asked));
         }
+        // A stress phase that backed off would hover at the capacity, and leave nothing to recover from.
+        let rises_until_broken = phase.kind == PhaseKind::Stress && adapts.is_some();
+        overloaded = if rises_until_broken && succeeded <= RAMP_UP_ABOVE { overloaded + 1 } else { 0 };
+        if overloaded == OVERLOADED_FOR {
+            break;
+        }
+        rate = next_rate(rate, phase.ramp, if rises_until_broken { 1.0 } else { succeeded });
     }
     let waited = run_delay_ns().zip(run_delay).map(|(after, before)| after.saturating_sub(before));
     let elapsed = (pacer.now_ns() - phase_start_ns).saturating_sub(waited_for_turns_ns).max(1);

@@ -1,5 +1,6 @@
 //! What the kernel says about this process while it runs, and which cores its threads keep to.
 
+mod own_clock;
 #[cfg(target_os = "linux")]
 pub mod proc_file;
 pub mod quota;
@@ -13,6 +14,7 @@ use std::ops::Sub;
 
 use protocol_core::ProcessUse;
 
+pub use own_clock::{OwnClock, fixed_computation_ns};
 pub use threads::{ThreadTimes, Threads};
 
 /// CPU time spent, in nanoseconds.
@@ -162,13 +164,24 @@ pub fn keep_to_cores_of(side: Side) {
 }
 
 /// Keeps the calling thread to one core. One that it may not have, or a system without such a call, leaves it as it is.
-#[cfg(target_os = "linux")]
 pub fn keep_to_core(core: usize) {
-    let mut allowed = rustix::thread::CpuSet::new();
+    #[cfg(not(target_os = "linux"))]
+    let _ = core;
+    #[cfg(target_os = "linux")]
     if core < rustix::thread::CpuSet::MAX_CPU {
+        let mut allowed = rustix::thread::CpuSet::new();
         allowed.set(core);
         rustix::thread::sched_setaffinity(None, &allowed).ok();
     }
+}
+
+/// Returns the cores that the calling thread may use; the list is empty where threads cannot be kept to a core.
+pub fn allowed_cores() -> Vec<usize> {
+    #[cfg(target_os = "linux")]
+    if let Ok(allowed) = rustix::thread::sched_getaffinity(None) {
+        return (0..rustix::thread::CpuSet::MAX_CPU).filter(|&core| allowed.is_set(core)).collect();
+    }
+    Vec::new()
 }
 
 /// The kernel's number of the calling thread; none where the system has no such call.

@@ -6,9 +6,11 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use protocol_core::{
-    Boot, Command, Effects, Input, Rejection, Replica, ReplicaId, Slot, Time, TimerId, View, locked,
+    Boot, Command, Effects, Input, Rejection, Replica, ReplicaId, Slot, SyncToken, Time, TimerId, View,
+    locked,
 };
 
+use super::{OLD_AFTER, PAUSE_EVERY};
 use crate::machine::thread_cpu_ns;
 use crate::no_op::RoundTrip;
 
@@ -22,7 +24,11 @@ const POLLED_NS: u64 = 3_000_000;
 /// The planted properties.
 #[derive(Clone, Copy)]
 pub(super) struct Planted {
-    pub(super) work_ns: u64,
+    /// Of a young replica, and of an old one.
+    pub(super) work_ns: [u64; 2],
+    pub(super) pause_ns: u64,
+    pub(super) flushes: u64,
+    pub(super) kept_commands: u64,
     /// Of ordinary commands, and of those in the tail.
     pub(super) delays_ns: [u64; 2],
     pub(super) tail_share: f64,
@@ -47,8 +53,12 @@ pub(super) struct ReferenceReplica {
     shared: Arc<Mutex<Shared>>,
     /// None in virtual time, whose timers are exact.
     waker: Option<Waker>,
-    /// Ordinary commands and those in the tail, each with the time from which it may be applied.
-    held: [VecDeque<(u64, Command)>; 2],
+    /// Ordinary commands and those in the tail, each with the time and the number of completed flushes from which it may be
+    /// applied.
+    held: [VecDeque<(u64, u64, Command)>; 2],
+    /// The flushes that were asked for, and those that are complete.
+    syncs: u64,
+    synced: u64,
     taken_up: u64,
     applied: u64,
     /// The former leader while it is down, with the time of its crash.
@@ -65,6 +75,8 @@ impl ReferenceReplica {
             shared,
             waker: None,
             held: Default::default(),
+            syncs: 0,
+            synced: 0,
             taken_up: 0,
             applied: 0,
             crashed: None,
@@ -107,15 +119,21 @@ impl ReferenceReplica {
             return commands.into_iter().for_each(|command| effects.reject(rejection(command)));
         }
         effects.proposed();
-        work(self.planted.work_ns * commands.len() as u64);
-        if self.planted.kept_bytes > 0 {
-            self.keep(self.planted.kept_bytes * commands.len());
+        let (before, count) = (self.taken_up, commands.len() as u64);
+        work(self.planted.work_ns[usize::from(before >= OLD_AFTER)] * count);
+        if (before + count) / PAUSE_EVERY > before / PAUSE_EVERY {
+            work(self.planted.pause_ns);
         }
+        self.keep(
+            self.planted.kept_bytes * count.min(self.planted.kept_commands.saturating_sub(before)) as usize,
+        );
+        // A flush that is under way began before these commands came.
+        let flushes = if self.planted.flushes > 0 { self.syncs + self.planted.flushes } else { 0 };
         for command in commands {
             // The tail is spread evenly, so that every stretch of commands has its exact share.
             let in_tail = |commands: u64| (commands as f64 * self.planted.tail_share) as usize;
             let class = (in_tail(self.taken_up + 1) - in_tail(self.taken_up)).min(1);
-            self.held[class].push_back((now.0 + self.planted.delays_ns[class], command));
+            self.held[class].push_back((now.0 + self.planted.delays_ns[class], flushes, command));
             self.taken_up += 1;
         }
     }
@@ -144,14 +162,27 @@ impl ReferenceReplica {
 
     fn release(&mut self, now: Time, effects: &mut Effects<Self>) {
         for held in &mut self.held {
-            let due = held.iter().take_while(|(due_ns, _)| *due_ns <= now.0).count();
-            for (_, command) in held.drain(..due) {
+            let due =
+                held.iter().take_while(|(due_ns, flushes, _)| *due_ns <= now.0 && *flushes <= self.synced);
+            let due = due.count();
+            for (.., command) in held.drain(..due) {
                 if self.replicas > 1 {
                     locked(&self.shared).log.push(command.clone());
                 }
                 effects.deliver(Slot(self.applied), command);
                 self.applied += 1;
             }
+        }
+    }
+
+    /// Begins the next flush if a command needs it, and none is under way.
+    fn sync(&mut self, effects: &mut Effects<Self>) {
+        let waiting =
+            self.held.iter().filter_map(VecDeque::back).find(|(_, flushes, _)| *flushes > self.syncs);
+        if let Some((.., command)) = waiting.filter(|_| self.syncs == self.synced) {
+            self.syncs += 1;
+            effects.persist(command.clone());
+            effects.sync(SyncToken(self.syncs));
         }
     }
 
@@ -177,6 +208,7 @@ impl Replica for ReferenceReplica {
                 }
             }
             Input::Requests(commands) => self.take_up(now, commands, effects),
+            Input::Synced(token) => self.synced = token.0,
             Input::Link { peer, up: false } => self.succeed(now, peer, effects),
             Input::Link { peer, up: true } => self.crashed = self.crashed.filter(|(down, _)| *down != peer),
             _ => {}
@@ -196,7 +228,9 @@ impl Replica for ReferenceReplica {
         if silent_until.is_none() {
             self.release(now, effects);
         }
-        if let Some(due_ns) = self.held.iter().filter_map(|held| Some(held.front()?.0)).min() {
+        self.sync(effects);
+        let flushed = self.held.iter().filter_map(|held| held.front().filter(|first| first.1 <= self.synced));
+        if let Some(due_ns) = flushed.map(|first| first.0).min() {
             self.wake_in(silent_until.unwrap_or(due_ns) - now.0, effects);
         }
     }

@@ -153,7 +153,9 @@ fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
             && later.all(|one| one.offered_per_s < intervals[index].offered_per_s)
     };
     let broke = (0..intervals.len()).find(breaks)?;
-    if !intervals[..=broke].iter().all(generator_kept_up) {
+    // A stall of the generator says nothing once a later interval has held.
+    let last_held = intervals[..broke].iter().rposition(|interval| held(&interval)).unwrap_or(0);
+    if !intervals[last_held..=broke].iter().all(generator_kept_up) {
         return None;
     }
     let rate = intervals[broke].offered_per_s;

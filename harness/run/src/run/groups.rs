@@ -15,6 +15,7 @@ use consensus_bench_load::quantity::in_unit;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
 
+use super::core_use::CoreUse;
 use super::{Pair, RunError};
 use crate::host::Host;
 use crate::place::is_server;
@@ -69,6 +70,7 @@ pub(super) fn run(
     progress: &Progress,
     result: &mut ScenarioResult,
 ) -> Result<(), RunError> {
+    let mut waited = Vec::new();
     for &count in counts {
         if interrupt::requested() {
             result.outcome = Outcome::Interrupted;
@@ -76,6 +78,7 @@ pub(super) fn run(
         }
         progress.step(&format!("{count} groups"));
         let mut groups = Groups::launch(pair)?;
+        let before = CoreUse::of(&**groups.host.cluster());
         let metrics = match groups.sample(count as usize)? {
             Sample { misfit: Some(why), .. } if result.metrics.is_empty() => {
                 return Err(RunError::Failed(why));
@@ -83,9 +86,11 @@ pub(super) fn run(
             Sample { misfit: Some(_), metrics, .. } => metrics,
             Sample { misfit: None, .. } => groups.measure(count as usize, progress)?,
         };
+        waited.push(CoreUse::of(&**groups.host.cluster()).share_waited_since(&before));
         groups.check_and_stop(&mut result.safety)?;
         result.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
+    result.disturbed.extend(CoreUse::disturbance(&waited));
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
-use consensus_bench_data::plan::{Episode, Work};
+use consensus_bench_data::plan::{Episode, Lifespan, Work};
 use consensus_bench_data::results::{
     ClusterQuorums, ExactResult, FaultResult, Metric, NO_OP, Outcome, ScenarioResult, THROUGH_PIPE,
 };
@@ -19,6 +19,7 @@ use protocol_core::{LaunchError, SimulationSpec, check_size};
 use protocol_live::COUNT_FLUSHES;
 
 use super::cpu_share::cluster_cpu_share;
+use super::life::{self, Life};
 use super::real_time::phases::Phases;
 use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
 use crate::deployed::hint_after_failure;
@@ -37,6 +38,10 @@ impl Job {
             Work::Events { .. } => {
                 events::run(pair, self.placement.place, &self.episodes(), folder, progress, result, record)
             }
+            Work::LongLife(span) => {
+                let live = |span, _| life::simulated_life(pair, span, &mut |_| ());
+                life::run(self, *span, folder, progress, live, (result, record))
+            }
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
@@ -53,6 +58,31 @@ impl Job {
     /// The same for phases of load that take turns with others.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
         self.guarded(folder, |result, _| Phases { job: self, folder, progress }.run(Some(turns), result))
+    }
+
+    /// The same, where `live` runs the simulated lives of a long life. Its second argument is a slice to profile.
+    pub fn run_lives(
+        &self,
+        folder: &Path,
+        progress: &Progress,
+        live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
+    ) -> Row {
+        let Work::LongLife(span) = self.work else { return self.run(folder, progress) };
+        self.guarded(folder, |result, record| life::run(self, span, folder, progress, live, (result, record)))
+    }
+
+    /// Returns whether it is a long life that runs in virtual time, as that of a library in this process does.
+    pub fn has_simulated_life(&self) -> bool {
+        let protocol = &*self.pair.protocol;
+        let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
+        let is_refused = || matches!(protocol.simulate(&smallest), Err(LaunchError::NotSimulated { .. }));
+        // Virtual time has neither sockets nor a disk.
+        let scenario = &self.pair.scenario;
+        let is_plain = scenario.network == Default::default() && scenario.storage == StorageConfig::Memory;
+        matches!(self.work, Work::LongLife(_))
+            && self.is_in_this_process()
+            && is_plain
+            && !catch_unwind(AssertUnwindSafe(is_refused)).unwrap_or(false)
     }
 
     /// Whether replicas and generator are threads of this process.

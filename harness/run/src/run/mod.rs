@@ -1,10 +1,12 @@
 //! One protocol under one scenario: launch, load, drain, safety check, numbers, clean-up.
 
 pub(crate) mod block;
+pub(crate) mod core_use;
 mod cpu_share;
 mod events;
 mod groups;
 mod job;
+pub(crate) mod life;
 mod live;
 pub(crate) mod needs;
 mod observed;

@@ -7,6 +7,7 @@ use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{ExactCell, head_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_data::topology;
 
 use super::{Headline, Layout, about, closed_loop};
@@ -41,7 +42,12 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     } else if plan.costs.is_none() {
         let sizes = Column::text("replicas", |row| range(row, |cell| Some(cell.replicas.to_string())));
         let costs = [MESSAGES, "bytes_per_commit", "allocations_per_commit"].map(of_sizes);
-        (format!("what a commit costs with {load}, counted"), [sizes].into_iter().chain(costs).collect())
+        let flushes =
+            Some(of_sizes(FLUSHES)).filter(|column| shown.iter().any(|row| column.of(row).is_some()));
+        (
+            format!("what a commit costs with {load}, counted"),
+            [sizes].into_iter().chain(costs).chain(flushes).collect(),
+        )
     } else {
         (about(first, "load in virtual time"), vec![most_commits()])
     };

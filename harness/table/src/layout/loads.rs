@@ -16,7 +16,7 @@ use crate::latency::latency_table;
 use crate::phases::phases_table;
 use crate::resources::resources_table;
 use crate::series::{GROUPS, series_table};
-use crate::throughput::throughput_table;
+use crate::throughput::{lowered_by_age, throughput_table};
 use crate::{quantity, results_of};
 
 const P99: &str = "response_ns_p99";
@@ -39,7 +39,9 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
         response_times(first, shown)
     };
     let headline = Headline::of(if is_rising(first) { "throughput_per_s" } else { P99 });
-    let notes = Vec::from_iter(is_stress.then(|| {
+    let has_failures =
+        |row: &&Row| row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0);
+    let notes = Vec::from_iter((is_stress && shown.iter().any(has_failures)).then(|| {
         let most = quantity::count(first.scenario.max_in_flight as f64);
         format!(
             "Requests beyond {most} in flight are dropped unsent; the time to recover is then a lower bound"
@@ -80,20 +82,25 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     }
 }
 
-pub(super) fn throughput(first: &Row) -> Layout {
-    Layout {
-        about: "the highest rate that meets the target, and the CPU time of all replicas at saturation"
-            .into(),
-        short: vec![
-            Column::metric(HIGHEST_RATE).headed("highest rate"),
-            Column::metric(SATURATED_CPU),
+pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
+    let mut short = vec![Column::metric(HIGHEST_RATE).headed("highest rate"), Column::metric(SATURATED_CPU)];
+    let mut notes = Vec::from_iter(shown.iter().filter_map(|row| lowered_by_age(row)));
+    let measured = first.scenario.measured_phase().map(|index| &first.scenario.phases[index]);
+    if measured.is_some_and(|phase| phase.ramp.is_none()) {
+        short.extend([offered(), Column::metric("response_ns_p50"), Column::metric(P99)]);
+    } else {
+        short.extend([
             near_half_load("a medium rate", "throughput_per_s", |point| point.offered_per_s),
             near_half_load("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
             near_half_load("p99 there", P99, |point| point.p99_ns as f64),
-        ],
-        notes: vec![
-            "p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into(),
-        ],
+        ]);
+        notes.push("p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into());
+    }
+    Layout {
+        about: "the highest rate that meets the target, and the CPU time of all replicas at saturation"
+            .into(),
+        short,
+        notes,
         headline: Headline::of(HIGHEST_RATE),
         details: vec![throughput_table],
         ..phases(first)

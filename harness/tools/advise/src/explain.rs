@@ -1,7 +1,7 @@
 //! The pages of explanation, one for each rule: what it means, how it is found, what helps and when it misleads.
 
 /// Pages by the names of their rules, in alphabetical order.
-const PAGES: [(&str, &str); 31] = [
+const PAGES: [(&str, &str); 32] = [
     ("allocation-heavy", include_str!("../rules/allocation-heavy.md")),
     ("avoidable-copies", include_str!("../rules/avoidable-copies.md")),
     ("batch-too-small", include_str!("../rules/batch-too-small.md")),
@@ -22,6 +22,7 @@ const PAGES: [(&str, &str); 31] = [
     ("leader-bandwidth", include_str!("../rules/leader-bandwidth.md")),
     ("linger-too-long", include_str!("../rules/linger-too-long.md")),
     ("lock-per-command", include_str!("../rules/lock-per-command.md")),
+    ("long-life", include_str!("../rules/long-life.md")),
     ("message-amplification", include_str!("../rules/message-amplification.md")),
     ("needless-flushes", include_str!("../rules/needless-flushes.md")),
     ("needless-view-change", include_str!("../rules/needless-view-change.md")),
@@ -55,7 +56,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use consensus_bench_data::findings::{CODE_RULES, DISK_RULES, RULES, UNBATCHED};
+    use consensus_bench_data::findings::{CODE_RULES, DISK_RULES, LONG_LIFE, RULES, UNBATCHED};
 
     #[test]
     fn each_rule_has_its_page_and_each_page_its_rule() {
@@ -64,7 +65,7 @@ mod tests {
             .map(|rule| rule.name)
             .chain(CODE_RULES)
             .chain(DISK_RULES)
-            .chain([UNBATCHED])
+            .chain([UNBATCHED, LONG_LIFE])
             .collect();
         let pages: BTreeSet<&str> = PAGES.iter().map(|(name, _)| *name).collect();
         assert_eq!(rules, pages);

@@ -39,8 +39,8 @@ pub struct Cell {
     pub verdict: Verdict,
     /// What the verdict rests on.
     pub basis: Basis,
-    /// The functions whose CPU time grew, with the nanoseconds per commit that each has gained.
-    pub grown: Vec<(String, f64)>,
+    /// The causes of a change, such as the functions whose CPU time grew, a line each.
+    pub causes: Vec<String>,
 }
 
 /// What a verdict rests on.
@@ -49,8 +49,8 @@ pub struct Cell {
 pub enum Basis {
     /// Both programs ran in turn. `change` and `tolerance` are relative.
     Blocks { unit: &'static str, before: f64, change: f64, interval: Change, tolerance: f64 },
-    /// A time in nanoseconds, from virtual time.
-    Simulated { before: f64, after: f64 },
+    /// A number from virtual time.
+    Simulated { unit: &'static str, before: f64, after: f64 },
     /// All counts; if any has changed, with the line that names the most basic one.
     Counts { cause: Option<String> },
     /// Both sides are one program with the same settings.
@@ -83,7 +83,7 @@ pub struct CurvePoint {
 impl Cell {
     /// A cell without causes.
     pub fn new(line: &str, column: &str, verdict: Verdict, basis: Basis) -> Cell {
-        Cell { line: line.into(), column: column.into(), verdict, basis, grown: Vec::new() }
+        Cell { line: line.into(), column: column.into(), verdict, basis, causes: Vec::new() }
     }
 
     fn has_changed(&self) -> bool {
@@ -106,7 +106,7 @@ impl Cell {
             (Basis::Blocks { .. }, Verdict::Same) => self.word().into(),
             (_, Verdict::Same) => "equal".into(),
             (Basis::Blocks { change, .. }, _) => format!("{} {}", quantity::change(*change), self.word()),
-            (Basis::Simulated { before, after }, _) if *before > 0.0 => {
+            (Basis::Simulated { before, after, .. }, _) if *before > 0.0 => {
                 format!("{} {}", quantity::change(after / before - 1.0), self.word())
             }
             _ => self.word().into(),
@@ -124,7 +124,7 @@ impl Cell {
                 let [by, lower, upper] = [*change, interval.lower, interval.upper].map(quantity::change);
                 format!("{}, {by} [{lower}, {upper}]", values(*before, before * (1.0 + change), *unit))
             }
-            Basis::Simulated { before, after } => values(*before, *after, "ns") + ", in virtual time",
+            Basis::Simulated { unit, before, after } => values(*before, *after, *unit) + ", in virtual time",
             Basis::Counts { cause, .. } => format!("counts: {}", cause.as_deref().unwrap_or(&self.line)),
             Basis::SameProgram | Basis::Busy | Basis::LeftOut => String::new(),
         }
@@ -214,10 +214,8 @@ impl Answer {
         let mut changed = Vec::from_iter(self.cells.iter().filter(|cell| cell.has_changed()));
         changed.sort_by_key(|cell| cell.verdict != Verdict::Worse);
         let lines = changed.iter().flat_map(|cell| {
-            let grown = |(function, ns): &(String, f64)| {
-                format!("  +{} per commit in {function}", quantity::in_unit(*ns, "ns"))
-            };
-            [cell.change()].into_iter().chain(cell.grown.iter().filter(move |_| with_functions).map(grown))
+            let causes = cell.causes.iter().filter(move |_| with_functions).map(|cause| format!("  {cause}"));
+            [cell.change()].into_iter().chain(causes)
         });
         match (changed.is_empty(), self.cells.iter().any(|cell| cell.verdict == Verdict::Same)) {
             (false, _) => shortened(lines.collect()),
@@ -280,8 +278,13 @@ mod tests {
         let slower = Cell::new("raft", "CPU/commit", Verdict::Worse, blocks(0.08, 0.03));
         let cells = vec![
             Cell::new("raft", "p50", Verdict::Better, blocks(-0.2, 0.05)),
-            Cell { grown: vec![("raft::step".into(), 75.0)], ..slower },
-            Cell::new("raft", "outage", Verdict::Worse, Basis::Simulated { before: 3e8, after: 4.5e8 }),
+            Cell { causes: vec!["+75.0 ns per commit in raft::step".into()], ..slower },
+            Cell::new(
+                "raft",
+                "outage",
+                Verdict::Worse,
+                Basis::Simulated { unit: "ns", before: 3e8, after: 4.5e8 },
+            ),
             Cell::new("raft", "counts", Verdict::Worse, counts(Some("raft regressed: messages: 8 → 9"))),
             Cell::new("bft", "p50", Verdict::Same, blocks(0.01, 0.05)),
             Cell::new("bft", "CPU/commit", Verdict::Unknown, blocks(0.02, 0.03)),

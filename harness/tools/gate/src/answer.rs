@@ -11,10 +11,10 @@ use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
 
-use crate::baseline::sample_block;
 use crate::gate::explore_part;
 use crate::gate::instructions::count_work;
-use crate::pair::measure_row_block;
+use crate::life::live_here;
+use crate::pair::{measure_row_block, sample_block};
 use crate::part::Part;
 use crate::turns::take_part;
 
@@ -72,6 +72,7 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         }
         Part::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
         Part::Profile { block, seconds } => serde_json::to_string(&sample_block(suite, &block, seconds)?)?,
+        Part::Life(asked) => serde_json::to_string(&live_here(suite.get(&asked.protocol)?, &asked)?)?,
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         Part::Schedules(asked) => {
             serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?

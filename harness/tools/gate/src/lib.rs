@@ -6,6 +6,7 @@ pub mod answer;
 pub mod baseline;
 pub mod command;
 pub mod gate;
+pub mod life;
 pub mod pair;
 mod part;
 pub mod policy;

@@ -1,8 +1,10 @@
 //! What a process is asked that measures a part of something, as plain data: both sides of a question read it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 
+use consensus_bench_data::plan::Lifespan;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::GeneratorPart;
@@ -20,6 +22,8 @@ pub(crate) enum Part {
     Block(Box<RowBlock>),
     /// Where the CPU time of a block goes, by function. Earlier versions refuse it.
     Profile { block: Box<RowBlock>, seconds: f64 },
+    /// One long life in virtual time, as [`Lived`](crate::life::Lived). Earlier versions refuse it.
+    Life(Box<AskedLife>),
     /// Commits in virtual time for a tool that counts what they take, as [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountedWork),
     /// Schedules of faults, and what they found.
@@ -62,6 +66,9 @@ pub(crate) struct RowBlock {
 pub(crate) enum BlockLoad {
     /// This many clients, each with one request in flight, until this many commands are committed.
     Closed { clients: usize, commits: u64 },
+    /// The same while other processes share the core. Waits for the core do not count, and logs are kept in memory where that is
+    /// possible, so that only their CPU time shows.
+    Saturated { clients: usize, commits: u64 },
     /// So many requests a second for so long.
     Open { rate_per_s: f64, seconds: f64 },
     /// This many commits, after which the heap is read.
@@ -78,6 +85,19 @@ impl BlockLoad {
             LoadKind::Open { rate_per_s } => BlockLoad::Open { rate_per_s, seconds },
         }
     }
+}
+
+/// A long life that a program is to run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct AskedLife {
+    /// The protocol, by its name in the suite.
+    pub(crate) protocol: String,
+    pub(crate) settings: BTreeMap<String, f64>,
+    #[serde(serialize_with = "without_defaults")]
+    pub(crate) cluster: Scenario,
+    pub(crate) span: Lifespan,
+    /// The slices in which stacks are sampled.
+    pub(crate) profiled: Option<Range<usize>>,
 }
 
 /// What a program is asked to commit while something counts.

@@ -76,8 +76,8 @@ fn is_explained(row: &Row) -> bool {
         Work::Events { .. } => {
             row.episodes().iter().map(|episode| &episode.name).eq(row.faults.iter().map(|fault| &fault.fault))
         }
-        // Only groups are measured without phases.
-        Work::Resources | Work::Groups { .. } => !row.scenario.phases.is_empty(),
+        // Only groups and long lives are measured without phases.
+        Work::Resources | Work::Groups { .. } | Work::LongLife(_) => !row.scenario.phases.is_empty(),
         _ => true,
     }
 }

@@ -8,12 +8,14 @@ use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{NO_OP, Number, ScenarioResult};
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
 use consensus_bench_data::summary::{
-    AVAILABILITY, HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU,
+    self, AVAILABILITY, HARNESS_CPU, HIGHEST_RATE, LONGEST_PAUSE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY,
+    SATURATED_CPU, SETTLED_MEMORY,
 };
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
-    DELAY, KEPT, REFERENCE, SILENCE, SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK,
+    AGEING, DELAY, FLUSHES, KEPT, KEPT_COMMANDS, OLD_AFTER, PAUSE, REFERENCE, SILENCE, SILENCE_PERIOD, TAIL,
+    TAIL_SHARE, WORK,
 };
 use consensus_bench_run::job::job_of;
 use consensus_bench_run::run::{Limits, RunError, complete};
@@ -25,7 +27,7 @@ use thiserror::Error;
 
 /// What can be planted: the setting, its usual value, and the range in which the true answers are plain. A tail near 1 % or
 /// 50 % of the commands would leave open on which side a percentile falls.
-const PLANTED: [(Tunable, f64, (f64, f64)); 7] = [
+const PLANTED: [(Tunable, f64, (f64, f64)); 10] = [
     (WORK, 20.0, (0.1, 2_000.0)),
     (DELAY, 1_000.0, (1.0, 200_000.0)),
     (TAIL, 5_000.0, (1.0, 500_000.0)),
@@ -33,12 +35,19 @@ const PLANTED: [(Tunable, f64, (f64, f64)); 7] = [
     (KEPT, 1_000.0, (32.0, 65_536.0)),
     (SILENCE, 200.0, (20.0, 3_000.0)),
     (SILENCE_PERIOD, 500.0, (0.0, 10_000.0)),
+    (PAUSE, 20.0, (2.0, 2_000.0)),
+    (AGEING, 100.0, (20.0, 500.0)),
+    (FLUSHES, 2.0, (1.0, 10.0)),
 ];
 /// Tolerances: of means and medians, and of tails, gaps and sizes.
 const TIGHT: f64 = 0.05;
 const LOOSE: f64 = 0.10;
 /// The leader stays down for at least this long, and for twice the silence.
 const FAULT_S: f64 = 0.9;
+/// The work of a cluster that has to get old, in µs.
+const AGEING_WORK_US: f64 = 10.0;
+/// The delays of a durable cluster in µs, which are longer than its flush on most disks.
+const DURABLE_DELAYS_US: [f64; 2] = [20_000.0, 50_000.0];
 /// At this rate a flush ends before the next request, so each command has its own.
 const UNBATCHED_PER_S: f64 = 100.0;
 
@@ -110,12 +119,44 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
 
     let work_ns = value(WORK) * 1e3;
     let rate = known("highest rate", HIGHEST_RATE, 1e9 / work_ns, TIGHT);
-    let mut work =
-        experiment("throughput", &[WORK], &[rate, known("CPU/commit", SATURATED_CPU, work_ns, TIGHT)])?;
-    // The ramp before the ladder is written for fast libraries, and would only bury a slow reference.
-    for phase in &mut work.plan.scenario.phases {
-        (phase.rate_per_s, phase.duration_s, phase.ramp) = (0.2e9 / work_ns, 0.2, None);
-    }
+    let cpu =
+        [known("CPU/commit", SATURATED_CPU, work_ns, TIGHT), floor("the harness's part of it", HARNESS_CPU)];
+    let work = experiment("throughput", &[WORK], &[rate, cpu[0], cpu[1]])?.without_ramp();
+
+    let ageing = 1.0 + value(AGEING) / 100.0;
+    let aged_rate = known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE);
+    let aged = experiment("throughput", &[AGEING], &[aged_rate])?.with(WORK, AGEING_WORK_US).without_ramp();
+    let kept_commands = OLD_AFTER as f64 / 10.0;
+    let of_life = [
+        known("longest pause", LONGEST_PAUSE, value(PAUSE) * 1e6, LOOSE),
+        known("ageing", summary::AGEING, ageing, LOOSE),
+        known("settled memory, less the floor", SETTLED_MEMORY, value(KEPT) * kept_commands, LOOSE),
+    ];
+    let life = experiment("long_life", &[PAUSE, AGEING, KEPT], &of_life)?;
+    let life = life.with(WORK, AGEING_WORK_US).with(KEPT_COMMANDS, kept_commands);
+
+    let durable_rate = known("durable rate", HIGHEST_RATE, 1e9 / work_ns, LOOSE);
+    let durable = experiment("durable", &[WORK], &[durable_rate])?.with(FLUSHES, 1.0).without_ramp();
+    let [delay_us, tail_us] = DURABLE_DELAYS_US;
+    let times = [
+        known("durable p50", "response_ns_p50", delay_us * 1e3, TIGHT),
+        known("durable p99", "response_ns_p99", tail_us * 1e3, LOOSE),
+    ];
+    let mut durable_times = experiment("durable", &[TAIL_SHARE], &times)?
+        .with(FLUSHES, 1.0)
+        .with(DELAY, delay_us)
+        .with(TAIL, tail_us);
+    durable_times.plan.change_work(|work| *work = Work::Load);
+    let mut flushes = experiment(
+        "cost",
+        &[FLUSHES],
+        &[known("flushes in sequence", summary::FLUSHES, value(FLUSHES), 0.0)],
+    )?;
+    flushes.plan.change_work(|work| {
+        if let Work::Exact(plan) = work {
+            (plan.replicas, plan.clients, plan.recovery) = (vec![1], vec![1], false);
+        }
+    });
 
     let p50 = known("p50", "response_ns_p50", value(DELAY) * 1e3, TIGHT);
     let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE);
@@ -148,7 +189,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     (scenario.network.kind, scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
     scenario.arrivals = Arrivals::Constant;
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
-    Ok(vec![work, delays, memory, crash, in_memory, with_io])
+    Ok(vec![work, delays, memory, crash, aged, life, durable, durable_times, flushes, in_memory, with_io])
 }
 
 fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, f64>, AccuracyError> {
@@ -195,6 +236,20 @@ fn availability(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
 }
 
 impl Experiment {
+    fn with(mut self, tunable: Tunable, value: f64) -> Experiment {
+        self.settings.insert(tunable.name.into(), value);
+        self
+    }
+
+    /// The load before the ladder is written for fast libraries, and would only bury a slow reference.
+    fn without_ramp(mut self) -> Experiment {
+        let rate_per_s = 0.2e6 / self.settings[WORK.name];
+        for phase in &mut self.plan.scenario.phases {
+            (phase.rate_per_s, phase.duration_s, phase.ramp) = (rate_per_s, 0.2, None);
+        }
+        self
+    }
+
     /// What it measures, for a progress line.
     pub fn about(&self) -> String {
         Vec::from_iter(self.answers.iter().map(|answer| answer.quantity)).join(", ")
@@ -206,18 +261,26 @@ impl Experiment {
         job.pair.settings.clone_from(&self.settings);
         let mut result = complete(job.run(folder, &Progress::default()).result)?;
         // The driver's own 100 kB would hide a few bytes per command, so the same job is run with nothing planted.
-        if let Some(memory) = result.metrics.iter_mut().find(|metric| metric.name == OWN_MEMORY) {
+        if let Some(answer) =
+            self.answers.iter().find(|answer| [OWN_MEMORY, SETTLED_MEMORY].contains(&answer.metric))
+        {
             job.pair.settings.clear();
             let floor = complete(job.run(folder, &Progress::default()).result)?;
-            memory.value -= floor.metric(OWN_MEMORY).map_or(0.0, |floor| floor.value);
+            let floor = floor.metric(answer.metric).map_or(0.0, |floor| floor.value);
+            result
+                .metrics
+                .iter_mut()
+                .filter(|metric| metric.name == answer.metric)
+                .for_each(|memory| memory.value -= floor);
         }
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
     }
 
     fn checks(&self, result: &ScenarioResult) -> Vec<Check> {
+        let of_cell = |name| Some(Number::of(result.exact.as_ref()?.cells.first()?.metric(name)?));
         let check = |&answer: &Answer| Check {
             answer,
-            measured: result.number(answer.metric),
+            measured: result.number(answer.metric).or_else(|| of_cell(answer.metric)),
             disturbed: result.disturbed.clone(),
         };
         self.answers.iter().map(check).collect()

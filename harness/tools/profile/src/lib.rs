@@ -11,6 +11,7 @@ mod allocations;
 mod attribution;
 mod authors;
 pub mod command;
+mod culprits;
 mod difference;
 mod exit_code;
 mod files;
@@ -38,6 +39,7 @@ pub use attribution::{
     Share, attribute,
 };
 pub use authors::Authors;
+pub use culprits::{culprit, samples_within};
 pub use difference::{Change, Difference, Measured, difference};
 pub use files::{PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles};
 pub use flame_graph::FlameGraphError;
@@ -49,7 +51,7 @@ pub use of_run::{FoundAllocations, FoundProfile, allocations_of, profiles_of};
 pub use origin::Origin;
 pub use places::{CodePlace, Cost, MeasuredLoad, Places};
 pub use rules::Kind;
-pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, SeenCauses};
+pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, SeenCauses, ThreadSampling};
 pub use sensitivity::Sensitivity;
 pub use stacks::{Folded, FoldedError, Frame, Stack};
 #[doc(hidden)]

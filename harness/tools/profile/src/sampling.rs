@@ -130,6 +130,24 @@ impl Sampling {
     }
 }
 
+/// Sampling of the calling thread by the wall clock, which can name the function of a single pause, even one that sleeps.
+pub struct ThreadSampling(Ticks);
+
+impl ThreadSampling {
+    /// The samples that are taken in a second.
+    pub const PER_S: i32 = 4_001;
+
+    /// Starts sampling.
+    pub fn start() -> Result<ThreadSampling, SamplingError> {
+        Ok(ThreadSampling(Ticks::start_on_this_thread(Self::PER_S)?))
+    }
+
+    /// Stops, and returns the stacks with the names of their functions.
+    pub fn stop(self) -> Result<Vec<Stack>, SamplingError> {
+        Ok(Named::default().stacks(self.0.stop()?.into_iter().map(|tick| (tick, 1))).0)
+    }
+}
+
 /// A function with the line of it that ran.
 type Place = (Frame, u32);
 

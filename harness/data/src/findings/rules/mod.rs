@@ -6,6 +6,7 @@ mod elections;
 mod generator;
 mod heap;
 mod heartbeats;
+mod long_life;
 mod machine;
 mod messages;
 mod network;
@@ -22,6 +23,8 @@ pub use batching::UNBATCHED;
 pub(super) use batching::{is_affordable_linger, unbatched};
 pub(super) use disks::{idle_after_failure, stalled_leader};
 pub use generator::GENERATOR_LIMITED;
+pub use long_life::LONG_LIFE;
+pub(super) use long_life::long_life;
 pub(super) use machine::quota;
 pub use servers::{CONNECTIONS, PROXY};
 

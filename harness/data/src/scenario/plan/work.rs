@@ -1,5 +1,8 @@
 //! The kinds of work that a plan does.
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
 use super::super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, Scenario, Sweep};
 use super::episode::{Clock, Episode, EventLoad, TIMELINE};
 use super::event::{Event, EventKind};
@@ -27,6 +30,8 @@ pub enum Work {
         /// The numbers of groups that are measured.
         counts: Vec<u64>,
     },
+    /// One cluster commits for long enough to compact, grow and expire what it keeps.
+    LongLife(Lifespan),
     /// Events happen under a constant load, on either clock.
     Events {
         /// The load, and the times around the events.
@@ -36,6 +41,23 @@ pub enum Work {
         /// Events that happen to one cluster, each at its time.
         timeline: Vec<Event>,
     },
+}
+
+/// The length of a long life.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Lifespan {
+    /// The number of commands; by default enough for three compactions, and at least 400,000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commands: Option<u64>,
+    /// The seconds after which a life ends in any case.
+    pub limit_s: f64,
+}
+
+impl Default for Lifespan {
+    fn default() -> Lifespan {
+        Lifespan { commands: None, limit_s: 20.0 }
+    }
 }
 
 impl Work {
@@ -58,6 +80,7 @@ impl Work {
             Work::Throughput(_) => "throughput",
             Work::Scalability(_) => "scalability",
             Work::Exact(_) => "exact",
+            Work::LongLife(_) => "long_life",
             Work::Events { .. } if self.is_virtual() => "virtual_fault_tolerance",
             Work::Events { .. } => "fault_tolerance",
         }

@@ -56,7 +56,7 @@ impl Work {
         scenario.measure = match self.clone() {
             Work::Load => Measure::Load,
             Work::Latency => Measure::Latency,
-            Work::Resources | Work::Groups { .. } => Measure::Resources,
+            Work::Resources | Work::Groups { .. } | Work::LongLife(_) => Measure::Resources,
             Work::Throughput(search) => Measure::Throughput(search),
             Work::Scalability(sweep) => Measure::Scalability(sweep),
             Work::Exact(plan) => Measure::Exact(plan),
@@ -95,6 +95,7 @@ pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
     let lost = match plan.read_percent {
         Some(_) => "its `read_percent`",
         None if plan.deployment.is_some() => "its `deployment`",
+        None if matches!(plan.work, Work::LongLife(_)) => "its long life",
         None if Work::from(&plan.scenario) != plan.work => "its events or sizes",
         None => return Ok(plan.scenario),
     };

@@ -34,6 +34,7 @@ use protocol_core::Order;
 
 pub use tolerance::bears_faults;
 
+use super::core_use::CoreUse;
 use super::{Pair, RunError};
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
 use crate::place::{Place, is_server, no_fault_of};
@@ -221,6 +222,11 @@ impl EpisodeRun<'_> {
         }
         if !self.is_safe {
             return Ok(());
+        }
+        let waited =
+            CoreUse::disturbance(&Vec::from_iter(witnesses.iter().map(|witness| witness.waited_share)));
+        if let Some(why) = waited.filter(|_| self.result.disturbed.is_empty()) {
+            self.result.disturbed.push(format!("in {}, {why}", episode.name));
         }
         real_time::write_failover(pair, &episode.name, self.folder, &self.judged, &witnesses)
     }

@@ -29,6 +29,7 @@ use super::scene::{Pace, Probe, Scene};
 use super::tolerance::Tolerance;
 use crate::measure::FaultMarks;
 use crate::place::is_server;
+use crate::run::core_use::CoreUse;
 use crate::safety::{self, Claims, settled};
 
 /// How often a sleep looks for an interrupt.
@@ -41,6 +42,8 @@ pub(super) struct Witness {
     cycles: usize,
     sights: Sights,
     requests: Vec<Ended>,
+    /// The share of the time in which other programs had the cluster's core.
+    pub(super) waited_share: f64,
 }
 
 /// Runs cycles on one new cluster, with its logs below `folder`, and checks it.
@@ -74,11 +77,12 @@ pub(super) fn run(
     *fsync = stage.fsync();
     let sights = Sights::default();
     let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
+    let before = CoreUse::of(&**stage.cluster());
     let (seen, load) = under_load(pair, planned, &stage, progress, |epoch, book| {
         let mut scene = RealScene { stage: &stage, epoch, book, sights: &sights, pace, is_server };
         scene.cycles(tolerance, cycles, bandwidth, progress)
     })?;
-    let seen = seen?;
+    let (seen, waited_share) = (seen?, CoreUse::of(&**stage.cluster()).share_waited_since(&before));
     let may_lose = episode.events.iter().any(|event| allows_loss(pair.protocol.promise(), &event.name()));
     let check = |claims: Claims| {
         if may_lose { check_allowing_loss(&stage, claims) } else { stage.check_load(claims, 0) }
@@ -98,7 +102,8 @@ pub(super) fn run(
     if let Some(registers) = load.registers {
         registers.judge(&mut safety);
     }
-    let witness = Witness { cycles: seen.len(), sights, requests: load.trace.clone().together() };
+    let witness =
+        Witness { cycles: seen.len(), sights, requests: load.trace.clone().together(), waited_share };
     let judged = Judged::of(tolerance, seen, load.trace, None);
     if safety.violations.is_empty() {
         stage.replica_stopped().map_or(Ok(()), Err)?;

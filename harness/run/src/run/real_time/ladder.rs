@@ -37,6 +37,8 @@ const STEP_DOWN: f64 = 4.0;
 const FEWEST_REQUESTS: f64 = 10.0;
 const MOST_ADDED_RUNGS: usize = 12;
 const MOST_ROUNDS: usize = 5;
+/// A search with a coarser precision repeats nothing, and ages no cluster.
+pub(super) const ROUGH: f64 = 0.25;
 /// Random arrivals come in bursts, which a limit lets through only if the rate is this many times below it.
 const BELOW_A_LIMIT: f64 = 1.1;
 
@@ -78,12 +80,24 @@ pub(super) struct Ladder {
     /// Rungs that were dropped because the machine was slow for them.
     retries: usize,
     steps: VecDeque<Step>,
+    /// The times of a fixed computation, one before each probe.
+    pub(super) computations_ns: Vec<f64>,
 }
 
 impl Ladder {
     pub(super) fn new(limits: KneeSearch, target: Target, seed: u64) -> Ladder {
-        let (scouts, rungs, steps) = Default::default();
-        let mut ladder = Ladder { limits, target, seed, scouts, rungs, added_rungs: 0, retries: 0, steps };
+        let (scouts, rungs, steps, computations_ns) = Default::default();
+        let mut ladder = Ladder {
+            limits,
+            target,
+            seed,
+            scouts,
+            rungs,
+            added_rungs: 0,
+            retries: 0,
+            steps,
+            computations_ns,
+        };
         ladder.scout(limits.start_per_s);
         ladder
     }
@@ -123,8 +137,8 @@ impl Ladder {
     /// Long probes vary less, and a rough answer needs no repetition.
     fn rounds(&self) -> usize {
         match self.limits {
-            KneeSearch { precision, .. } if precision > 0.25 => 1,
-            KneeSearch { probe_s, .. } if probe_s >= 1.0 => 3,
+            KneeSearch { precision, .. } if precision > ROUGH => 1,
+            KneeSearch { probe_s, precision, .. } if probe_s >= 1.0 || precision > 0.05 => 3,
             _ => MOST_ROUNDS,
         }
     }

@@ -1,10 +1,12 @@
 //! Runs on the machine's own clock.
 
+mod aged_rate;
 pub(crate) mod capacity;
 mod closed;
 mod first_commit;
 mod generator;
 mod generators;
+mod harness_cost;
 mod ladder;
 mod machine_record;
 pub(crate) mod open;

@@ -24,9 +24,9 @@ use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
 use super::open::OpenLoad;
-use super::own_memory;
 use super::probes::{LONGEST_CALM, Probing};
 use super::stage::Stage;
+use super::{aged_rate, harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::measure::{
@@ -83,7 +83,15 @@ impl Phases<'_> {
             let probed = self.on_fresh_cluster(&scenario, turns, load.ladder.take(), result)?;
             (turns, load.ladder) = (probed.turns, probed.ladder);
         }
-        report(pair, load, self.folder, result)
+        report(pair, load, self.folder, result)?;
+        if search.precision > ladder::ROUGH || !result.safety.violations.is_empty() || interrupt::requested()
+        {
+            return Ok(());
+        }
+        turns.iter_mut().for_each(|turns| turns.wait());
+        self.progress.step("ageing a cluster");
+        harness_cost::measure(self.job, self.folder, result)?;
+        aged_rate::measure(self.job, &search, self.folder, result)
     }
 
     /// Launches a cluster, gives it the phases and then the probes, and adds its safety check to the result.
@@ -108,6 +116,7 @@ impl Phases<'_> {
         let driver = Driver {
             scenario: scenario.clone(),
             cluster_thread: stage.cluster_thread(),
+            runtime: stage.runtime().clone(),
             open,
             turns,
             generators: Generators::start(pair, placement, &**stage.cluster())?,
@@ -211,6 +220,7 @@ struct DrivenPhase {
 struct Driver {
     scenario: Scenario,
     cluster_thread: Option<i32>,
+    runtime: tokio::runtime::Handle,
     open: OpenLoad,
     turns: Option<Box<dyn Turns + Send>>,
     generators: Generators,
@@ -278,8 +288,15 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
     if let Some(ladder) = &mut ladder {
         let (first_seed, measures_cpu) = (scenario.phases.len() as u64, driver.measures_cpu);
         let turns = turns.as_deref_mut().map(|turns| turns as &mut (dyn Turns + Send));
-        Probing { pacer, scenario, generators: &mut generators, turns, measures_cpu }
-            .run(ladder, |probe| clients.open_loop(first_seed + probe))?;
+        Probing {
+            pacer,
+            scenario,
+            generators: &mut generators,
+            turns,
+            measures_cpu,
+            runtime: &driver.runtime,
+        }
+        .run(ladder, |probe| clients.open_loop(first_seed + probe))?;
     }
     let own = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
     let (claims, sent_again) = generators.claims(own)?;

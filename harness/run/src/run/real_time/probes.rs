@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{OpenLoop, Pacer, Recorder, Schedule, Turns, drain};
-use consensus_bench_load::machine::{CpuTimes, Threads};
+use consensus_bench_load::machine::fixed_computation_ns;
+use tokio::runtime::Handle;
 
 use super::super::RunError;
 use super::first_commit::await_first_commit;
@@ -14,7 +15,7 @@ use super::generators::Generators;
 use super::ladder::{Ladder, Step};
 use super::rung::Probe;
 use crate::measure::Steadiness;
-use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
+use crate::run::core_use::CoreUse;
 
 /// How long a system that broke down may take to answer in time again.
 pub(super) const LONGEST_CALM: Duration = Duration::from_secs(10);
@@ -35,6 +36,8 @@ pub(super) struct Probing<'a> {
     pub(super) turns: Option<&'a mut (dyn Turns + Send)>,
     /// False for a replica program, whose CPU time is only known by replay.
     pub(super) measures_cpu: bool,
+    /// The runtime of the cluster, on whose core the machine's speed is measured.
+    pub(super) runtime: &'a Handle,
 }
 
 impl Probing<'_> {
@@ -53,6 +56,7 @@ impl Probing<'_> {
             if load.cluster.refuses().is_some() {
                 break;
             }
+            ladder.computations_ns.extend(self.fixed_computation_ns());
             let probe = self.probe(&load, step)?;
             if interrupt::requested() {
                 break;
@@ -66,6 +70,15 @@ impl Probing<'_> {
         Ok(())
     }
 
+    /// Returns the time of a fixed computation on the cluster's thread, or `None` if that thread does not answer.
+    fn fixed_computation_ns(&self) -> Option<f64> {
+        // The first ones wake the core and fill its caches.
+        const TIMES: usize = 20;
+        let (sender, receiver) = std::sync::mpsc::channel();
+        self.runtime.spawn(async move { sender.send((0..TIMES).map(|_| fixed_computation_ns()).min()) });
+        Some(receiver.recv_timeout(LONGEST_CALM).ok()?? as f64)
+    }
+
     fn probe(
         &mut self,
         load: &OpenLoop<'_>,
@@ -74,7 +87,7 @@ impl Probing<'_> {
         // In one piece: parts of a probe are not reported, and each would end a little late.
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
         let phase = Phase { kind: PhaseKind::Stress, duration_s, requests: None, rate_per_s, ramp };
-        let before = Usage::now(load);
+        let before = CoreUse::of(&**load.cluster);
         let mut record = self.generators.run_phase(self.pacer, load, &phase, None)?;
         let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
         let draining_ns = match &record.tail {
@@ -82,7 +95,7 @@ impl Probing<'_> {
             Some(tail) => tail.service.max(),
             None => self.await_last_commit(load).saturating_sub(sent_until_ns),
         };
-        let after = Usage::now(load);
+        let after = CoreUse::of(&**load.cluster);
         record.tail.get_or_insert_with(|| load.book.turn(Recorder::new(load.timeout)));
 
         let recorders = || record.intervals.iter().map(|interval| &interval.recorder).chain(&record.tail);
@@ -120,37 +133,6 @@ impl Probing<'_> {
             self.pacer.sleep_until(self.pacer.now_ns() + LOOK_EVERY_NS);
             load.book.give_up_overdue();
         }
-    }
-}
-
-/// What the cluster has had of the cores so far.
-struct Usage {
-    cpu: Option<CpuTimes>,
-    /// How long the cluster's thread was ready and had no core.
-    run_delay_ns: u64,
-    /// The CPU time of the threads that share its cores, such as those of logs.
-    neighbours_ns: u64,
-}
-
-impl Usage {
-    fn now(load: &OpenLoop<'_>) -> Usage {
-        let (mut threads, processes) = (Threads::default(), load.cluster.processes());
-        let (mut run_delay_ns, mut neighbours_ns) = (0, 0);
-        for thread in threads.read(None) {
-            match thread.name.as_str() {
-                // Where the replicas are other processes, the clients on this thread wait for them too.
-                CLUSTER_THREAD if processes.is_empty() => run_delay_ns += thread.run_delay_ns,
-                CLUSTER_THREAD | GENERATOR_THREAD => {}
-                _ => neighbours_ns += thread.cpu_ns,
-            }
-        }
-        Usage { cpu: CpuTimes::now().map(|cpu| cpu.with_processes(&processes)), run_delay_ns, neighbours_ns }
-    }
-
-    /// How long other programs kept the cluster's thread from its core.
-    fn waited_since(&self, before: &Usage) -> u64 {
-        let waited_ns = self.run_delay_ns.saturating_sub(before.run_delay_ns);
-        waited_ns.saturating_sub(self.neighbours_ns.saturating_sub(before.neighbours_ns))
     }
 }
 

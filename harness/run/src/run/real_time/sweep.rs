@@ -16,6 +16,7 @@ use super::closed::ClosedStage;
 use crate::pair::Job;
 use crate::place::is_server;
 use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
+use crate::run::core_use::CoreUse;
 
 /// Commands of the round that shows how fast a combination is, per client and at least.
 const PROBE_PER_CLIENT: u64 = 10;
@@ -40,13 +41,14 @@ pub(crate) fn run(
         pair.scenario.network.delay_ms == 0.0 && pair.scenario.storage == StorageConfig::Memory;
     let is_quick = is_in_memory && job.placement.place.is_none() && !is_server(&*pair.protocol);
     let passes = if is_quick { PASSES.min(sweep.rounds) } else { 1 };
-    let (mut measured, mut shapes) = (Vec::new(), BTreeMap::new());
+    let (mut measured, mut shapes, mut waited) = (Vec::new(), BTreeMap::new(), Vec::new());
     for pass in 0..passes {
         let rounds = (sweep.rounds + pass) / passes;
         for &replicas in sweep.replicas.iter().take_while(|_| !interrupt::requested()) {
             let scenario = Scenario { replicas, ..pair.scenario.clone() };
             let closed = launch_serving(pair, &scenario, folder)?;
             result.fsync = closed.stage().fsync();
+            let before = CoreUse::of(&**closed.stage().cluster());
             for &clients in sweep.clients.iter().take_while(|_| !interrupt::requested()) {
                 progress.step(&format!("{replicas} replicas, {clients} clients"));
                 // The first pass decides how many commands a round has. In the others, sizing only warms the cluster up.
@@ -56,6 +58,7 @@ pub(crate) fn run(
                 let rounds_per_s = block.rounds.iter().map(MeasuredRound::per_s).collect();
                 measured.push(Rounds { replicas, clients, rounds_per_s });
             }
+            waited.push(CoreUse::of(&**closed.stage().cluster()).share_waited_since(&before));
             result.safety.include(closed.check()?);
             if let Some(stopped) = closed.stage().replica_stopped() {
                 return Err(stopped);
@@ -69,6 +72,7 @@ pub(crate) fn run(
         let (found, metrics) = scalability(&measured, pair.scenario.seed);
         result.scalability = Some(found);
         result.metrics = metrics;
+        result.disturbed.extend(CoreUse::disturbance(&waited));
     }
     Ok(())
 }

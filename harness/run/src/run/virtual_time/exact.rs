@@ -16,6 +16,7 @@ use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, Simulation
 use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
 use super::exact_open;
+use super::flushes::flushes_in_sequence;
 use super::reads::costs_of_reads;
 use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
@@ -186,6 +187,10 @@ impl Combination<'_> {
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
             metrics.push(idle_messages(self.pair, &spec)?);
             metrics.extend(costs_of_reads(self.pair, &spec, one_way_ns, &mut safety)?);
+            // Over longer links, messages would hide flushes.
+            if self.topology == "lan" {
+                metrics.extend(flushes_in_sequence(self.pair, &spec, &mut safety)?);
+            }
         }
         let cell = ExactCell {
             topology: self.topology.into(),

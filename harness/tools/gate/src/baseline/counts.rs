@@ -1,10 +1,11 @@
-//! The cells of the grid that virtual time fills: all counts, and the outage.
+//! The cells of the grid that virtual time fills: all counts, the outage and the flushes.
 
 use consensus_bench_compare::answer::{Basis, Cell};
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Verdict};
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Class;
 use consensus_bench_data::row::Row;
+use consensus_bench_data::summary::FLUSHES;
 
 use super::questions::OUTAGE_COLUMN;
 use crate::gate::output::cause_of_counts;
@@ -25,12 +26,19 @@ pub(super) fn counts(line: &str, rows: &Counted) -> Option<Cell> {
     Some(Cell::new(line, "counts", verdict, Basis::Counts { cause }))
 }
 
-/// The time from the leader's crash to the next commit, in the first cluster that has one.
-pub(super) fn outage(line: &str, rows: &Counted) -> Option<Cell> {
-    let mut metrics = rows.iter().flat_map(|(_, compared)| exact(compared));
-    let metric = metrics.find(|metric| Key::of(&metric.name).is("recovery_ns"))?;
-    let basis = Basis::Simulated { before: metric.a.value, after: metric.b.value };
-    Some(Cell::new(line, OUTAGE_COLUMN, metric.verdict, basis))
+/// Returns the cells of the outage after the leader's crash and of the flushes in sequence, each from the first cluster that has it.
+pub(super) fn simulated(line: &str, rows: &Counted) -> Vec<Cell> {
+    let cell = |(column, name, unit)| {
+        let mut metrics = rows.iter().flat_map(|(_, compared)| exact(compared));
+        let metric = metrics.find(|metric| Key::of(&metric.name).is(name))?;
+        Some(Cell::new(
+            line,
+            column,
+            metric.verdict,
+            Basis::Simulated { unit, before: metric.a.value, after: metric.b.value },
+        ))
+    };
+    [(OUTAGE_COLUMN, "recovery_ns", "ns"), ("flushes", FLUSHES, "1")].into_iter().filter_map(cell).collect()
 }
 
 fn exact(row: &ComparedRow) -> impl Iterator<Item = &ComparedMetric> {

@@ -3,7 +3,6 @@
 
 mod counts;
 mod curves;
-mod growth;
 mod programs;
 mod questions;
 mod rerun;
@@ -25,7 +24,6 @@ use consensus_bench_data::store::{Recorded, Store};
 use consensus_bench_data::task::Difference;
 use protocol_core::Descriptor;
 
-pub(crate) use growth::sample_block;
 pub use questions::{why_not_judged, why_work_is_not_judged};
 use rerun::Rerun;
 pub use subjects::Deferred;
@@ -95,7 +93,9 @@ pub fn answer(
 ) -> Result<Answer, PolicyError> {
     let (mut comparison, is_overview) = (compare_rows(a.recorded, b.recorded), !deferred.is_empty());
     let (counts, outages) = of_virtual_time(a.recorded, &comparison, is_overview);
-    let is_simulated = |protocol: &str| outages.iter().any(|cell| cell.line == protocol);
+    let is_simulated = |protocol: &str| {
+        outages.iter().any(|cell| cell.line == protocol && cell.column == questions::OUTAGE_COLUMN)
+    };
     let (mut subjects, mut lacking) = subjects::deferred(a, deferred, how.store, is_simulated);
     let of_both = rows_of_both(a.recorded, b.recorded);
     let gutted = of_both.iter().filter(|(_, old, new)| has_lost_counts(old.row, new.row));
@@ -124,7 +124,9 @@ pub fn answer(
     }
     rerun.play(&mut answer, is_overview, say, progress);
     // Beside the outages of real time, or else after the memory.
-    let place = answer.cells.iter().rposition(|cell| cell.column == questions::MEMORY_COLUMN);
+    let is_before =
+        |cell: &Cell| [questions::MEMORY_COLUMN, questions::OUTAGE_COLUMN].contains(&cell.column.as_str());
+    let place = answer.cells.iter().rposition(is_before);
     let place = place.map_or(answer.cells.len(), |index| index + 1);
     answer.cells.splice(place..place, outages);
     answer.cells.extend(counts);
@@ -132,11 +134,6 @@ pub fn answer(
     if is_older(a) != is_older(b) {
         answer.notes.push(format!("Timelines may differ because {}.", Difference::Rules));
     }
-    let families = subjects::families(deferred);
-    let mut protocols = deferred.iter().flat_map(|one| &one.protocols);
-    answer.notes.extend(protocols.find(|(name, _)| !families.contains(name.as_str())).map(|(other, _)| {
-        format!("One protocol of each family was compared. For another, such as {other}, name it in both commands.")
-    }));
     Ok(answer)
 }
 
@@ -146,7 +143,7 @@ fn has_lost_counts(old: &Row, new: &Row) -> bool {
     are_comparable && 4 * old.metrics.len() < new.metrics.len()
 }
 
-/// The cells of the counts, and in the overview those of the outage.
+/// The cells of the counts, and in the overview those of the outage and the flushes.
 fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
@@ -158,7 +155,7 @@ fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool)
         }
     }
     let counts = lines.iter().filter_map(|(line, rows)| counts::counts(line, rows)).collect();
-    let outages = lines.iter().filter(|_| is_overview).filter_map(|(line, rows)| counts::outage(line, rows));
+    let outages = lines.iter().filter(|_| is_overview).flat_map(|(line, rows)| counts::simulated(line, rows));
     (counts, outages.collect())
 }
 

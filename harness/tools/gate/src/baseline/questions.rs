@@ -1,15 +1,17 @@
 //! Which blocks answer for a row: short ones of the same cluster, with the quietest measure of what the row is about.
 
 use consensus_bench_data::metric::Part;
-use consensus_bench_data::plan::{EventKind, Work};
+use consensus_bench_data::plan::{EventKind, Lifespan, Work};
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario, TimingConfig};
-use consensus_bench_data::summary::{HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU};
+use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario, StorageConfig};
+use consensus_bench_data::summary::{
+    HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU, is_durable,
+};
 use consensus_bench_load::load_kind::LoadKind;
 use protocol_core::{Family, Order};
 
-use crate::pair::{MatchLoad, Quantity};
+use crate::pair::{GOSSIP_TIMING, MatchLoad, Quantity, SATURATING_CLIENTS, sockets_and_log};
 use crate::part::BlockLoad;
 
 /// Rates at which old and new keep up whatever the protocol, and a short block has enough commits.
@@ -18,17 +20,12 @@ const RATES_PER_S: (f64, f64) = (1_000.0, 10_000.0);
 const LOWEST_OWN_PER_S: f64 = 10.0;
 /// A row in which this share of the requests succeeded kept up with its rate.
 const KEPT_UP: f64 = 0.99;
-/// Clients that keep a cluster as busy as its highest rate does.
-const SATURATING_CLIENTS: usize = 256;
 /// The fault of a block lasts this many times the stored outage, so that a longer one shows.
 const TIMES_THE_OUTAGE: f64 = 3.0;
 /// The load before and after that fault, in seconds.
 const AROUND_FAULT_S: (f64, f64) = (0.15, 0.05);
 /// About how long a block of the heap takes, in seconds.
 const HEAP_S: f64 = 0.05;
-/// An overlay forms in ten heartbeats, which would be most of a block's time. Without a fault, its timers hardly matter.
-const GOSSIP_TIMING: TimingConfig =
-    TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 const CLUSTER: &str = "side-by-side";
 
 /// The heads of the grid's columns for the heap, and for the time without commits.
@@ -65,6 +62,14 @@ pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'stat
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
         Work::Exact(_) | Work::Throughput(_) | Work::Scalability(_) => return None,
+        Work::LongLife(_)
+            if scenario.network == Default::default() && scenario.storage == StorageConfig::Memory =>
+        {
+            return None;
+        }
+        Work::LongLife(_) => {
+            "a long life with sockets or a log runs once in real time, which is too noisy; compare it in memory"
+        }
         Work::Events { .. } if work.is_virtual() => return None,
         Work::Events { .. } => {
             "faults and membership changes in real time are too long for short blocks; compare them in virtual time, \
@@ -86,7 +91,8 @@ pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &
     }
     why_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
     Ok(match &row.work {
-        Work::Throughput(_) => vec![saturated(row)],
+        Work::Throughput(_) => [saturated(row)].into_iter().chain(costs_of_durability(row)).collect(),
+        Work::LongLife(span) => vec![life(row, *span)],
         Work::Scalability(_) => sizes(row),
         _ => {
             let kept_up = row.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
@@ -103,39 +109,70 @@ pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &
 /// What a row of the overview adds to the summary's columns. Virtual time answers for the outage where it can.
 pub(super) fn of_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     let mut questions = of_columns(row, has_simulated_outage);
-    if row.family == Family::Gossip.name() && row.work.event_load().is_none() {
+    if row.family == Family::Gossip.name() && matches!(row.work, Work::Throughput(_) | Work::Scalability(_)) {
         questions.iter_mut().for_each(|one| one.cluster.timing = Some(GOSSIP_TIMING));
     }
     questions
 }
 
 fn of_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
-    match (&row.work, constant_rate(&row.scenario)) {
-        (Work::Throughput(_), _) => vec![saturated(row)],
-        (Work::Load, Some(rate_per_s)) if row.scenario.phases.iter().all(|phase| phase.ramp.is_none()) => {
-            vec![under(
-                &row.scenario,
-                LoadKind::Open { rate_per_s },
-                [(Quantity::P50, "p50"), (Quantity::P99, "p99")],
-            )]
-        }
-        (Work::Resources, _) => vec![heap(&row.scenario)],
-        (Work::Events { .. }, _) if !has_simulated_outage => Vec::from_iter(outage(row)),
+    match &row.work {
+        Work::Throughput(_) if is_durable(row) && is_in_one_process(row) => costs_of_durability(row),
+        Work::Throughput(_) if is_durable(row) => Vec::new(),
+        Work::Throughput(_) => vec![saturated(row)],
+        Work::LongLife(span) if is_in_one_process(row) => vec![life(row, *span)],
+        Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage(row)),
         // The highest rate stands for the smallest size.
-        (Work::Scalability(_), _) => sizes(row).into_iter().skip(1).collect(),
+        Work::Scalability(_) => sizes(row).into_iter().skip(1).collect(),
         _ => Vec::new(),
     }
 }
 
-/// Where the columns of a row's work come in the grid: as in the summary.
-pub(super) fn place_in_grid(work: &Work) -> usize {
-    match work {
-        Work::Throughput(_) => 0,
-        Work::Resources => 2,
+/// Where the columns of a row come in the grid.
+pub(super) fn place_in_grid(row: &Row) -> usize {
+    match row.work {
+        Work::Throughput(_) => is_durable(row).into(),
         Work::Events { .. } | Work::Exact(_) => 3,
         Work::Scalability(_) => 4,
-        _ => 1,
+        _ => 2,
     }
+}
+
+fn is_in_one_process(row: &Row) -> bool {
+    row.placement.place.is_none() && row.metric(THROUGH_PIPE).is_none()
+}
+
+/// Returns the load that saturates a row's cluster. Only one that waits for neither a disk nor a slow link can share its core.
+fn saturating(row: &Row, clients: usize) -> MatchLoad {
+    let Scenario { network, storage, .. } = &row.scenario;
+    let only_computes = network.delay_ms == 0.0
+        && network.bandwidth_bytes_per_s.is_none()
+        && *storage == StorageConfig::Memory;
+    match only_computes && network.base_port.is_none() && is_in_one_process(row) {
+        true => MatchLoad::Saturated(clients),
+        false => MatchLoad::Timed(LoadKind::Closed { clients }),
+    }
+}
+
+/// Waiting for a disk is too noisy to judge, but the CPU time of encoding, decoding and writing the log is not.
+fn costs_of_durability(row: &Row) -> Vec<Question> {
+    let columns = [("over TCP", "cpu_ns_per_commit_over_tcp"), ("with log", "cpu_ns_per_commit_with_log")];
+    let question = |(cluster, (column, metric))| Question {
+        cluster,
+        load: MatchLoad::Saturated(SATURATING_CLIENTS),
+        asked: vec![standing_for(Quantity::CPU, column, metric)],
+    };
+    let mut cluster = row.scenario.cluster(CLUSTER);
+    cluster.network = Default::default();
+    let clusters =
+        sockets_and_log(&cluster).into_iter().filter(|_| is_durable(row) && is_in_one_process(row));
+    clusters.zip(columns).map(question).collect()
+}
+
+fn life(row: &Row, span: Lifespan) -> Question {
+    let columns = Quantity::OF_LIVES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
+    let asked = columns.map(|(quantity, column)| standing_for(quantity, column, quantity.metric)).collect();
+    Question { cluster: row.scenario.cluster(CLUSTER), load: MatchLoad::Life(span), asked }
 }
 
 fn under<'a>(
@@ -162,16 +199,16 @@ fn saturated(row: &Row) -> Question {
         standing_for(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
         standing_for(Quantity::CPU, "CPU/commit", SATURATED_CPU),
     ];
-    Question { asked, ..under(&row.scenario, LoadKind::Closed { clients: SATURATING_CLIENTS }, []) }
+    Question { asked, cluster: row.scenario.cluster(CLUSTER), load: saturating(row, SATURATING_CLIENTS) }
 }
 
 fn sizes(row: &Row) -> Vec<Question> {
     let Work::Scalability(sweep) = &row.work else { return Vec::new() };
-    let load = LoadKind::Closed { clients: sweep.clients.iter().copied().max().unwrap_or(1) };
+    let load = saturating(row, sweep.clients.iter().copied().max().unwrap_or(1));
     let of_size = |&replicas: &usize| {
         let metric = Part::Size(replicas).name_of("best_per_s");
         let asked = vec![standing_for(Quantity::THROUGHPUT, &format!("{replicas} replicas"), &metric)];
-        Question { asked, ..under(&Scenario { replicas, ..row.scenario.clone() }, load, []) }
+        Question { asked, cluster: Scenario { replicas, ..row.scenario.cluster(CLUSTER) }, load }
     };
     sweep.replicas.iter().map(of_size).collect()
 }

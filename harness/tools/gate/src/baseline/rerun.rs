@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_compare::answer::{Answer, Basis};
+use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::{RanRow, Verdict};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::ProgramError;
-use consensus_bench_data::summary::HIGHEST_RATE;
+use consensus_bench_data::summary::young_rate;
 use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_run::place::are_servers;
 
 use super::programs::Programs;
 use super::questions::Question;
 use super::subjects::Subject;
-use super::{Rematch, curves, growth, verdicts};
-use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, play};
+use super::{Rematch, curves, verdicts};
+use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, causes_of, play};
 use crate::policy::Policy;
 
-/// Protocols whose growth is profiled, at most.
-const MOST_PROFILED: usize = 4;
+/// Cells whose causes are profiled, at most.
+const MOST_PROFILED: usize = 6;
 const NOT_REPORTED: &str =
     "A program does not report some quantities. If it is of an earlier version, save the baseline again.";
 
@@ -86,6 +86,9 @@ impl<'a> Rerun<'a> {
         if is_same && !are_servers && self.how.planted.is_none() {
             return Ok(None);
         }
+        if let (MatchLoad::Saturated(clients), true) = (question.load, are_servers) {
+            question.load = MatchLoad::Timed(LoadKind::Closed { clients });
+        }
         for asked in &mut question.asked {
             let quantity = asked.quantity.under(self.policy, &old.protocol);
             asked.quantity = if are_servers { quantity.of_servers() } else { quantity };
@@ -136,22 +139,28 @@ impl<'a> Rerun<'a> {
             for (question, index) in questions {
                 let first = answer.cells.len();
                 enter(answer, &mut ran, &subject.line, question, index.map(|index| &played[index]));
-                let Some(of) = index.map(|index| &self.matches[index]) else { continue };
+                let Some((of, played)) = index.map(|index| (&self.matches[index], &played[index])) else {
+                    continue;
+                };
                 for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
-                    let is_slower =
-                        cell.verdict == Verdict::Worse && asked.quantity.metric == Quantity::CPU.metric;
-                    let is_new = !profiled.contains(&&of.name) && profiled.len() < MOST_PROFILED;
-                    if let (Basis::Blocks { before, change, .. }, true) = (&cell.basis, is_slower && is_new) {
+                    // One profile of CPU time says enough about a protocol.
+                    let cause = (&of.name, asked.quantity.metric);
+                    let is_profiled = Quantity::OF_LIVES.contains(&asked.quantity)
+                        || asked.quantity.metric == Quantity::CPU.metric;
+                    if cell.verdict == Verdict::Worse
+                        && is_profiled
+                        && !profiled.contains(&cause)
+                        && profiled.len() < MOST_PROFILED
+                    {
                         progress(&format!("profiles of {}", of.name));
-                        cell.grown =
-                            growth::grown_in(of, [*before, before * (1.0 + change)]).unwrap_or_default();
-                        profiled.push(&of.name);
+                        let named = subject.players.as_ref().map_or(&of.new.program, |[_, new]| &new.program);
+                        cell.causes = causes_of(of, &asked.quantity, played, named);
+                        profiled.push(cause);
                     }
                 }
-                if let Some(highest) =
-                    subject.row.metric(HIGHEST_RATE).filter(|_| with_curves && subject.has_curve())
+                if let Some(highest) = young_rate(subject.row).filter(|_| with_curves && subject.has_curve())
                 {
-                    answer.curves.push(curves::curve(of, highest.value, &plan, &progress));
+                    answer.curves.push(curves::curve(of, highest.metric.value, &plan, &progress));
                 }
             }
             answer.judged.enter(ran);
@@ -162,7 +171,12 @@ impl<'a> Rerun<'a> {
 /// Enters a cell for each quantity of a question, and its verdicts into the row.
 fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question, played: Option<&Played>) {
     let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
-    if let (Some(row), MatchLoad::Timed(load)) = (row, question.load) {
+    let load = match question.load {
+        MatchLoad::Timed(load) => Some(load),
+        MatchLoad::Saturated(clients) => Some(LoadKind::Closed { clients }),
+        MatchLoad::Life(_) | MatchLoad::Fixed(..) => None,
+    };
+    if let Some((row, load)) = row.zip(load) {
         row.notes.push(format!("judged: {}", in_words(load)));
         row.notes.dedup();
     }

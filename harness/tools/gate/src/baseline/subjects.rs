@@ -1,25 +1,22 @@
 //! The rows that are run again, each with the programs of both sides and its questions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use consensus_bench_compare::{Comparison, name_of, rows_of_both};
 use consensus_bench_data::plan::{RowOfRun, Work};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{ProgramError, Store};
-use serde::{Deserialize, Serialize};
+use consensus_bench_data::summary::is_durable;
 
 use super::questions::{self, Question, place_in_grid};
 use super::{Rematch, SideRows};
 use crate::pair::Player;
 
-/// A scenario that a target of the overview has left to the comparison, instead of measuring it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// A scenario that the overview has left to the comparison, instead of measuring it.
+#[derive(Clone, Debug, PartialEq)]
 pub struct Deferred {
     /// The scenario's name.
     pub scenario: String,
-    /// The target's program. Where code lies decides its speed too, so only the same target of the baseline is its peer.
-    pub program: PathBuf,
     /// Its protocols, with their settings.
     pub protocols: Vec<(String, BTreeMap<String, f64>)>,
 }
@@ -63,44 +60,32 @@ pub(super) fn deferred<'a>(
     has_simulated_outage: impl Fn(&str) -> bool,
 ) -> (Vec<Subject<'a>>, Vec<String>) {
     let (mut subjects, mut lacking) = (Vec::new(), Vec::new());
-    let families = families(deferred);
-    for Deferred { scenario, program, protocols } in deferred {
-        for (protocol, settings) in protocols.iter().filter(|(name, _)| families.contains(name.as_str())) {
+    for Deferred { scenario, protocols } in deferred {
+        for (protocol, settings) in protocols {
             let is_it = |one: &RowOfRun| one.row.scenario.name == *scenario && one.row.protocol == *protocol;
             let Some(old) = baseline.recorded.rows().find(is_it) else {
                 lacking.push(format!("{scenario} {protocol}"));
                 continue;
             };
-            let new =
-                Player { program: program.clone(), protocol: protocol.clone(), settings: settings.clone() };
+            let new = |program| Player { program, protocol: protocol.clone(), settings: settings.clone() };
             subjects.push(Subject {
                 name: name_of(old.row),
                 line: protocol.clone(),
                 row: old.row,
-                players: player(store, "A", baseline, old).map(|old| [old, new]),
+                players: player(store, "A", baseline, old)
+                    .and_then(|old| Ok([old, new(this_program().map_err(|error| ("B", error))?)])),
                 questions: Ok(questions::of_overview(old.row, has_simulated_outage(protocol))),
             });
         }
     }
-    subjects.sort_by_key(|subject| place_in_grid(&subject.row.work));
+    subjects.sort_by_key(|subject| place_in_grid(subject.row));
     (subjects, lacking)
-}
-
-/// The protocols that stand for their families: others only run beside them in a few tables.
-pub(super) fn families(deferred: &[Deferred]) -> BTreeSet<&str> {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    deferred
-        .iter()
-        .flat_map(|one| &one.protocols)
-        .for_each(|(name, _)| *counts.entry(name).or_default() += 1);
-    let most = counts.values().copied().max().unwrap_or(0);
-    counts.into_iter().filter(|(_, count)| 2 * count > most).map(|(name, _)| name).collect()
 }
 
 impl Subject<'_> {
     /// Whether its row has a curve.
     pub(super) fn has_curve(&self) -> bool {
-        matches!(self.row.work, Work::Throughput(_))
+        matches!(self.row.work, Work::Throughput(_)) && !is_durable(self.row)
     }
 }
 
@@ -112,11 +97,12 @@ fn player(
 ) -> Result<Player, (&'static str, ProgramError)> {
     let program = match side.reference {
         Some(reference) => store.program_of(reference, run, row),
-        // Other targets of this `cargo bench` are programs of their own.
-        None => store.program_of_run(run).or_else(|_| {
-            std::env::current_exe().map_err(|source| ProgramError::Io { path: "this program".into(), source })
-        }),
+        None => this_program(),
     };
     let program = program.map_err(|error| (name, error))?;
     Ok(Player { program, protocol: row.protocol.clone(), settings: row.settings.clone() })
+}
+
+fn this_program() -> Result<std::path::PathBuf, ProgramError> {
+    std::env::current_exe().map_err(|source| ProgramError::Io { path: "this program".into(), source })
 }

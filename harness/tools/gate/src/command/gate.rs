@@ -17,10 +17,12 @@ use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
+use crate::gate::run_programs_on;
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line};
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
 use consensus_bench_run::place::{is_program, typed_arguments};
 
 /// Whose cluster and clients two protocols are compared on.
@@ -81,6 +83,24 @@ pub struct Judging {
     write: Vec<Output>,
 }
 
+/// The flags that choose the cluster on which two protocols or programs are compared.
+#[derive(Args, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ChosenCluster {
+    /// Compares on this transport alone; by default protocols use channels, and programs are compared on both
+    #[arg(long, value_enum)]
+    pub network: Option<TransportKind>,
+    /// Compares with this log storage alone; `wal` waits for the disk
+    #[arg(long, value_enum)]
+    pub storage: Option<StorageConfig>,
+}
+
+impl ChosenCluster {
+    fn of(self, mut scenario: Scenario) -> Scenario {
+        scenario.network.kind = self.network.unwrap_or(scenario.network.kind);
+        Scenario { storage: self.storage.unwrap_or(scenario.storage), ..scenario }
+    }
+}
+
 /// A file to write.
 #[derive(Clone)]
 pub(super) struct Output<F = OutputFormat> {
@@ -118,7 +138,7 @@ impl Gate {
         // Before the policy is read, which can fail too.
         make_room(&self.judging.write)?;
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
-            return self.judging.of_named([suite.get(base)?, suite.get(head)?]);
+            return self.judging.of_named([suite.get(base)?, suite.get(head)?], ChosenCluster::default());
         }
         let store = Store::from_environment(&machine::describe().fingerprint);
         let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
@@ -152,10 +172,12 @@ impl PairPrograms {
     pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
         let suite = all.select(&self.judging.protocol)?;
         match self.named(all) {
-            Some(named) => self.judging.of_named(named),
-            None => self
-                .judging
-                .of_programs(&suite, &Programs { base: self.base.clone(), head: self.head.clone() }),
+            Some(named) => self.judging.of_named(named, ChosenCluster::default()),
+            None => self.judging.of_programs(
+                &suite,
+                &Programs { base: self.base.clone(), head: self.head.clone() },
+                ChosenCluster::default(),
+            ),
         }
     }
 }
@@ -194,14 +216,23 @@ impl Judging {
     }
 
     /// Judges one build against another, on the protocols of `suite`.
-    pub fn of_programs(&self, suite: &Suite, programs: &Programs) -> Result<u8, Failure> {
+    pub fn of_programs(
+        &self,
+        suite: &Suite,
+        programs: &Programs,
+        chosen: ChosenCluster,
+    ) -> Result<u8, Failure> {
         let store = Store::from_environment(&machine::describe().fingerprint);
         let options = self.paired(&store)?;
+        if chosen != ChosenCluster::default() {
+            let scenario = chosen.of(cluster()?);
+            return self.report(|progress| run_programs_on(suite, programs, &scenario, &options, progress));
+        }
         self.report(|progress| run_pair(suite, &store, &options, programs, progress))
     }
 
     /// Judges the second of two protocols against the first.
-    pub fn of_named(&self, [base, head]: [&Registration; 2]) -> Result<u8, Failure> {
+    pub fn of_named(&self, [base, head]: [&Registration; 2], chosen: ChosenCluster) -> Result<u8, Failure> {
         if is_program(&*base.protocol) != is_program(&*head.protocol) {
             return Err(Failure::usage(
                 "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \
@@ -209,7 +240,7 @@ impl Judging {
             ));
         }
         let options = self.paired(&Store::from_environment(&machine::describe().fingerprint))?;
-        let scenario = cluster()?;
+        let scenario = chosen.of(cluster()?);
         self.report(|progress| run_named_pair(base, head, &scenario, &options, progress))
     }
 

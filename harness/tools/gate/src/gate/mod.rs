@@ -12,6 +12,7 @@
 //!
 //! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
 
+mod aged_and_durable;
 mod counting;
 mod coverage;
 mod error;
@@ -43,6 +44,7 @@ pub use counting::{Counted, Counts, count, counted_plans, scenarios_of};
 pub(crate) use coverage::{CoverageError, cover};
 pub use error::GateError;
 pub use exact::judge_counts;
+pub(crate) use named::run_programs_on;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
 pub(crate) use paired::are_stripped_alike;

@@ -1,22 +1,26 @@
-//! Two protocols of one program side by side: two versions of a server, or two settings of anything.
+//! Two protocols of one program side by side: two versions of a server, or two settings of anything. Two
+//! programs on a cluster that the user chose are judged in the same way.
 
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::suite::Registration;
+use consensus_bench_run::suite::{Registration, Suite};
 
 use super::error::GateError;
-use super::options::{GateOptions, HEAD};
-use super::paired::finding_of;
-use super::run::report_of;
+use super::options::{BASE, GateOptions, HEAD};
+use super::paired::{finding_of, listed_by};
+use super::run::{Programs, report_of};
 use super::sides::io;
 use super::tiers::{broken_promise, or_not_run, ran};
 use crate::pair::{Match, MatchLoad, MatchPlan, PairError, Player, Quantity, play, play_itself, row};
 use crate::policy::PairedPolicy;
 use crate::report::{GateReport, Side, Tier, TierReport};
+
+const BUSY: &str = "the machine was too busy for anything but CPU time";
 
 /// Runs clusters of both, as the scenario has them, in turn, beside the base once more as the control, and judges the difference.
 pub fn run_named_pair(
@@ -28,32 +32,71 @@ pub fn run_named_pair(
 ) -> Result<GateReport, GateError> {
     let ruled = |quantity: Quantity| quantity.under(&options.policy, &head.name);
     let (one, plan) = match_of([base, head], scenario, &options.policy.paired, ruled)?;
-    let started = Instant::now();
-    let played = play(std::slice::from_ref(&one), &plan, progress).pop().unwrap_or_default();
-    let finding = |quantity: &Quantity| {
-        let (judged, medians) = (*played.metrics.get(quantity.metric)?, played.medians.get(quantity.metric));
-        Some(finding_of(&options.policy, &head.name, quantity, Some(judged), medians.copied()))
-    };
-    let findings = Vec::from_iter(one.quantities.iter().filter_map(finding));
-    let busy = played.was_busy.then(|| "the machine was too busy for anything but CPU time".into());
-    let tier = match played.why_not {
-        Some(reason) if played.exit_code == EXIT_UNSAFE => {
-            broken_promise(Tier::Paired, &row(&head.name), reason, &options.policy)
-        }
-        Some(reason) if played.exit_code == EXIT_TOOL => {
-            return Err(PairError::Failed { arm: HEAD.into(), protocol: head.name.clone(), reason }.into());
-        }
-        why_not => {
-            let notes = why_not.into_iter().chain(busy).collect();
-            or_not_run(TierReport { judged: findings.len(), findings, notes, ..ran(Tier::Paired) })
-        }
-    };
-    let tiers = vec![TierReport { seconds: started.elapsed().as_secs_f64(), ..tier }];
     let side = |one: &Registration| Side {
         name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),
         commit: None,
     };
-    Ok(report_of(options, tiers, Some(side(base)), side(head), Vec::new()))
+    report_on(&[one], &plan, options, [base, head].map(side), progress)
+}
+
+/// Judges one program against another, with each protocol of the suite on the scenario's cluster.
+pub(crate) fn run_programs_on(
+    suite: &Suite,
+    programs: &Programs,
+    scenario: &Scenario,
+    options: &GateOptions,
+    progress: impl Fn(&str),
+) -> Result<GateReport, GateError> {
+    let (mut matches, mut plan) = (Vec::new(), MatchPlan::new(options.policy.paired.clone(), USUAL_SEED));
+    let whole = |path: &Path| path.canonicalize().map_err(|source| io(path, source));
+    let (base, head) = (whole(&programs.base)?, whole(&programs.head)?);
+    let known = [listed_by(&base, BASE)?, listed_by(&head, HEAD)?];
+    for one in
+        suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&(one.name.clone(), true))))
+    {
+        let ruled = |quantity: Quantity| quantity.under(&options.policy, &one.name);
+        let (mut found, own_plan) = match_of([one, one], scenario, &options.policy.paired, ruled)?;
+        (found.old.program, found.copy, found.new.program) = (base.clone(), base.clone(), head.clone());
+        found.name.clone_from(&one.name);
+        matches.push(found);
+        plan = if is_server(&*one.protocol) { own_plan } else { plan };
+    }
+    let side = |path: &PathBuf| Side { name: path.display().to_string(), commit: None };
+    report_on(&matches, &plan, options, [&programs.base, &programs.head].map(side), progress)
+}
+
+fn report_on(
+    matches: &[Match],
+    plan: &MatchPlan,
+    options: &GateOptions,
+    [base, head]: [Side; 2],
+    progress: impl Fn(&str),
+) -> Result<GateReport, GateError> {
+    let (started, mut tier) = (Instant::now(), ran(Tier::Paired));
+    for (one, played) in matches.iter().zip(play(matches, plan, progress)) {
+        let protocol = &one.new.protocol;
+        let finding = |quantity: &Quantity| {
+            let (judged, medians) =
+                (*played.metrics.get(quantity.metric)?, played.medians.get(quantity.metric));
+            Some(finding_of(&options.policy, &row(protocol), quantity, Some(judged), medians.copied()))
+        };
+        match played.why_not.clone() {
+            Some(reason) if played.exit_code == EXIT_UNSAFE => {
+                tier.findings
+                    .extend(broken_promise(Tier::Paired, &row(protocol), reason, &options.policy).findings);
+            }
+            Some(reason) if played.exit_code == EXIT_TOOL => {
+                return Err(PairError::Failed { arm: HEAD.into(), protocol: protocol.clone(), reason }.into());
+            }
+            why_not => {
+                tier.findings.extend(one.quantities.iter().filter_map(finding));
+                tier.notes.extend(why_not.into_iter().chain(played.was_busy.then(|| BUSY.into())));
+            }
+        }
+    }
+    tier.notes.dedup();
+    let tier = TierReport { judged: tier.findings.len(), seconds: started.elapsed().as_secs_f64(), ..tier };
+    Ok(report_of(options, vec![or_not_run(tier)], Some(base), head, Vec::new()))
 }
 
 /// The rate of false alarms of a server against itself, in matches that are drawn from rounds of it on

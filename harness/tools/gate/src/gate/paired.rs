@@ -17,6 +17,7 @@ use consensus_bench_run::run::{stoppable, time_limit};
 use self::judging::Benches;
 pub(super) use self::judging::finding_of;
 pub use self::unmeasured::blocked_unmeasured;
+use super::aged_and_durable;
 use super::error::GateError;
 use super::sides::Built;
 use super::tiers::{Gate, broken_promise, ran};
@@ -105,7 +106,22 @@ impl Gate<'_> {
         built: &Built,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
-        Ok(self.contest_with_noise(built, progress)?.0)
+        let (policy, until) = (&self.options.policy, self.time.end_of(Tier::Paired));
+        let of_base = listed_by(&built.base, BASE)?;
+        let mut protocols = Vec::from_iter(self.suite.all().iter().filter(|one| self.asks_for(&one.name)));
+        let of_head = listed_by(&built.head, HEAD)?;
+        protocols.retain(|one| {
+            [&of_base, &of_head].iter().all(|side| side.iter().any(|(name, _)| *name == one.name))
+        });
+        let names = Vec::from_iter(protocols.iter().flat_map(|one| aged_and_durable::names_of(&one.name)));
+        self.remember(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
+        let mut report = self.contest_with_noise(built, progress)?.0;
+        if report.findings.iter().all(|finding| finding.verdict != FindingVerdict::Unsafe) {
+            let findings = aged_and_durable::judge(&protocols, built, policy, until, progress);
+            report.judged += findings.iter().filter(|finding| finding.shift.is_some()).count();
+            report.findings.extend(findings);
+        }
+        Ok(report)
     }
 
     /// The same, and the largest shift of CPU time between the base and its copy.
@@ -197,6 +213,14 @@ fn differ_in_names_alone(one: &[u8], other: &[u8]) -> bool {
 
 /// The protocols that a program knows and that can be measured in a closed loop.
 fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
+    Ok(listed_by(program, side)?
+        .into_iter()
+        .filter_map(|(name, has_closed_loop)| has_closed_loop.then_some(name))
+        .collect())
+}
+
+/// Returns all protocols that a program knows, each with whether it can be measured in a long closed loop.
+pub(super) fn listed_by(program: &Path, side: &str) -> Result<Vec<(String, bool)>, GateError> {
     let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
     let output = Command::new(program)
         .args(["list", "--format", "json"])
@@ -211,8 +235,10 @@ fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
     let listed: serde_json::Value =
         serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;
     let protocols = listed["protocols"].as_array().ok_or_else(|| no_list("it lists no protocols".into()))?;
-    let closed = protocols.iter().filter(|protocol| protocol["closed_loop"] != false);
-    Ok(closed.filter_map(|protocol| Some(protocol["name"].as_str()?.to_string())).collect())
+    let listed = |protocol: &serde_json::Value| {
+        Some((protocol["name"].as_str()?.to_string(), protocol["closed_loop"] != false))
+    };
+    Ok(protocols.iter().filter_map(listed).collect())
 }
 
 /// Measures and judges. `progress` is called with what runs.

@@ -13,6 +13,7 @@ use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
+use super::aged_and_durable;
 use super::counting::counted_plans;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
@@ -191,6 +192,8 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     if runs(Tier::Paired) {
         let rows: Vec<String> = names.iter().map(|name| row(name)).collect();
         let known = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
+        let others = Vec::from_iter(names.iter().flat_map(|name| aged_and_durable::names_of(name)));
+        let known = known.chain(others.iter().map(|(row, metric)| (row.as_str(), *metric)));
         policy.check_names(path, Tier::Paired, known)?;
     }
     Ok(())

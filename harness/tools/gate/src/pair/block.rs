@@ -117,3 +117,29 @@ pub(super) fn closed_block(
         run_delay: parts.run_delay,
     })
 }
+
+/// Measures a closed loop that shares its core with the other sides of its round. It has no response time.
+pub(super) fn saturated_block(
+    pair: &Pair,
+    clients: usize,
+    commits: u64,
+    burn: u64,
+    folder: &Path,
+) -> Result<Block, RunError> {
+    let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
+    let closed = launch_serving(pair, &scenario, folder)?;
+    closed.burn(burn);
+    closed.round(clients, (commits / WARM_UP_SHARE).max(1), ROUND_LIMIT)?;
+    let measured = measure_closed(&closed, BlockShape::round(clients, commits))?;
+    require_safe(&closed.check()?)?;
+    let (cpu_ns_per_commit, wall_ns) = (measured.cpu_ns_per_commit(), 1e9 / measured.throughput_per_s());
+    // The waits of several threads may overlap, but the time of a commit is at least its CPU time.
+    let own_ns = (wall_ns * (1.0 - measured.run_delay.unwrap_or(0.0))).max(cpu_ns_per_commit.unwrap_or(0.0));
+    Ok(Block {
+        version: BLOCK_VERSION,
+        cpu_ns_per_commit,
+        throughput_per_s: 1e9 / own_ns.max(1.0),
+        response_ns_p50: 0.0,
+        run_delay: Some(0.0),
+    })
+}

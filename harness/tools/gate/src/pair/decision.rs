@@ -4,6 +4,9 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_compare::interleave::{self, Look};
+use consensus_bench_data::child::PartError;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
 
 use super::judge::{Judged, Stage, judge, pairs_to_show, shift_of, shows, suspicious};
@@ -55,6 +58,24 @@ pub(crate) struct Played {
     pub(crate) why_not: Option<String>,
     /// The exit code of the new side's failure or violation; 0 without one.
     pub(crate) exit_code: u8,
+    /// The new side's long life, with the pause that has grown most.
+    pub(super) lived: Option<(Life, Option<Pause>)>,
+}
+
+impl Played {
+    /// Returns the outcome of a match in which a side could not be run.
+    pub(super) fn failed(side: usize, error: &PartError) -> Played {
+        let why = match error {
+            PartError::Interrupted => INTERRUPTED.into(),
+            error => format!("{} can't be run: {}", if side == NEW { "B" } else { "A" }, error.reason()),
+        };
+        let exit_code = match error {
+            PartError::Unsafe { .. } if side == NEW => EXIT_UNSAFE,
+            PartError::Failed { .. } | PartError::NotStarted { .. } if side == NEW => EXIT_TOOL,
+            _ => EXIT_OK,
+        };
+        Played { why_not: Some(why), exit_code, ..Played::default() }
+    }
 }
 
 /// The verdict of one side of a match on one quantity; none without enough pairs.
@@ -194,6 +215,7 @@ impl Rounds {
             was_busy: self.was_busy(plan),
             why_not: self.failed.clone(),
             exit_code: self.exit_code,
+            lived: None,
         }
     }
 }

@@ -1,16 +1,18 @@
 //! Matches before they are played: their sides, their rules, and how long they take.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use consensus_bench_compare::interleave::time_per_block;
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::scenario::{Scenario, StorageConfig, TimingConfig, TransportKind};
 use consensus_bench_load::load_kind::LoadKind;
 
 use super::judge::Rules;
 use super::quantity::Quantity;
-use crate::part::{BlockLoad, RowBlock};
+use crate::part::{AskedLife, BlockLoad, RowBlock};
 use crate::policy::PairedPolicy;
 
 pub(crate) const OLD: usize = 0;
@@ -34,6 +36,8 @@ const MOST_TIMES_AS_MANY: usize = 10;
 /// A match that is neither clear nor a suspect is screened up to this many times, by whether its CPU time is what stays open.
 const MOST_SCREENINGS: usize = 3;
 const MOST_SCREENINGS_OF_CPU: usize = 7;
+/// About how long a life takes, in seconds.
+const LIFE_S: f64 = 3.0;
 /// A block of an open loop lasts for at least this many requests.
 const FEWEST_REQUESTS: f64 = 12.0;
 /// With fewer, a tail of 2 % would miss the p99 of many blocks.
@@ -74,6 +78,10 @@ pub(crate) struct Match {
 pub(crate) enum MatchLoad {
     /// For as long as the plan lets a block take.
     Timed(LoadKind),
+    /// A closed loop of so many clients, likewise, with all sides at once on one core. Only for replicas in one process.
+    Saturated(usize),
+    /// Whole lives in place of blocks.
+    Life(Lifespan),
     /// This work, which takes about so many seconds.
     Fixed(BlockLoad, f64),
 }
@@ -84,7 +92,32 @@ impl Match {
         let Player { protocol, settings, .. } = player.clone();
         RowBlock { protocol, settings, cluster: self.cluster.clone(), load, burn: 0 }
     }
+
+    /// Returns the life that one of its sides is asked for.
+    pub(crate) fn life_of(
+        &self,
+        player: &Player,
+        span: Lifespan,
+        profiled: Option<Range<usize>>,
+    ) -> AskedLife {
+        let Player { protocol, settings, .. } = player.clone();
+        AskedLife { protocol, settings, cluster: self.cluster.clone(), span, profiled }
+    }
 }
+
+/// Clients that keep a cluster as busy as its highest rate does.
+pub(crate) const SATURATING_CLIENTS: usize = 256;
+
+/// Returns a durable cluster as two that have only its sockets and only its log. The cost of each would hide in their sum.
+pub(crate) fn sockets_and_log(cluster: &Scenario) -> [Scenario; 2] {
+    let mut over_tcp = Scenario { storage: StorageConfig::Memory, ..cluster.clone() };
+    over_tcp.network.kind = TransportKind::Tcp;
+    [over_tcp, Scenario { storage: StorageConfig::Wal, network: Default::default(), ..cluster.clone() }]
+}
+
+/// An overlay forms in ten heartbeats, which would be most of a block's time. Without a fault, its timers hardly matter.
+pub(crate) const GOSSIP_TIMING: TimingConfig =
+    TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 
 impl Quantity {
     /// The same where the blocks are those of servers.
@@ -185,7 +218,8 @@ impl MatchPlan {
             MatchLoad::Timed(LoadKind::Open { rate_per_s }) => {
                 usual.max(if has_p99 { FEWEST_FOR_P99 } else { FEWEST_REQUESTS } / rate_per_s)
             }
-            MatchLoad::Timed(LoadKind::Closed { .. }) => usual,
+            MatchLoad::Timed(LoadKind::Closed { .. }) | MatchLoad::Saturated(_) => usual,
+            MatchLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,
             MatchLoad::Fixed(_, seconds) => seconds,
         }
     }

@@ -1,7 +1,7 @@
 //! Old against new on many clusters, in blocks that take turns: every match gets as many pairs as it needs to exclude a
 //! change, and one in which a change shows gets fresh ones beside a copy of the old program, which alone decide.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
@@ -9,17 +9,18 @@ use consensus_bench_compare::interleave::{
     self, Design, Look, Screening, Sides, Stage, interleave, screen_and_confirm,
 };
 use consensus_bench_data::child::{PartError, ask};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_stats::median;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::burn_ns;
 use super::decision::{INTERRUPTED, Played, Round, Rounds, judge_matches, says_changed};
+use super::duet::at_once;
 use super::match_plan::{CLOSER_LOOK, COPY, FIRST_LOOK, Match, MatchLoad, MatchPlan, NEW, OLD};
 use super::row_block::Readings;
+use super::{burn_ns, lives};
 use crate::part::{BlockLoad, Part, RowBlock};
 
 /// Commits of the blocks that show how long one takes: as few as over slow links or disks are enough for a time that
@@ -30,7 +31,7 @@ const PILOT_BLOCKS: usize = 5;
 const LONG_ENOUGH: Duration = Duration::from_millis(20);
 const FEWEST_COMMITS: u64 = 20;
 /// A block takes a fraction of a second; this means that it hangs.
-pub(crate) const LIMIT: Duration = Duration::from_secs(90);
+pub(super) const LIMIT: Duration = Duration::from_secs(90);
 
 /// A match with its load as long as a block takes, and what was measured.
 struct Playing<'a> {
@@ -39,6 +40,8 @@ struct Playing<'a> {
     burn: u64,
     /// Rounds that ran before, to be judged as if they ran now.
     recorded: Option<VecDeque<Round>>,
+    /// The blocks of the other sides, where all sides of a round run at once.
+    pending: BTreeMap<usize, Readings>,
     rounds: Rounds,
     /// Whether it needs no more rounds.
     is_decided: bool,
@@ -47,8 +50,18 @@ struct Playing<'a> {
 /// Plays all matches; `progress` is called with what runs. One that fails takes nothing from the others, and
 /// an interrupt leaves what was measured until then.
 pub(crate) fn play(matches: &[Match], plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<Played> {
-    let playing = matches.iter().map(|of| begin(of, plan, &progress)).collect();
-    decide(playing, plan, progress)
+    let span_of = |of: &Match| if let MatchLoad::Life(span) = of.load { Some(span) } else { None };
+    let lives = Vec::from_iter(matches.iter().filter_map(|of| Some((of, span_of(of)?))));
+    if !lives.is_empty() {
+        progress("side by side: long lives");
+    }
+    let mut of_lives = lives::play_all(&lives).into_iter();
+    let of_blocks = matches.iter().filter(|of| span_of(of).is_none()).map(|of| begin(of, plan, &progress));
+    let mut of_blocks = decide(of_blocks.collect(), plan, &progress).into_iter();
+    matches
+        .iter()
+        .filter_map(|of| if span_of(of).is_some() { of_lives.next() } else { of_blocks.next() })
+        .collect()
 }
 
 /// Has something play against itself for so many rounds; and in how many matches that are drawn from them it would have
@@ -129,8 +142,9 @@ impl Sides for Matches<'_, '_> {
     }
 
     fn measure(&mut self, round: interleave::Round, side: usize) -> Result<Option<Readings>, Infallible> {
+        let sides = self.sides(round.stage);
         let playing = &mut self.playing[round.comparison];
-        Ok(if playing.is_decided { None } else { playing.block(side) })
+        Ok(if playing.is_decided { None } else { playing.block_among(side, sides) })
     }
 
     fn record(&mut self, round: interleave::Round, blocks: Round) {
@@ -172,7 +186,7 @@ impl Sides for Itself<'_> {
     }
 
     fn measure(&mut self, _: interleave::Round, side: usize) -> Result<Option<Readings>, Infallible> {
-        Ok(self.playing.block(side))
+        Ok(self.playing.block_among(side, CLOSER_LOOK))
     }
 
     fn record(&mut self, round: interleave::Round, blocks: Round) {
@@ -184,11 +198,18 @@ impl Sides for Itself<'_> {
 fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
     let kind = match of.load {
         MatchLoad::Timed(kind) => kind,
+        MatchLoad::Saturated(clients) => LoadKind::Closed { clients },
         MatchLoad::Fixed(load, _) => return Playing::new(of, load),
+        MatchLoad::Life(_) => unreachable!("lives have no blocks"),
     };
     progress(&format!("side by side: {}, measuring the time per commit", of.name));
     let seconds = plan.block_s(of);
-    let load = |commits| BlockLoad::of(kind, commits, seconds);
+    let is_duet = matches!(of.load, MatchLoad::Saturated(_))
+        && [OLD, NEW].into_iter().all(|side| knows_duets(of, side));
+    let load = |commits| match kind {
+        LoadKind::Closed { clients } if is_duet => BlockLoad::Saturated { clients, commits },
+        _ => BlockLoad::of(kind, commits, seconds),
+    };
     let mut playing = Playing::new(of, load(FEWEST_COMMITS));
     if let LoadKind::Closed { .. } = kind {
         for commits in PILOTS {
@@ -215,6 +236,19 @@ fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playi
     playing
 }
 
+/// Returns whether a side's program knows blocks that share a core. Earlier versions take turns in closed loops instead.
+fn knows_duets(of: &Match, side: usize) -> bool {
+    let answer = ask_block(of, side, BlockLoad::Saturated { clients: 1, commits: 0 }, 0);
+    !matches!(answer, Err(PartError::NotUnderstood { .. }))
+}
+
+fn ask_block(of: &Match, side: usize, load: BlockLoad, burn: u64) -> Result<Readings, PartError> {
+    let player = if side == NEW { &of.new } else { &of.old };
+    let program = if side == COPY { &of.copy } else { &player.program };
+    let block = RowBlock { burn: if side == NEW { burn } else { 0 }, ..of.block_of(player, load) };
+    ask(program, &Part::Block(Box::new(block)), LIMIT)
+}
+
 impl<'a> Playing<'a> {
     fn new(of: &'a Match, load: BlockLoad) -> Self {
         Playing {
@@ -222,6 +256,7 @@ impl<'a> Playing<'a> {
             load,
             burn: 0,
             recorded: None,
+            pending: BTreeMap::new(),
             rounds: Rounds::of(of.quantities.clone()),
             is_decided: false,
         }
@@ -234,29 +269,36 @@ impl<'a> Playing<'a> {
         self.rounds.record(stage, blocks);
     }
 
-    /// A block of a side; none when one failed now or before, which is remembered.
+    /// A block of a side alone; none when one failed now or before, which is remembered.
     fn block(&mut self, side: usize) -> Option<Readings> {
+        self.block_among(side, 1)
+    }
+
+    /// The same in a round of so many sides. In a duet the first call runs all of them.
+    fn block_among(&mut self, side: usize, sides: usize) -> Option<Readings> {
         if self.rounds.failed.is_some() {
             return None;
         }
         if let Some(recorded) = &self.recorded {
             return recorded.front()?.get(side).cloned();
         }
-        let player = if side == NEW { &self.of.new } else { &self.of.old };
-        let program = if side == COPY { &self.of.copy } else { &player.program };
-        let block =
-            RowBlock { burn: if side == NEW { self.burn } else { 0 }, ..self.of.block_of(player, self.load) };
-        let why = |error: PartError| match error {
-            PartError::Interrupted => INTERRUPTED.into(),
-            error => format!("{} can't be run: {}", if side == NEW { "B" } else { "A" }, error.reason()),
-        };
-        let answer = ask(program, &Part::Block(Box::new(block)), LIMIT);
-        self.rounds.exit_code = match &answer {
-            Err(PartError::Unsafe { .. }) if side == NEW => EXIT_UNSAFE,
-            Err(PartError::Failed { .. } | PartError::NotStarted { .. }) if side == NEW => EXIT_TOOL,
-            _ => EXIT_OK,
-        };
-        answer.map_err(|error| self.rounds.failed = Some(why(error))).ok()
+        if self.pending.is_empty() {
+            let is_duet = matches!(self.load, BlockLoad::Saturated { .. });
+            let others = (0..sides).filter(|&other| is_duet && sides > 1 && other != side);
+            let all = Vec::from_iter([side].into_iter().chain(others));
+            let core = allowed_cores().last().copied().filter(|_| is_duet);
+            let answers = at_once(core, &all, |side| ask_block(self.of, side, self.load, self.burn));
+            for (side, answer) in all.into_iter().zip(answers) {
+                match answer.map_err(|error| Played::failed(side, &error)) {
+                    Ok(readings) => drop(self.pending.insert(side, readings)),
+                    Err(failed) if failed.exit_code >= self.rounds.exit_code => {
+                        (self.rounds.failed, self.rounds.exit_code) = (failed.why_not, failed.exit_code);
+                    }
+                    Err(_) => {}
+                }
+            }
+        }
+        self.pending.remove(&side).filter(|_| self.rounds.failed.is_none())
     }
 }
 
@@ -280,8 +322,7 @@ mod tests {
     #[ignore = "a study: ci/study alarms"]
     fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
         let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
-        let recorded: std::collections::BTreeMap<String, Vec<super::super::Round>> =
-            serde_json::from_slice(&file).unwrap();
+        let recorded: BTreeMap<String, Vec<super::super::Round>> = serde_json::from_slice(&file).unwrap();
         let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
         let player = Player { program: "".into(), protocol: "p".into(), settings: [].into() };
         let load = BlockLoad::Closed { clients: 1, commits: 1 };

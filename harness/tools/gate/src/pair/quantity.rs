@@ -2,6 +2,7 @@
 //! their tolerances from one policy.
 
 use consensus_bench_data::results::Better;
+use consensus_bench_data::summary::{AGED_COST, LONGEST_PAUSE, SETTLED_MEMORY};
 
 use crate::policy::Policy;
 use crate::report::Tier;
@@ -34,6 +35,14 @@ impl Quantity {
     /// An outage ends with a timer, whose phase differs from block to block.
     pub(crate) const OUTAGE: Quantity =
         Quantity { tolerance: 0.1, ..Quantity::lower("unavailability_ns", "ns") };
+
+    /// A pause is a single event, whose length varies with the caches.
+    pub(crate) const PAUSE: Quantity = Quantity { tolerance: 0.5, ..Quantity::lower(LONGEST_PAUSE, "ns") };
+    pub(crate) const AGED: Quantity = Quantity { tolerance: 0.15, ..Quantity::lower(AGED_COST, "ns") };
+    pub(crate) const SETTLED: Quantity =
+        Quantity { tolerance: 0.02, ..Quantity::lower(SETTLED_MEMORY, "bytes") };
+    /// Those of a long life.
+    pub(crate) const OF_LIVES: [Quantity; 3] = [Self::PAUSE, Self::AGED, Self::SETTLED];
 
     pub(crate) const ALL: [Quantity; 6] =
         [Self::CPU, Self::THROUGHPUT, Self::P50, Self::P99, Self::MEMORY, Self::OUTAGE];

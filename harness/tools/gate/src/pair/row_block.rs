@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use consensus_bench_advise::trial::open_loop;
-use consensus_bench_data::machine::file_system::log_folder;
+use consensus_bench_data::machine::file_system::{folder_in_memory, log_folder};
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::block::{ROUND_LIMIT, launch_serving, require_safe};
@@ -16,7 +16,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
-use super::block::{BLOCK_VERSION, Block, closed_block};
+use super::block::{BLOCK_VERSION, Block, closed_block, saturated_block};
 use super::quantity::Quantity;
 use crate::part::{BlockLoad, RowBlock};
 
@@ -69,7 +69,8 @@ impl RowBlock {
     pub(crate) fn staged(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
         let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
-        let folder = log_folder().map_err(|source| RunError::Io {
+        let in_memory = matches!(self.load, BlockLoad::Saturated { .. }).then(folder_in_memory).flatten();
+        let folder = in_memory.map_or_else(log_folder, Ok).map_err(|source| RunError::Io {
             what: "folder for logs in",
             path: std::env::temp_dir(),
             source,
@@ -84,6 +85,11 @@ pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readin
     match spec.load {
         BlockLoad::Closed { clients, commits } => {
             closed_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
+        }
+        // Without commits it only shows that this program knows such blocks.
+        BlockLoad::Saturated { commits: 0, .. } => Ok(Readings::none()),
+        BlockLoad::Saturated { clients, commits } => {
+            saturated_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
         BlockLoad::Open { rate_per_s, seconds } => {
             let length = Duration::from_secs_f64(seconds);

@@ -34,7 +34,7 @@ fn has_timeout(work: &Work) -> bool {
         Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => true,
         Work::Scalability(_) | Work::Events { .. } => true,
         Work::Exact(plan) => !plan.rates_per_s.is_empty(),
-        Work::Groups { .. } => false,
+        Work::Groups { .. } | Work::LongLife(_) => false,
     }
 }
 
@@ -67,7 +67,12 @@ fn double_rate(job: &mut Job) {
         Work::Events { load, .. } => load.rate_per_s *= 2.0,
         Work::Throughput(search) => search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s),
         Work::Exact(plan) => plan.rates_per_s.iter_mut().for_each(|rate_per_s| *rate_per_s *= 2.0),
-        Work::Load | Work::Latency | Work::Resources | Work::Scalability(_) | Work::Groups { .. } => {}
+        Work::Load
+        | Work::Latency
+        | Work::Resources
+        | Work::Scalability(_)
+        | Work::Groups { .. }
+        | Work::LongLife(_) => {}
     });
     for phase in phases(job) {
         phase.rate_per_s *= 2.0;
@@ -83,7 +88,7 @@ fn double_duration(job: &mut Job) {
         Work::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
         Work::Scalability(sweep) => sweep.round_s *= 2.0,
         Work::Exact(plan) => plan.commits *= 2,
-        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::LongLife(_) => {}
     });
     for phase in phases(job) {
         phase.duration_s *= 2.0;

@@ -60,11 +60,24 @@ mod system {
     static IMAGE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
 
     /// Sampling that goes on until it is stopped or dropped.
-    pub(in super::super) struct Ticks(Vec<usize>);
+    pub(in super::super) struct Ticks(Vec<usize>, Option<WallTimer>);
 
     impl Ticks {
         /// Starts, with this many ticks per second of CPU time at most.
         pub(in super::super) fn start(per_s: i32) -> Result<Ticks, Error> {
+            let ticks = Ticks::prepare()?;
+            set_timer(1_000_000 / i64::from(per_s.max(2)))?;
+            Ok(ticks)
+        }
+
+        /// Starts, with this many ticks per second of the wall clock, all of which look at the calling thread.
+        pub(in super::super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
+            let mut ticks = Ticks::prepare()?;
+            ticks.1 = Some(WallTimer::start(per_s)?);
+            Ok(ticks)
+        }
+
+        fn prepare() -> Result<Ticks, Error> {
             if TAKEN.swap(true, SeqCst) {
                 return Err(Error::Running);
             }
@@ -85,13 +98,12 @@ mod system {
             let [from, to] = if finds_without_lock { [0, 0] } else { parts_of("/libc", "r-x") };
             LOCKING_LIBC[0].store(from, SeqCst);
             LOCKING_LIBC[1].store(to, SeqCst);
-            let mut ticks = Ticks(vec![0; ROOM]);
+            let mut ticks = Ticks(vec![0; ROOM], None);
             WORDS.store(ticks.0.as_mut_ptr(), SeqCst);
             USED.store(0, SeqCst);
             OPEN.store(true, SeqCst);
             let handler: extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) = look;
             set_handler(handler as libc::sighandler_t)?;
-            set_timer(1_000_000 / i64::from(per_s.max(2)))?;
             Ok(ticks)
         }
 
@@ -122,6 +134,7 @@ mod system {
             if !OPEN.swap(false, SeqCst) {
                 return Ok(());
             }
+            self.1 = None;
             let ended = set_timer(0);
             // A tick may be under way still, which would end the process if nobody expected it.
             let ignored = set_handler(libc::SIG_IGN);
@@ -366,6 +379,35 @@ mod system {
         result_of(unsafe { libc::setitimer(libc::ITIMER_PROF, &timer, null_mut()) })
     }
 
+    /// A timer of the wall clock that signals one thread until it is dropped. It sees a thread that sleeps, and is not bound to
+    /// the kernel's clock tick.
+    struct WallTimer(usize);
+
+    impl WallTimer {
+        fn start(per_s: i32) -> io::Result<WallTimer> {
+            // SAFETY: all zero is an event and a time that ask for nothing, and a thread may ask for its own number.
+            let (mut event, mut every, thread): (libc::sigevent, libc::itimerspec, _) =
+                unsafe { (zeroed(), zeroed(), libc::gettid()) };
+            (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGPROF);
+            event.sigev_notify_thread_id = thread;
+            every.it_interval.tv_nsec = (1_000_000_000 / per_s.max(2)).into();
+            every.it_value = every.it_interval;
+            let mut id = null_mut();
+            // SAFETY: the event and the place for the id live as long as the call.
+            result_of(unsafe { libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut id) })?;
+            let timer = WallTimer(id as usize);
+            // SAFETY: the timer exists, and the time lives as long as the call.
+            result_of(unsafe { libc::timer_settime(id, 0, &every, null_mut()) }).map(|()| timer)
+        }
+    }
+
+    impl Drop for WallTimer {
+        fn drop(&mut self) {
+            // SAFETY: the timer exists, and nothing uses it afterwards.
+            unsafe { libc::timer_delete(self.0 as libc::timer_t) };
+        }
+    }
+
     fn result_of(code: c_int) -> io::Result<()> {
         if code == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
     }
@@ -403,6 +445,11 @@ mod system {
         /// Starts, with this many ticks per second of CPU time at most.
         pub(in super::super) fn start(per_s: i32) -> Result<Ticks, Error> {
             Ok(Ticks(ProfilerGuardBuilder::default().frequency(per_s).build()?))
+        }
+
+        /// The same: this system has no timer for a single thread, so a sleep goes unseen.
+        pub(in super::super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
+            Ticks::start(per_s)
         }
 
         /// Stops; what was seen.

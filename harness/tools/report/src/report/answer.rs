@@ -1,7 +1,7 @@
 //! The sections of the page that answers whether B is worse than A.
 
 use consensus_bench_compare::answer::Answer;
-use consensus_bench_table::{Cell, Table, quantity};
+use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
 /// What is set against what.
@@ -28,18 +28,14 @@ pub(super) fn verdicts(answer: &Answer) -> Markup {
     }
 }
 
-/// The functions whose CPU time grew; none if no profile named one.
+/// The functions that grew or paused; none if no profile named one.
 pub(super) fn grown(answer: &Answer) -> Option<Markup> {
     let rows = answer.cells.iter().flat_map(|cell| {
-        cell.grown.iter().map(|(function, ns)| {
-            [
-                cell.line.as_str().into(),
-                Cell::code(function),
-                format!("+{}", quantity::in_unit(*ns, "ns")).into(),
-            ]
-        })
+        cell.causes
+            .iter()
+            .map(|cause| [cell.line.as_str().into(), cell.column.as_str().into(), Cell::code(cause)])
     });
-    let table = Table::new(&["protocol", "function", "CPU time per commit"]).with_rows(rows);
+    let table = Table::new(&["protocol", "column", "cause"]).with_rows(rows);
     (!table.is_empty())
-        .then(|| table.of_class("facts-table").scrolling("Functions whose CPU time grew").html())
+        .then(|| table.of_class("facts-table").scrolling("Functions that grew or paused").html())
 }

@@ -21,24 +21,32 @@ const WIDEST: usize = 120;
 
 /// A table for each scenario, in the order in which these first appear.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a Row>) -> String {
-    let tables: Vec<String> = by_scenario(results).iter().map(table).collect();
-    tables.join("\n\n")
+    new_tables(results, &mut BTreeSet::new())
 }
 
-fn table(rows: &Rows) -> String {
+/// Returns the same tables without the notes that were `said` before, and adds their own notes to those.
+pub fn new_tables<'a>(results: impl IntoIterator<Item = &'a Row>, said: &mut BTreeSet<String>) -> String {
+    let mut once = |(mut lines, legend, notes): (Vec<String>, Vec<String>, Vec<String>)| {
+        // The first line of a legend may explain several kinds of bounds.
+        let mut fresh = |line: &String| {
+            Vec::from_iter(line.split("; ").filter(|part| said.insert(part.to_string()))).join("; ")
+        };
+        lines.extend(legend.iter().map(&mut fresh).filter(|line| !line.is_empty()));
+        lines.extend(notes.into_iter().filter(|note| note.starts_with('*') || said.insert(note.clone())));
+        lines.join("\n")
+    };
+    Vec::from_iter(by_scenario(results).iter().map(|rows| once(table(rows)))).join("\n\n")
+}
+
+/// Returns a table with its heading, its legend, and its notes.
+fn table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
         let table = in_terminal(sheet, &rows.shown().collect::<Vec<_>>());
         let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
         let legend = legend(&Vec::from_iter(numbers));
-        return [head]
-            .into_iter()
-            .chain(table)
-            .chain(legend)
-            .chain(notes(rows))
-            .collect::<Vec<_>>()
-            .join("\n");
+        return ([head].into_iter().chain(table).collect(), legend, notes(rows));
     }
     let place = place(rows);
     let heads: Vec<&str> =
@@ -65,11 +73,11 @@ fn table(rows: &Rows) -> String {
         lines.push(cells);
     }
     let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
-    let mut parts = vec![format!("{}{place}: {about}", rows.title)];
+    let mut table = vec![format!("{}{place}: {about}", rows.title)];
     if rows.shown().next().is_some() {
-        parts.push(fitted(&heads, &lines));
+        table.push(fitted(&heads, &lines));
     }
-    parts.extend(legend(&numbers));
+    let mut parts = Vec::new();
     if let Some(lengths) =
         fault_lengths(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
     {
@@ -84,7 +92,7 @@ fn table(rows: &Rows) -> String {
         parts.extend(response_notes(&results_of(&Vec::from_iter(rows.shown()))));
     }
     parts.extend(notes(rows));
-    parts.join("\n")
+    (table, legend(&numbers), parts)
 }
 
 /// Whether a fault has an outage that does not lower its availability.

@@ -81,6 +81,11 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
         html! {
             (table.scrolling("Families").html())
             p.note { "Measured: " (sources) "." }
+            @if let Some((table, sources)) = story::second_table(&families) {
+                (table.scrolling("Durable clusters and long lives").html())
+                p.note { "Measured: " (sources) "." }
+            }
+            @if let Some(line) = story::instrument(&families) { p.note { (line) } }
             @for line in story::disagreements(material, &families) { p.note { (line.replace('`', "")) } }
             ul.brief {
                 @for step in families.iter().flat_map(|family| &family.steps) {

@@ -87,7 +87,7 @@ pub fn answer_page(found: &Answer) -> String {
     let cards = Vec::from_iter(charts::both::card(&found.curves));
     let sections = [
         section("differences", "What changed", answer::verdicts(found)),
-        section("functions", "Functions whose CPU time grew", answer::grown(found)),
+        section("functions", "Functions that grew or paused", answer::grown(found)),
         section("charts", "Both curves", figures::all(&cards, &looks, DETAILS[0])),
     ];
     let Comparison { a, b, .. } = &found.judged.comparison;

@@ -21,8 +21,9 @@ mod targets;
 use boards::Boards;
 pub(super) use disagreements::disagreements;
 pub(crate) use families::families_among;
-#[doc(hidden)]
 pub use families::{Family, families, family_table};
+#[doc(hidden)]
+pub(crate) use families::{instrument, second_table};
 pub use matrix::{Cell, Column, Matrix};
 #[doc(hidden)]
 pub use steps::step_in_words;

@@ -13,14 +13,14 @@ use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, Group, ProtocolStory, Story, disagreements, documented_losses, families, family_table,
-    step_in_words,
+    Board, Group, ProtocolStory, Story, disagreements, documented_losses, families, family_table, instrument,
+    second_table, step_in_words,
 };
 
 /// Width of the summary.
 const COLUMNS: usize = 80;
-/// Width of a next step, whose place in the code is long.
-const WIDER: usize = 100;
+/// Width of the text below the tables of families, which are as wide, and of a next step.
+const WIDER: usize = 110;
 /// Characters of a sparkline.
 const SPARK: usize = 48;
 /// A sparkline goes up to this many times its median.
@@ -72,7 +72,7 @@ pub fn summary(material: &Material, colours: bool) -> String {
     }
     lines.extend(load_sparklines(material, &paint));
     lines.extend(crash_sparklines(material, &paint));
-    lines.extend(problems(material, &story.protocols, &story, &paint));
+    lines.extend(problems(material, &story.protocols, &paint));
     lines.push(String::new());
     lines.extend(next(material, &paint));
     lines.join("\n")
@@ -85,26 +85,27 @@ pub fn is_by_family(material: &Material) -> bool {
 
 fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let families = families(material);
-    let (table, sources) = family_table(&families);
-    let mut lines = vec![table.compact().terminal()];
-    lines.extend(paragraph(&format!("{}.", capitalised(&sources)), 1));
-    lines.extend(disagreements(material, &families).iter().flat_map(|line| paragraph(&printable(line), 1)));
+    let (tables, sources): (Vec<_>, Vec<_>) =
+        [family_table(&families)].into_iter().chain(second_table(&families)).unzip();
+    let mut lines = Vec::from_iter(tables.into_iter().map(|table| table.compact().terminal()));
+    let sentences =
+        sources.iter().map(|source| format!("{}.", capitalised(source))).chain(instrument(&families));
+    let notes = [Vec::from_iter(sentences).join(" "), disagreements(material, &families).join(" ")];
+    lines.extend(
+        notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", WIDER)),
+    );
     lines.extend(crash_sparklines(material, paint));
-    // Disturbances of the others are on the page; their failures and missed targets belong here.
-    let is_shown = |one: &&ProtocolStory| {
-        families.iter().any(|family| family.protocol == one.protocol)
-            || !(one.unsafe_in.is_empty() && one.failed_in.is_empty())
-            || one.targets.0.iter().any(|held| held.met == Some(Kept::No))
+    // The tables mark what was disturbed. Of protocols that they don't show, only failures belong here.
+    let shown = |one: &ProtocolStory| {
+        let is_shown = families.iter().any(|family| family.protocol == one.protocol);
+        let has_failed = !(one.unsafe_in.is_empty() && one.failed_in.is_empty());
+        (is_shown || has_failed).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
     };
-    lines.extend(problems(
-        material,
-        &Vec::from_iter(story.protocols.iter().filter(is_shown).cloned()),
-        story,
-        paint,
-    ));
+    lines.extend(problems(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint));
     lines.push(String::new());
     let head = with_own_command("Try next (`cargo consensus-bench recommend` has the evidence)");
     lines.push(paint.bold(&head));
+    let mut proof = None;
     for family in &families {
         if family.steps.is_empty() {
             lines.push(format!("  {}: nothing to recommend", printable(family.protocol)));
@@ -112,9 +113,10 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
         for step in &family.steps {
             let (change, command) = step_in_words(material, step);
             lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", WIDER));
-            lines.extend(command.map(|command| format!("    verify a change: {}", printable(&command))));
+            proof = proof.or(command);
         }
     }
+    lines.extend(proof.map(|command| format!("  verify a change of code as in: {}", printable(&command))));
     lines
 }
 
@@ -235,7 +237,7 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
 }
 
 /// What did not end, targets that were missed, and results that are not to be trusted.
-fn problems(material: &Material, protocols: &[ProtocolStory], story: &Story, paint: &Paint) -> Vec<String> {
+fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> Vec<String> {
     let mut lines = Vec::new();
     let mut say = |text: String| lines.extend(paragraph(&text, 2));
     for run in material.stored().into_iter().filter(|run| !run.complete) {
@@ -270,7 +272,7 @@ fn problems(material: &Material, protocols: &[ProtocolStory], story: &Story, pai
         )),
     }
     if lines.is_empty() {
-        let verdicts = || story.protocols.iter().flat_map(|one| &one.targets.0).filter_map(|held| held.met);
+        let verdicts = || protocols.iter().flat_map(|one| &one.targets.0).filter_map(|held| held.met);
         return match (verdicts().count(), verdicts().filter(|met| *met != Kept::Yes).count()) {
             (0, _) => Vec::new(),
             (_, 0) => vec![String::new(), paint.good("  ✓ all targets that were measured are met")],

@@ -2,7 +2,7 @@
 
 use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_data::summary::{HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
+use consensus_bench_data::summary::{FIXED_COMPUTATION, HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::quantity;
 
@@ -24,7 +24,15 @@ impl Ladder {
         let cpu =
             |rung: &Rung| Some(cpu_of_rung(rung.rate_per_s, rung.cpu_ns_per_commit()?, rung.probes.len()));
         result.metrics.extend(self.rungs.iter().filter_map(cpu));
+        result.metrics.extend(self.fixed_computation());
         result.disturbed.extend(self.disturbance());
+    }
+
+    fn fixed_computation(&self) -> Option<Metric> {
+        let mut times = self.computations_ns.clone();
+        let middle = consensus_bench_stats::median(&mut times)?;
+        let range = times.iter().copied().reduce(f64::min).zip(times.iter().copied().reduce(f64::max));
+        Some(Metric::measured(FIXED_COMPUTATION, middle, range, times.len() as u64))
     }
 
     /// The index of the rung with the highest rate. A ladder that was stopped, or has confirmed no rate, claims nothing.

@@ -11,9 +11,10 @@ const MOST_CAUSES: usize = 8;
 /// A smaller relative change is more often an effect than a cause.
 const NOTABLE: f64 = 0.05;
 /// Metrics from causes to effects: their names, and the words before and after their values.
-const BASIC: [(&str, &str, &str); 14] = [
+const BASIC: [(&str, &str, &str); 18] = [
     ("sent_per_commit", "", " per commit"),
     ("messages_per_commit", "messages", " per commit"),
+    ("flushes_in_sequence", "flushes in sequence", ""),
     ("syncs_per_commit", "fsyncs", " per commit"),
     ("signatures_per_commit", "signatures", " per commit"),
     ("verifications_per_commit", "verifications", " per commit"),
@@ -24,6 +25,9 @@ const BASIC: [(&str, &str, &str); 14] = [
     ("allocations_per_read", "allocations", " per read"),
     ("instructions_per_commit", "instructions", " per commit"),
     ("cpu_ns_per_commit", "CPU time", " per commit"),
+    ("longest_pause_ns", "pause", ""),
+    ("aged_ns_per_commit", "CPU time", " per aged commit"),
+    ("settled_heap_bytes", "settled memory", ""),
     ("unavailability_ns", "outage", ""),
     ("reads_unavailability_ns", "outage of reads", ""),
 ];

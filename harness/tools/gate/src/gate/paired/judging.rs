@@ -72,7 +72,7 @@ impl<'a> Benches<'a> {
             let medians = self.rounds[decided.of].medians(decided.quantity, side);
             finding_of(
                 self.contest.policy,
-                self.protocols[decided.of],
+                &row(self.protocols[decided.of]),
                 decided.quantity,
                 decided.judged,
                 medians,
@@ -143,15 +143,15 @@ fn most_change(shift: &Shift) -> f64 {
 /// A verdict as a finding, with the medians of both sides.
 pub(in crate::gate) fn finding_of(
     policy: &Policy,
-    protocol: &str,
+    row: &str,
     &Quantity { metric, unit, better, tolerance, .. }: &Quantity,
     judged: Option<Judged>,
     medians: Option<(f64, f64)>,
 ) -> Finding {
-    let ruling = policy.ruling(Tier::Paired, &row(protocol), metric);
+    let ruling = policy.ruling(Tier::Paired, row, metric);
     let (base, head) = medians.unzip();
     Finding {
-        row: row(protocol),
+        row: row.into(),
         metric: metric.into(),
         unit: unit.into(),
         better,

@@ -5,8 +5,8 @@ use consensus_bench_data::metric::Part;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::HIGHEST_RATE;
-use consensus_bench_table::{quantity, shows_numbers};
+use consensus_bench_data::summary::{is_durable, young_rate};
+use consensus_bench_table::{lowered_by_age, quantity, shows_numbers};
 
 use super::families::Family;
 use crate::report::material::Material;
@@ -27,9 +27,8 @@ const METHODS: [Method; 2] = [
             let is_sweep = matches!(result.work, Work::Scalability(_));
             result.number(&Part::Size(replicas).name_of("best_per_s")).filter(|_| is_sweep)
         },
-        higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread; a shared \
-                 machine's speed may also have changed between the two",
-        lower: "its closed loops have few requests in flight; a shared machine's speed may also have changed between the two",
+        higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread",
+        lower: "its closed loops have few requests in flight",
     },
     Method {
         rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
@@ -45,7 +44,9 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
         for family in families {
             let results =
                 || material.results().filter(|one| one.protocol == family.protocol && shows_numbers(one));
-            let Some((curve, highest)) = results().find_map(|one| Some((one, one.number(HIGHEST_RATE)?)))
+            let Some((curve, highest)) = results()
+                .filter_map(|one| Some((one, young_rate(one)?)))
+                .min_by_key(|(one, _)| is_durable(one))
             else {
                 continue;
             };
@@ -66,9 +67,15 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
         }
     }
     let sentence = |(scenario, why, ratios): (&str, &str, Vec<String>)| {
-        format!("`{scenario}` differs from the highest rate ({}): {why}.", ratios.join(", "))
+        format!(
+            "`{scenario}` differs from the highest rate of young clusters ({}): {why}.",
+            ratios.join(", ")
+        )
     };
-    found.into_iter().map(sentence).collect()
+    let is_of_family =
+        |row: &&Row| families.iter().any(|family| family.protocol == row.protocol) && !is_durable(row);
+    let aged = material.results().filter(is_of_family).filter_map(|row| Some(lowered_by_age(row)? + "."));
+    aged.chain(found.into_iter().map(sentence)).collect()
 }
 
 /// Whether both have the same network, storage and commands, so that they measure one quantity.

@@ -1,11 +1,15 @@
 //! The answer for each family of protocols: highest rate, CPU time, response times, memory, outage, and the best next step.
 
+use std::ops::Range;
+
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Advice, NO_OP, Number, NumberKind, Recommendation, ScenarioResult};
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::summary::{
-    AVAILABILITY, HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU,
+    AGED_BY, AGEING, AVAILABILITY, FIXED_COMPUTATION, HARNESS_CPU, HIGHEST_RATE, LONGEST_PAUSE,
+    MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU, SETTLED_MEMORY, is_durable,
 };
+use consensus_bench_stats::median;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, read_notes, shows_numbers};
 
@@ -15,15 +19,23 @@ use crate::report::material::Material;
 /// A column: its head, its metric, and which results it prefers; none for those that it does not take.
 type Column = (&'static str, &'static str, fn(&ScenarioResult, &Work) -> Option<u8>);
 
-const COLUMNS: [Column; 7] = [
-    ("highest rate", HIGHEST_RATE, |_, _| Some(0)),
-    ("CPU/commit", SATURATED_CPU, |_, _| Some(0)),
+const COLUMNS: [Column; 13] = [
+    ("highest rate", HIGHEST_RATE, |result, _| Some(is_durable(result).into())),
+    ("CPU/commit", SATURATED_CPU, |result, _| Some(is_durable(result).into())),
     ("p50", "response_ns_p50", under_constant_load),
     ("p99", "response_ns_p99", under_constant_load),
     ("memory", OWN_MEMORY, |result, _| Some((result.scenario.storage != StorageConfig::Memory).into())),
     ("outage", OUTAGE, |_, work| Some(work.is_virtual().into())),
     ("available", AVAILABILITY, |_, work| Some(work.is_virtual().into())),
+    ("durable rate", HIGHEST_RATE, |result, _| is_durable(result).then_some(0)),
+    ("durable p50", "response_ns_p50", durable_under_constant_load),
+    ("durable p99", "response_ns_p99", durable_under_constant_load),
+    ("longest pause", LONGEST_PAUSE, |_, _| Some(0)),
+    ("ageing", AGEING, |_, _| Some(0)),
+    ("settled memory", SETTLED_MEMORY, |_, _| Some(0)),
 ];
+/// The columns of the first table. The others are those of a durable cluster and of a long life.
+const FIRST: usize = 7;
 /// A family with this many numbers is answered.
 const ANSWERED: usize = 4;
 
@@ -77,6 +89,11 @@ fn under_constant_load(result: &ScenarioResult, work: &Work) -> Option<u8> {
     (is_load && is_constant).then_some(u8::from(*work != Work::Load))
 }
 
+fn durable_under_constant_load(result: &ScenarioResult, work: &Work) -> Option<u8> {
+    let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
+    (is_durable(result) && is_constant && matches!(work, Work::Throughput(_))).then_some(0)
+}
+
 impl<'a> Family<'a> {
     fn of(
         rows: &[(&'a ScenarioResult, &Work)],
@@ -103,14 +120,59 @@ impl<'a> Family<'a> {
 
     /// Whether it has a number for most questions, and so says more than the tables of single scenarios.
     pub fn is_answered(&self) -> bool {
-        self.numbers.iter().flatten().count() >= ANSWERED
+        self.numbers[..FIRST].iter().flatten().count() >= ANSWERED
     }
 }
 
 /// A row for each family, and the sentence that says where its numbers are from.
 pub fn family_table(families: &[Family]) -> (Table, String) {
-    let is_measured = |column: &usize| families.iter().any(|family| family.numbers[*column].is_some());
-    let columns = Vec::from_iter((0..COLUMNS.len()).filter(is_measured));
+    (table_of(families, &measured(families, 0..FIRST)), sources(families))
+}
+
+/// Returns the same of durable clusters and long lives, or `None` if neither was measured.
+pub(crate) fn second_table(families: &[Family]) -> Option<(Table, String)> {
+    let columns = measured(families, FIRST..COLUMNS.len());
+    let parts = [
+        each(families, FIRST, "durable: with TCP and a log on disk,", |result| {
+            Some(format!("p50 and p99 at {}", rate(result)?))
+        }),
+        each(families, FIRST + 3, "ageing:", |_| {
+            Some("the cost of a commit at the end of the long life ÷ that at its start; memory follows the compaction interval".into())
+        }),
+    ];
+    (!columns.is_empty())
+        .then(|| (table_of(families, &columns), Vec::from_iter(parts.into_iter().flatten()).join("; ")))
+}
+
+/// Returns a sentence on the instrument: the harness's share of the CPU time, and the machine's speed.
+pub(crate) fn instrument(families: &[Family]) -> Option<String> {
+    let share = |family: &Family| {
+        let (cpu, result) = family.numbers[1].as_ref()?;
+        let share = (result.metric(HARNESS_CPU)?.value / cpu.metric.value).min(1.0);
+        Some(format!("{} {:.0} %", family.protocol, 100.0 * share))
+    };
+    let shares = Vec::from_iter(families.iter().filter_map(share)).join(", ");
+    let rated =
+        families.iter().flat_map(|family| [0, FIRST].map(|column| family.numbers[column].as_ref())).flatten();
+    let times = Vec::from_iter(rated.filter_map(|(_, result)| result.metric(FIXED_COMPUTATION)));
+    let usual = median(&mut Vec::from_iter(times.iter().map(|time| time.value)))?;
+    let least = times.iter().filter_map(|time| time.lower).fold(usual, f64::min);
+    let most = times.iter().filter_map(|time| time.upper).fold(usual, f64::max);
+    let [usual, least, most] = [usual, least, most].map(|ns| quantity::in_unit(ns, "ns"));
+    let speed =
+        format!("Between the probes, a fixed computation took this machine {usual} ({least} to {most}).");
+    Some(if shares.is_empty() {
+        speed
+    } else {
+        format!("The harness's share of CPU/commit: {shares}. {speed}")
+    })
+}
+
+fn measured(families: &[Family], columns: Range<usize>) -> Vec<usize> {
+    columns.filter(|&column| families.iter().any(|family| family.numbers[column].is_some())).collect()
+}
+
+fn table_of(families: &[Family], columns: &[usize]) -> Table {
     let heads = ["family", "protocol"].into_iter().chain(columns.iter().map(|&column| COLUMNS[column].0));
     let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&Vec::from_iter(2..2 + columns.len()));
     for family in families {
@@ -125,21 +187,33 @@ pub fn family_table(families: &[Family]) -> (Table, String) {
         let cells = columns.iter().map(|&column| cell(&family.numbers[column]));
         table.add_row_of(Some(family.protocol), names.into_iter().chain(cells));
     }
-    (table, sources(families))
+    table
+}
+
+/// Returns `what`, followed by all that `text` says of the results in a column.
+fn each(
+    families: &[Family],
+    column: usize,
+    what: &str,
+    text: fn(&ScenarioResult) -> Option<String>,
+) -> Option<String> {
+    let results = families.iter().filter_map(|family| Some(family.numbers[column].as_ref()?.1));
+    let mut texts = Vec::from_iter(results.filter_map(text));
+    texts.sort();
+    texts.dedup();
+    (!texts.is_empty()).then(|| format!("{what} {}", texts.join(" or ")))
+}
+
+fn rate(result: &ScenarioResult) -> Option<String> {
+    let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
+    Some(quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
 fn sources(families: &[Family]) -> String {
-    let each = |column: usize, what: &str, text: fn(&ScenarioResult) -> Option<String>| {
-        let results = families.iter().filter_map(|family| Some(family.numbers[column].as_ref()?.1));
-        let mut texts = Vec::from_iter(results.filter_map(text));
-        texts.sort();
-        texts.dedup();
-        (!texts.is_empty()).then(|| format!("{what} {}", texts.join(" or ")))
-    };
-    let rate = |result: &ScenarioResult| {
-        let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
-        Some(quantity::in_unit(phase.rate_per_s, "1/s"))
-    };
+    let each = |column, what, text| each(families, column, what, text);
+    let is_aged = families
+        .iter()
+        .any(|family| family.numbers[0].as_ref().is_some_and(|(_, result)| result.metric(AGED_BY).is_some()));
     let floor = families.iter().find_map(|family| {
         let [p50, p99] = [2, 3].map(|column| Some(family.floor?.number(COLUMNS[column].1)?.value_text()));
         Some(format!(
@@ -148,9 +222,15 @@ fn sources(families: &[Family]) -> String {
         ))
     });
     let parts = [
-        each(0, "highest rate with p99 ≤", |result| {
-            Some(format!("{} ms and no growing queue", result.scenario.target.response_p99_ms))
-        }),
+        each(
+            0,
+            if is_aged {
+                "highest rate of an aged cluster with p99 ≤"
+            } else {
+                "highest rate with p99 ≤"
+            },
+            |result| Some(format!("{} ms and no growing queue", result.scenario.target.response_p99_ms)),
+        ),
         each(1, "CPU time of all replicas", |_| Some("at saturation".into())),
         each(2, "response times at", rate).map(|times| times + &floor.unwrap_or_default()),
         each(4, "heap of all replicas after", |_| {
@@ -166,7 +246,7 @@ fn sources(families: &[Family]) -> String {
     ];
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
     let mark = has_mark.into_iter().any(|(_, result)| !result.disturbed.is_empty());
-    let mark = mark.then(|| "* other work disturbed it".to_string());
+    let mark = mark.then(|| "* other work disturbed it, as the report explains".to_string());
     let rated =
         Vec::from_iter(families.iter().filter_map(|family| Some(family.numbers.iter().flatten().next()?.1)));
     Vec::from_iter(parts.into_iter().flatten().chain(read_notes(&rated)).chain(mark)).join("; ")

@@ -2,6 +2,7 @@
 //! is a place in the code with its cost, or a setting that a trial has confirmed.
 
 use consensus_bench_advise::measured::{change_in_words, gain_and_price, hotspot_in_words, is_measured};
+use consensus_bench_data::findings::LONG_LIFE;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Change, Recommendation, Status, THROUGH_PIPE};
 use consensus_bench_table::quantity;
@@ -11,12 +12,15 @@ use crate::report::material::Material;
 /// A confirmed gain below this is not worth a step.
 const WORTH_A_STEP: f64 = 0.05;
 
-/// The best change of a setting, and the best one of code, the more promising one first.
+/// The best change of a setting, the best one of code, and one against a long pause, the more promising ones first.
 pub(super) fn steps_of<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
     let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
     for one in all.filter(|one| one.protocol == protocol && is_step(one)) {
-        if steps.iter().all(|step| is_code(step) != is_code(one)) {
+        if steps
+            .iter()
+            .all(|step| (is_code(step), step.rule == LONG_LIFE) != (is_code(one), one.rule == LONG_LIFE))
+        {
             steps.push(one);
         }
     }
@@ -36,6 +40,10 @@ fn is_code(one: &Recommendation) -> bool {
 /// A step with what was measured of it, and the command that verifies a change of the code, if there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
     let change = change_in_words(step);
+    if step.rule == LONG_LIFE {
+        // `prove` does not run a long life.
+        return (format!("{}, {change}", step.reason), None);
+    }
     if is_code(step) {
         let words = hotspot_in_words(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
         return (words, proof_of(material, &step.protocol));

@@ -4,6 +4,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Target;
+use consensus_bench_data::summary::{SETTLED_MEMORY, UNSETTLED_GROWTH};
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
@@ -50,7 +51,7 @@ impl Targets {
             .filter(|result| matches!(result.work, Work::Load | Work::Latency | Work::Resources))
             .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
-        Targets([latency(&steady), cpu(&steady), memory(&steady)])
+        Targets([latency(&steady), cpu(&steady), settled(results).unwrap_or_else(|| memory(&steady))])
     }
 }
 
@@ -132,6 +133,24 @@ fn cpu(steady: &[&Row]) -> Held {
     });
     held(format!("CPU ≤ {}", quantity::share(CPU_AT_MOST)), judged.as_ref(), |worst, scenario| {
         format!("the replicas use {} of the cores in {scenario}", quantity::share(worst.value))
+    })
+}
+
+/// A long life has passed its compactions, unless its time limit ended it.
+fn settled(results: &[&Row]) -> Option<Held> {
+    let mut lives = results.iter().filter(|row| shows_numbers(row));
+    let (row, level) = lives.find_map(|row| Some((row, row.number(SETTLED_MEMORY)?)))?;
+    let (met, seen) = match row.metric(UNSETTLED_GROWTH) {
+        None => (Kept::Yes, format!("it settles at {}", level.value_text())),
+        Some(growth) => {
+            let met = if row.record.life_planned.is_some() { Kept::Unknown } else { Kept::No };
+            (met, format!("it still grows by {} per command", quantity::in_unit(growth.value, "bytes")))
+        }
+    };
+    Some(Held {
+        target: "memory stable".into(),
+        met: Some(met),
+        evidence: format!("{seen} in {}", row.scenario.name),
     })
 }
 

@@ -1,0 +1,8 @@
+//! Response times and the highest rate with TCP and a log on disk.
+
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
+
+fn main() -> std::process::ExitCode {
+    bench::scenarios_of(&["durable"], &FAMILIES, &suite())
+}

@@ -1,0 +1,8 @@
+//! The main questions for one protocol of each family. A plain `cargo bench` runs this target alone.
+
+use consensus_bench::bench;
+use consensus_bench_suite::{FAMILIES, suite};
+
+fn main() -> std::process::ExitCode {
+    bench::overview_of(&FAMILIES, &suite())
+}

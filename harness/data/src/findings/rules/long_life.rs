@@ -1,0 +1,62 @@
+//! What a long life shows: a pause, a cost that grows with age, and memory that does not settle.
+
+use consensus_bench_load::quantity::{count, in_unit};
+
+use super::super::facts::Facts;
+use super::super::finding::Finding;
+use crate::results::{Change, Confidence, Resource, Severity};
+use crate::row::Row;
+use crate::summary::{AGEING, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, UNSETTLED_GROWTH};
+
+/// The name of the rules about a long life, and of their page.
+pub const LONG_LIFE: &str = "long-life";
+/// A pause is reported from this share of the target's p99.
+const SHARE_OF_TARGET: f64 = 0.1;
+/// A cost is reported when it has grown by this factor.
+const AGES_FROM: f64 = 1.5;
+
+/// Returns the findings of a row, which has none unless it is of a long life.
+pub(in crate::findings) fn long_life(row: &Row) -> impl Iterator<Item = Finding> {
+    [pause(row), ageing(row), growth(row)].into_iter().flatten()
+}
+
+fn value(row: &Row, name: &str) -> Option<f64> {
+    Some(row.metric(name)?.value)
+}
+
+fn facts() -> Facts {
+    Facts { source: "the long life".into(), ..Facts::default() }
+}
+
+fn pause(row: &Row) -> Option<Finding> {
+    let target_ns = row.scenario.target.response_p99_ms * 1e6;
+    let limit_ns = SHARE_OF_TARGET * target_ns;
+    let pause_ns = value(row, LONGEST_PAUSE).filter(|&pause_ns| pause_ns > limit_ns)?;
+    let place = count(value(row, PAUSE_PLACE)?);
+    let reason = format!("it pauses for {} after {place} commands", in_unit(pause_ns, "ns"));
+    let severity = if pause_ns > target_ns { Severity::High } else { Severity::Medium };
+    let found = Finding::new(LONG_LIFE, Resource::ClusterThread, severity, reason)
+        .impact(pause_ns / target_ns)
+        .confidence(Confidence::High)
+        .seen(&facts(), LONGEST_PAUSE, pause_ns, Some(limit_ns), "ns");
+    let change = |place| Change::Code { place, action: "spread this work over many commands".into() };
+    Some(Finding { change: row.record.paused_in.clone().map(change), ..found })
+}
+
+fn ageing(row: &Row) -> Option<Finding> {
+    let factor = value(row, AGEING).filter(|&factor| factor >= AGES_FROM)?;
+    let reason = format!(
+        "a commit costs {factor:.1} times as much after {} commands",
+        count(value(row, LIFE_COMMANDS)?)
+    );
+    let found = Finding::new(LONG_LIFE, Resource::Cpu, Severity::High, reason).impact(1.0 - 1.0 / factor);
+    Some(found.seen(&facts(), AGEING, factor, Some(AGES_FROM), "1"))
+}
+
+fn growth(row: &Row) -> Option<Finding> {
+    let bytes = value(row, UNSETTLED_GROWTH)?;
+    let (each, commands) = (in_unit(bytes, "bytes"), count(value(row, LIFE_COMMANDS)?));
+    let reason = format!("memory still grows by {each} per command after {commands} commands");
+    let found = Finding::new(LONG_LIFE, Resource::Memory, Severity::High, reason);
+    Some(found.seen(&facts(), UNSETTLED_GROWTH, bytes, Some(0.0), "bytes"))
+}

@@ -1,0 +1,70 @@
+//! What a cluster in this process has had of the cores, and for how long other programs kept it from its own.
+
+use std::time::Instant;
+
+use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_load::machine::{CpuTimes, Threads};
+use consensus_bench_load::quantity;
+use protocol_core::Cluster;
+
+use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
+
+/// A reading of the threads' times. The kernel forgets a thread that has ended, so both readings need the cluster to be running.
+pub struct CoreUse {
+    pub(super) cpu: Option<CpuTimes>,
+    at: Instant,
+    /// How long the cluster's thread was ready and had no core.
+    run_delay_ns: u64,
+    /// The CPU time of the threads that share its cores, such as those of logs.
+    neighbours_ns: u64,
+}
+
+impl CoreUse {
+    /// Reads the times so far.
+    pub fn of(cluster: &dyn Cluster) -> CoreUse {
+        let (mut threads, processes) = (Threads::default(), cluster.processes());
+        let (mut run_delay_ns, mut neighbours_ns) = (0, 0);
+        for thread in threads.read(None) {
+            match thread.name.as_str() {
+                // Where the replicas are other processes, the clients on this thread wait for them too.
+                CLUSTER_THREAD if processes.is_empty() => run_delay_ns += thread.run_delay_ns,
+                CLUSTER_THREAD | GENERATOR_THREAD => {}
+                _ => neighbours_ns += thread.cpu_ns,
+            }
+        }
+        let cpu = CpuTimes::now().map(|cpu| cpu.with_processes(&processes));
+        CoreUse { cpu, at: Instant::now(), run_delay_ns, neighbours_ns }
+    }
+
+    /// Returns the nanoseconds for which other programs kept the cluster's thread from its core.
+    pub(super) fn waited_since(&self, before: &CoreUse) -> u64 {
+        let waited_ns = self.run_delay_ns.saturating_sub(before.run_delay_ns);
+        waited_ns.saturating_sub(self.neighbours_ns.saturating_sub(before.neighbours_ns))
+    }
+
+    /// Returns the same as a share of the time between the readings.
+    pub fn share_waited_since(&self, before: &CoreUse) -> f64 {
+        self.waited_since(before) as f64 / (self.at - before.at).as_nanos().max(1) as f64
+    }
+
+    /// Returns the reason to mark a row whose measurements waited for these shares of their time, or `None` if they mostly had
+    /// their core.
+    pub fn disturbance(shares: &[f64]) -> Option<String> {
+        let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
+        (mean > RUN_DELAY_AT_MOST).then(|| {
+            format!("other programs had the cluster's core for {} of the time", quantity::share(mean))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_is_marked_when_its_measurements_waited_for_more_than_a_fiftieth() {
+        assert_eq!(CoreUse::disturbance(&[]), None);
+        assert_eq!(CoreUse::disturbance(&[0.0, 0.03]), None);
+        assert!(CoreUse::disturbance(&[0.0, 0.5]).unwrap().contains("for 25 %"));
+    }
+}

@@ -1,0 +1,101 @@
+//! A long life: one cluster commits until it has compacted, grown and expired what it keeps.
+//!
+//! One timing of a pause can't tell it from the machine's noise. But virtual time repeats exactly, so the same life runs three
+//! times, and the minimum of each slice is the protocol's own time. A protocol without virtual time lives once, in real time.
+
+mod numbers;
+mod real_time;
+mod virtual_time;
+
+use std::path::Path;
+
+use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
+use consensus_bench_data::row::Record;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_load::{interrupt, quantity};
+use protocol_core::Role;
+
+pub use numbers::{Life, Pause};
+pub(super) use real_time::RealLife;
+pub use virtual_time::simulated_life;
+
+use super::{Pair, RunError};
+use crate::pair::Job;
+
+const LIVES: usize = 3;
+/// In virtual time these take 125 s, which is longer than the expiries of common libraries.
+const FEWEST_COMMANDS: u64 = 400_000;
+/// A life lasts for this many compaction intervals.
+const COMPACTIONS: f64 = 3.5;
+/// The commands of a batch, at most: they arrive in bursts of this size.
+const BURST: u64 = 64;
+
+/// Returns the commands of a life that passes three compactions of the pair's protocol.
+pub(super) fn usual_commands(pair: &Pair) -> Result<u64, RunError> {
+    let (descriptor, settings) = (pair.protocol.descriptor(), pair.checked_settings()?);
+    let intervals =
+        descriptor.settings().filter(|tunable| tunable.role == Role::SnapshotInterval).map(|tunable| {
+            settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST as f64 } else { 1.0 }
+        });
+    Ok(FEWEST_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
+}
+
+/// Runs the job's life, and fills the result. `live` runs one life in virtual time, and profiles the slice that it is given.
+pub(super) fn run(
+    job: &Job,
+    span: Lifespan,
+    folder: &Path,
+    progress: &Progress,
+    live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
+    (result, record): (&mut ScenarioResult, &mut Record),
+) -> Result<(), RunError> {
+    let commands = span.commands.map_or_else(|| usual_commands(&job.pair), Ok)?;
+    let life = if job.has_simulated_life() {
+        shortest_of_lives(span, progress, live, record)?
+    } else {
+        real_time::live(&job.pair, commands, span.limit_s, folder, progress, result)?
+    };
+    result.safety.include(life.safety.clone());
+    if interrupt::requested() {
+        result.outcome = Outcome::Interrupted;
+    }
+    result.metrics = life.metrics();
+    let success = life.safety.acknowledged as f64 / life.commands().max(1) as f64;
+    if life.safety.checked && success < job.pair.scenario.target.success {
+        result.metrics.push(Metric::measured("success_ratio", success, None, life.commands()));
+        result.disturbed.push(format!("only {} of the commands were committed", quantity::share(success)));
+    }
+    if life.commands() < commands {
+        record.life_planned = Some(commands);
+    }
+    Ok(())
+}
+
+/// Returns the minima of all lives, and records the function of their longest pause.
+fn shortest_of_lives(
+    span: Lifespan,
+    progress: &Progress,
+    mut live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
+    record: &mut Record,
+) -> Result<Life, RunError> {
+    let longest = |life: &Life| life.pauses().first().copied();
+    // Later lives are as long as the first, whatever the machine's speed is.
+    let until = |commands| Lifespan { commands: Some(commands), limit_s: 2.0 * span.limit_s };
+    progress.step(&format!("life 1 of {LIVES}"));
+    let (mut life, mut profiled) = (live(span, None)?, None);
+    for number in 2..=LIVES {
+        if !life.safety.violations.is_empty() || interrupt::requested() {
+            return Ok(life);
+        }
+        progress.step(&format!("life {number} of {LIVES}"));
+        profiled = longest(&life).map(|pause| pause.slice).filter(|_| number == LIVES);
+        let again = live(until(life.commands()), profiled)?;
+        life.keep_minima(&again);
+        record.paused_in = again.profiled_function;
+    }
+    if let Some(pause) = longest(&life).filter(|pause| Some(pause.slice) != profiled) {
+        record.paused_in = live(until(pause.after_commands), Some(pause.slice))?.profiled_function;
+    }
+    Ok(life)
+}

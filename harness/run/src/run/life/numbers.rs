@@ -1,0 +1,211 @@
+//! The slices of a life, and the numbers that follow from them.
+
+use std::ops::Range;
+
+use consensus_bench_data::results::{Metric, Safety};
+use consensus_bench_data::summary::{
+    AGED_COST, AGEING, LIFE_AGE, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, SETTLED_MEMORY, UNSETTLED_GROWTH,
+    YOUNG_COST,
+};
+use consensus_bench_stats::median;
+use serde::{Deserialize, Serialize};
+
+/// A slice is compared with the median of this many on each side.
+const NEIGHBOURS: usize = 16;
+/// A slice counts towards the cost per commit with at most this many times that median. The rest is a pause.
+const CAP: f64 = 3.0;
+/// Memory has settled if its peak in the last quarter exceeds that of the quarter before by less than this share and these bytes.
+const SETTLED_WITHIN: (f64, f64) = (0.05, 65_536.0);
+/// Fewer slices have no tenths and no quarters.
+const FEWEST_SLICES: usize = 10;
+
+/// The measurements of one life, or the minima of several.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Life {
+    /// The commands of each slice.
+    pub slice_commands: u64,
+    /// The time of each slice, in nanoseconds.
+    pub slices_ns: Vec<f64>,
+    /// The time of a fixed computation before each slice; empty in real time.
+    pub computations_ns: Vec<f64>,
+    /// The memory of the replicas after each slice; empty where it is not known.
+    pub heap_bytes: Vec<f64>,
+    /// The time that passed on the replicas' clocks.
+    pub age_ns: f64,
+    /// The safety check.
+    pub safety: Safety,
+    /// The function that took most of the slices that were profiled.
+    pub profiled_function: Option<String>,
+}
+
+/// The time by which a slice exceeded its neighbours.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Pause {
+    /// The index of the slice.
+    pub slice: usize,
+    /// The commands up to the end of that slice.
+    pub after_commands: u64,
+    /// The length in nanoseconds.
+    pub ns: f64,
+}
+
+impl Life {
+    /// Returns the number of commands.
+    pub fn commands(&self) -> u64 {
+        self.slice_commands * self.slices_ns.len() as u64
+    }
+
+    /// Returns the bytes that these measurements take from the heap.
+    pub(super) fn own_bytes(&self) -> usize {
+        size_of::<f64>()
+            * (self.slices_ns.capacity() + self.computations_ns.capacity() + self.heap_bytes.capacity())
+    }
+
+    /// Keeps only the first slices.
+    pub fn truncate(&mut self, slices: usize) {
+        [&mut self.slices_ns, &mut self.computations_ns, &mut self.heap_bytes]
+            .into_iter()
+            .for_each(|all| all.truncate(slices));
+    }
+
+    /// Takes each slice from the life in which it was faster, and the violations of both.
+    pub fn keep_minima(&mut self, again: &Life) {
+        for (index, (own, &other)) in self.slices_ns.iter_mut().zip(&again.slices_ns).enumerate() {
+            if other < *own {
+                *own = other;
+                if let Some((own, other)) =
+                    self.computations_ns.get_mut(index).zip(again.computations_ns.get(index))
+                {
+                    *own = *other;
+                }
+            }
+        }
+        if self.safety.violations.is_empty() {
+            self.safety.violations.clone_from(&again.safety.violations);
+        }
+    }
+
+    /// Returns the pause of every slice, the longest first. The first slice fills caches, and has none.
+    pub fn pauses(&self) -> Vec<Pause> {
+        let pause = |slice: usize| Pause {
+            slice,
+            after_commands: self.slice_commands * (slice as u64 + 1),
+            ns: (self.slices_ns[slice] - around(&self.slices_ns, slice)).max(0.0),
+        };
+        let mut pauses = Vec::from_iter((1..self.slices_ns.len()).map(pause));
+        pauses.sort_by(|a, b| b.ns.total_cmp(&a.ns));
+        pauses
+    }
+
+    /// Returns the slices of the last tenth, or `None` if the life is too short.
+    pub fn old_age(&self) -> Option<Range<usize>> {
+        let slices = self.slices_ns.len();
+        (slices >= FEWEST_SLICES).then(|| slices - slices / 10..slices)
+    }
+
+    /// Returns the time per commit of these slices without their pauses, at the speed at which the machine took `computation_ns`
+    /// for the fixed computation.
+    pub fn cost_ns(&self, slices: Range<usize>, computation_ns: Option<f64>) -> f64 {
+        let commands = self.slice_commands * slices.len() as u64;
+        let of_slice = |slice: usize| {
+            let speed = computation_ns.map_or(1.0, |usual| usual / around(&self.computations_ns, slice));
+            speed * self.slices_ns[slice].min(CAP * around(&self.slices_ns, slice))
+        };
+        slices.map(of_slice).sum::<f64>() / commands.max(1) as f64
+    }
+
+    /// Returns the median time of the fixed computation, where it was measured.
+    pub fn computation_ns(&self) -> Option<f64> {
+        median(&mut self.computations_ns.clone()).filter(|&ns| ns > 0.0)
+    }
+
+    /// Returns the most memory that the replicas held in one of the last quarters, counted from 0 for the last one.
+    pub fn peak_bytes(&self, quarter: usize) -> Option<f64> {
+        let length = Some(self.heap_bytes.len()).filter(|&slices| slices >= FEWEST_SLICES)? / 4;
+        self.heap_bytes.rchunks(length).nth(quarter)?.iter().copied().reduce(f64::max)
+    }
+
+    pub(super) fn metrics(&self) -> Vec<Metric> {
+        let mut values = vec![(LIFE_COMMANDS, self.commands() as f64), (LIFE_AGE, self.age_ns)];
+        if let Some(longest) = self.pauses().first() {
+            values.extend([(LONGEST_PAUSE, longest.ns), (PAUSE_PLACE, longest.after_commands as f64)]);
+        }
+        if let Some(old) = self.old_age() {
+            let [young, aged] = [0..old.len(), old].map(|slices| self.cost_ns(slices, self.computation_ns()));
+            values.extend([(YOUNG_COST, young), (AGED_COST, aged), (AGEING, aged / young)]);
+        }
+        if let Some((last, before)) = self.peak_bytes(0).zip(self.peak_bytes(1)) {
+            let grows = last - before > (SETTLED_WITHIN.0 * before).max(SETTLED_WITHIN.1);
+            values.push((SETTLED_MEMORY, last));
+            values.extend(grows.then(|| (UNSETTLED_GROWTH, 4.0 * (last - before) / self.commands() as f64)));
+        }
+        values.into_iter().map(|(name, value)| Metric::measured(name, value, None, 1)).collect()
+    }
+}
+
+/// Returns the median of the values near an index.
+fn around(values: &[f64], index: usize) -> f64 {
+    let near = index.saturating_sub(NEIGHBOURS)..values.len().min(index + NEIGHBOURS + 1);
+    median(&mut values[near].to_vec()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a life of 1,000 slices of 100 commands.
+    fn life(slice_ns: impl Fn(usize) -> f64, heap_bytes: impl Fn(usize) -> f64) -> Life {
+        Life {
+            slice_commands: 100,
+            slices_ns: (0..1_000).map(slice_ns).collect(),
+            heap_bytes: (0..1_000).map(heap_bytes).collect(),
+            ..Life::default()
+        }
+    }
+
+    fn value(life: &Life, name: &str) -> Option<f64> {
+        life.metrics().into_iter().find(|metric| metric.name == name).map(|metric| metric.value)
+    }
+
+    #[test]
+    fn a_pause_that_every_life_has_remains_and_the_machines_stalls_do_not() {
+        let with_stall = |stalled| {
+            life(
+                |slice| {
+                    1e5 + if slice == 299 {
+                        2e7
+                    } else if slice == stalled {
+                        9e7
+                    } else {
+                        0.0
+                    }
+                },
+                |_| 0.0,
+            )
+        };
+        let mut minima = with_stall(500);
+        assert_eq!(value(&minima, LONGEST_PAUSE), Some(9e7));
+        minima.keep_minima(&with_stall(700));
+        assert_eq!(
+            [LONGEST_PAUSE, PAUSE_PLACE].map(|name| value(&minima, name)),
+            [Some(2e7), Some(30_000.0)]
+        );
+    }
+
+    #[test]
+    fn ageing_is_neither_a_late_pause_nor_a_slower_machine() {
+        let doubles = life(|slice| if slice < 500 { 1e5 } else { 2e5 }, |_| 0.0);
+        assert_eq!([YOUNG_COST, AGEING].map(|name| value(&doubles, name)), [Some(1_000.0), Some(2.0)]);
+        let slower = Life { computations_ns: doubles.slices_ns.clone(), ..doubles };
+        assert_eq!(value(&slower, AGEING), Some(1.0));
+        let pauses = life(|slice| if slice == 950 { 1e9 } else { 1e5 }, |_| 0.0);
+        assert_eq!(value(&pauses, AGEING), Some(1.02));
+    }
+
+    #[test]
+    fn memory_settles_at_the_peak_of_its_compactions_and_a_leak_never_does() {
+        let compacts = life(|_| 1e5, |slice| 1e4 * (slice % 100 + 1) as f64);
+        assert_eq!([SETTLED_MEMORY, UNSETTLED_GROWTH].map(|name| value(&compacts, name)), [Some(1e6), None]);
+        assert_eq!(value(&life(|_| 1e5, |slice| 800.0 * slice as f64), UNSETTLED_GROWTH), Some(8.0));
+    }
+}

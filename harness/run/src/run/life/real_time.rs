@@ -1,0 +1,118 @@
+//! One life in real time: short rounds of a closed loop.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_stats::median;
+
+use super::super::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
+use super::super::core_use::CoreUse;
+use super::super::{ClosedStage, Pair, RunError};
+use super::{Life, Pause};
+use crate::place::{is_program, is_server};
+use crate::resources::HeapCounts;
+
+/// Clients that saturate a cluster; a library that waits for its disk needs more.
+const CLIENTS: usize = 256;
+const CLIENTS_WITH_LOG: usize = 2_048;
+/// The payloads that are in flight have at most this many bytes.
+const BYTES_IN_FLIGHT: usize = 4 << 20;
+const SLICE: Duration = Duration::from_millis(20);
+
+/// A cluster during its life.
+pub(in crate::run) struct RealLife {
+    pub(in crate::run) closed: ClosedStage,
+    /// The round that makes a slice.
+    pub(in crate::run) shape: BlockShape,
+    slices: Vec<MeasuredRound>,
+}
+
+impl RealLife {
+    pub(in crate::run) fn begin(pair: &Pair, folder: &Path) -> Result<RealLife, RunError> {
+        let closed = launch_serving(pair, &pair.scenario, folder)?;
+        let has_log = pair.scenario.storage == StorageConfig::Wal && !is_server(&*pair.protocol);
+        let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
+        // A slow protocol would run into the clients' time-out with so many requests in flight.
+        let answered = BlockShape::round(16, 64).sized_to(&closed, pair.scenario.timeout() / 2, 1)?.commands;
+        let clients =
+            most.min(answered as usize).min(BYTES_IN_FLIGHT / pair.scenario.payload_bytes.max(1)).max(1);
+        let shape = BlockShape::round(clients, 4 * clients as u64).sized_to(&closed, SLICE, 2)?;
+        Ok(RealLife { closed, shape, slices: Vec::new() })
+    }
+
+    pub(in crate::run) fn live_a_slice(&mut self) -> Result<(), RunError> {
+        self.slices.extend(measure_closed(&self.closed, self.shape)?.rounds);
+        Ok(())
+    }
+
+    pub(in crate::run) fn commands(&self) -> u64 {
+        self.shape.commands * self.slices.len() as u64
+    }
+
+    /// Returns the pauses that were longer than `limit`, each with whether the replicas spent it mostly on the CPU.
+    pub(in crate::run) fn pauses_beyond(&self, limit: Duration) -> Vec<(Pause, bool)> {
+        let limit_ns = limit.as_nanos() as f64;
+        if self.slices.iter().all(|slice| slice.took <= limit) {
+            return Vec::new();
+        }
+        let usual_cpu_ns =
+            median(&mut Vec::from_iter(self.slices.iter().filter_map(|slice| Some(slice.cpu_ns? as f64))));
+        let with_cause = |pause: Pause| {
+            let more_cpu_ns =
+                self.slices[pause.slice].cpu_ns.zip(usual_cpu_ns).map(|(ns, usual)| ns as f64 - usual);
+            // Waits for a core prolong a pause, and are not the cluster's own.
+            match more_cpu_ns.filter(|&ns| ns > limit_ns) {
+                Some(ns) => (Pause { ns: ns.min(pause.ns), ..pause }, true),
+                None => (pause, false),
+            }
+        };
+        self.life().pauses().into_iter().take_while(|pause| pause.ns > limit_ns).map(with_cause).collect()
+    }
+
+    fn life(&self) -> Life {
+        let slices_ns = Vec::from_iter(self.slices.iter().map(|slice| slice.took.as_nanos() as f64));
+        Life {
+            slice_commands: self.shape.commands,
+            age_ns: slices_ns.iter().sum(),
+            slices_ns,
+            ..Life::default()
+        }
+    }
+}
+
+/// Runs one life, and marks the result if other programs had its core.
+pub(super) fn live(
+    pair: &Pair,
+    commands: u64,
+    limit_s: f64,
+    folder: &Path,
+    progress: &Progress,
+    result: &mut ScenarioResult,
+) -> Result<Life, RunError> {
+    let heap_before =
+        HeapCounts::now().filter(|_| !is_program(&*pair.protocol) && !is_server(&*pair.protocol));
+    let mut living = RealLife::begin(pair, folder)?;
+    let cluster = living.closed.stage().cluster().clone();
+    let (started, before, mut memory) = (Instant::now(), CoreUse::of(&*cluster), Vec::new());
+    while living.commands() < commands && started.elapsed().as_secs_f64() < limit_s && !interrupt::requested()
+    {
+        progress.step(&format!("{} commands", living.commands()));
+        living.live_a_slice()?;
+        let resident: u64 = cluster.processes().iter().map(|process| process.resident_bytes).sum();
+        let heap = HeapCounts::now()
+            .zip(heap_before)
+            .map(|(now, before)| now.live_bytes.saturating_sub(before.live_bytes));
+        memory.extend(if resident > 0 { Some(resident as f64) } else { heap.map(|bytes| bytes as f64) });
+    }
+    result.fsync = living.closed.stage().fsync();
+    result.disturbed.extend(CoreUse::disturbance(&[CoreUse::of(&*cluster).share_waited_since(&before)]));
+    let safety = living.closed.check()?;
+    if let Some(stopped) = living.closed.stage().replica_stopped().filter(|_| safety.violations.is_empty()) {
+        return Err(stopped);
+    }
+    Ok(Life { heap_bytes: memory, safety, ..living.life() })
+}

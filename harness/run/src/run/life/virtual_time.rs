@@ -1,0 +1,55 @@
+//! One life in virtual time, whose slices are timed on the real clock.
+
+use std::time::Duration;
+
+use consensus_bench_data::plan::Lifespan;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::machine::{OwnClock, fixed_computation_ns};
+use consensus_bench_load::resources::kept_by_thread;
+
+use super::super::virtual_time::{VirtualClients, simulation_spec};
+use super::super::{Pair, RunError};
+use super::{BURST, Life, usual_commands};
+
+/// Bursts come this often, which makes 3,200 commands per second.
+const BURST_EVERY: Duration = Duration::from_millis(20);
+const BURSTS_PER_SLICE: u32 = 4;
+/// How long clients wait: gossip may leave a replica out, and then no answer would ever come.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Runs one life on this thread, and checks its safety. `before_slice` is called with the index of each slice, and once more
+/// after the last one.
+pub fn simulated_life(
+    pair: &Pair,
+    span: Lifespan,
+    before_slice: &mut dyn FnMut(usize),
+) -> Result<Life, RunError> {
+    let slice_commands = BURST * u64::from(BURSTS_PER_SLICE);
+    let slices = span.commands.map_or_else(|| usual_commands(pair), Ok)?.div_ceil(slice_commands) as usize;
+    let spec = simulation_spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?;
+    let mut life = Life { slice_commands, ..Life::default() };
+    let (mut clock, before) = (OwnClock::of_this_thread(), kept_by_thread());
+    let mut clients = VirtualClients::of(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+    // The election is not part of the life.
+    clients.send(clients.now(), clients.now() + PATIENCE);
+    clients.drain()?;
+    let (born, mut spent_ns) = (clients.now(), 0);
+    while life.slices_ns.len() < slices && (spent_ns as f64) < span.limit_s * 1e9 && !interrupt::requested() {
+        let start = clients.now();
+        for at in (0..BURSTS_PER_SLICE).map(|burst| start + BURST_EVERY * burst) {
+            (0..BURST).for_each(|_| clients.send(at, at + PATIENCE));
+        }
+        life.computations_ns.push(fixed_computation_ns() as f64);
+        before_slice(life.slices_ns.len());
+        let took_ns = clock.time(|| clients.simulation.run_until(start + BURST_EVERY * BURSTS_PER_SLICE));
+        clients.take_answers();
+        spent_ns += took_ns;
+        life.slices_ns.push(took_ns as f64);
+        let held = kept_by_thread().zip(before).map(|(now, before)| now - before - life.own_bytes() as i64);
+        life.heap_bytes.extend(held.map(|bytes| bytes.max(0) as f64));
+    }
+    before_slice(life.slices_ns.len());
+    life.age_ns = (clients.now().0 - born.0) as f64;
+    life.safety = clients.check()?;
+    Ok(life)
+}

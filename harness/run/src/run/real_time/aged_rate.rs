@@ -1,0 +1,187 @@
+//! The highest rate of an aged cluster. A ladder needs a fresh cluster after every overload, and ageing each would take minutes.
+//! So one cluster is aged in a closed loop, and the ladder's rate is lowered by what that cluster shows: its slowdown against a
+//! young one, and the requests that its pauses would make late.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::scenario::KneeSearch;
+use consensus_bench_data::summary::{AGED_BY, HIGHEST_RATE, YOUNG_RATE};
+use consensus_bench_load::interrupt;
+use consensus_bench_stats::median;
+use protocol_core::Order;
+
+use super::super::RunError;
+use super::closed::ClosedStage;
+use crate::pair::Job;
+use crate::place::{most_per_s, runs_already};
+use crate::resources::HeapCounts;
+use crate::run::block::{ROUND_LIMIT, launch_serving};
+use crate::run::life::{RealLife, usual_commands};
+
+/// The rate is to hold for this long.
+const HOLDS_FOR_S: f64 = 60.0;
+/// The target's percentile lets this share of the requests be late.
+const MAY_BE_LATE: f64 = 0.01;
+/// Ageing takes at most this many times as long as a confirming probe, and no longer than the rate is to hold.
+const TIMES_A_PROBE: f64 = 24.0;
+/// A cluster that still grows is aged up to this many times the usual life: its tables have yet to double.
+const LONGER_WHILE_GROWING: f64 = 1.25;
+/// Rounds of the aged and the young cluster, in turn.
+const PAIRS: usize = 7;
+/// A smaller slowdown can't be told from noise by so few pairs.
+const SLOWER_FROM: f64 = 1.1;
+/// A pause without CPU time may be a stall of the machine, unless it comes this often.
+const RECURRING: usize = 3;
+/// Gossip with a lower rate spreads updates in rounds, which a closed loop would only wait for.
+const PROMPT_PER_S: f64 = 2_000.0;
+
+/// A pause beyond the target's response time.
+#[derive(Clone, Copy, Debug)]
+struct Overrun {
+    after_commands: f64,
+    by_s: f64,
+}
+
+/// Lowers the result's highest rate to that of an aged cluster, and keeps the ladder's own beside it.
+pub(super) fn measure(
+    job: &Job,
+    search: &KneeSearch,
+    folder: &Path,
+    result: &mut ScenarioResult,
+) -> Result<(), RunError> {
+    let pair = &job.pair;
+    let Some(young_per_s) = result.metric(HIGHEST_RATE).map(|rate| rate.value) else { return Ok(()) };
+    // A closed loop would exceed a limit that the user has set, or load a cluster that others use.
+    let is_limited = most_per_s(&*pair.protocol, &pair.checked_settings()?).is_some()
+        || runs_already(&*pair.protocol)
+        || young_per_s >= search.highest_per_s;
+    if is_limited || pair.protocol.descriptor().order == Order::Set && young_per_s < PROMPT_PER_S {
+        return Ok(());
+    }
+    let limit = Duration::from_secs_f64(HOLDS_FOR_S.min(TIMES_A_PROBE * search.confirm_s));
+    let target_s = pair.scenario.target.response_p99_ms / 1e3;
+    let mut life = RealLife::begin(pair, folder)?;
+    age(&mut life, usual_commands(pair)? as f64, (young_per_s, target_s), limit)?;
+    let (commands, overruns) = (life.commands() as f64, overruns(&life, target_s));
+    // Two clusters can't listen on the same ports.
+    let young =
+        pair.scenario.network.base_port.is_none().then(|| launch_serving(pair, &pair.scenario, folder));
+    let mut slowdown = 1.0;
+    if let Some(young) = young.transpose()? {
+        slowdown =
+            slowdown_against(&life, &young, (young_per_s * search.probe_s).min(commands / 4.0) as u64)?;
+        result.safety.include(young.check()?);
+    }
+    result.safety.include(life.closed.check()?);
+    if interrupt::requested() {
+        return Ok(());
+    }
+    let factor = rate_despite(&overruns, young_per_s / slowdown, commands) / young_per_s;
+    for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE) {
+        [Some(&mut rate.value), rate.lower.as_mut(), rate.upper.as_mut()]
+            .into_iter()
+            .flatten()
+            .for_each(|per_s| *per_s *= factor);
+    }
+    result.metrics.extend(
+        [(YOUNG_RATE, young_per_s), (AGED_BY, commands)]
+            .map(|(name, value)| Metric::measured(name, value, None, 1)),
+    );
+    Ok(())
+}
+
+/// Ages the cluster until it has had its usual life, or until no later pause can matter.
+fn age(
+    life: &mut RealLife,
+    usual: f64,
+    (young_per_s, target_s): (f64, f64),
+    limit: Duration,
+) -> Result<(), RunError> {
+    let (until, mut heap_at_half) = (Instant::now() + limit, None);
+    let heap = || HeapCounts::now().map(|heap| heap.live_bytes as f64);
+    while Instant::now() < until && !interrupt::requested() {
+        life.live_a_slice()?;
+        let commands = life.commands() as f64;
+        heap_at_half = heap_at_half.or_else(|| heap().filter(|_| commands >= usual / 2.0));
+        let grows = heap().zip(heap_at_half).is_some_and(|(now, half)| now > 1.2 * half);
+        let is_old = commands >= usual * if grows { LONGER_WHILE_GROWING } else { 1.0 };
+        if is_old
+            || commands >= HOLDS_FOR_S * rate_despite(&overruns(life, target_s), young_per_s, f64::INFINITY)
+        {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn overruns(life: &RealLife, target_s: f64) -> Vec<Overrun> {
+    let pauses = life.pauses_beyond(Duration::from_secs_f64(target_s));
+    let are_recurring = pauses.iter().filter(|(_, was_busy)| !was_busy).count() >= RECURRING;
+    let own = pauses.into_iter().filter(|(_, was_busy)| *was_busy || are_recurring);
+    own.map(|(pause, _)| Overrun {
+        after_commands: pause.after_commands as f64,
+        by_s: pause.ns / 1e9 - target_s,
+    })
+    .collect()
+}
+
+/// Returns how many times as long the aged cluster takes as one of the ladder's age, or 1 if that is within the noise.
+fn slowdown_against(aged: &RealLife, young: &ClosedStage, young_commands: u64) -> Result<f64, RunError> {
+    let (clients, commands) = (aged.shape.clients, aged.shape.commands);
+    young.round(clients, young_commands.max(1), ROUND_LIMIT)?;
+    let mut ratios = Vec::new();
+    for _ in (0..PAIRS).take_while(|_| !interrupt::requested()) {
+        let old = aged.closed.round(clients, commands, ROUND_LIMIT)?;
+        ratios.push(old.as_secs_f64() / young.round(clients, commands, ROUND_LIMIT)?.as_secs_f64());
+    }
+    // All pairs but one have to agree.
+    let is_slower = ratios.iter().filter(|&&ratio| ratio > SLOWER_FROM).count() + 1 >= PAIRS;
+    Ok(median(&mut ratios).filter(|_| is_slower).unwrap_or(1.0))
+}
+
+/// Returns the highest rate up to the capacity at which few enough requests are late, for a cluster that had these overruns in
+/// so many commands.
+///
+/// Requests are late while a pause lasts beyond the target, and afterwards until the spare capacity has worked its queue off.
+fn rate_despite(overruns: &[Overrun], capacity_per_s: f64, lived_commands: f64) -> f64 {
+    const STEP: f64 = 0.99;
+    let holds = |rate_per_s: &f64| {
+        let commands = lived_commands.min(HOLDS_FOR_S * rate_per_s);
+        let met = overruns.iter().filter(|overrun| overrun.after_commands <= commands);
+        let spare = 1.0 - rate_per_s / capacity_per_s;
+        met.map(|overrun| overrun.by_s).sum::<f64>() <= spare * MAY_BE_LATE * commands / rate_per_s
+    };
+    let rates = std::iter::successors(Some(capacity_per_s), |rate_per_s| Some(STEP * rate_per_s));
+    rates.take_while(|&rate_per_s| rate_per_s > 1.0).find(holds).unwrap_or(capacity_per_s.min(1.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rate(overruns: &[(f64, f64)], lived_commands: f64) -> f64 {
+        let overruns =
+            Vec::from_iter(overruns.iter().map(|&(after_commands, by_s)| Overrun { after_commands, by_s }));
+        rate_despite(&overruns, 100_000.0, lived_commands)
+    }
+
+    #[test]
+    fn without_overruns_the_capacity_holds() {
+        assert_eq!(rate(&[], 400_000.0), 100_000.0);
+    }
+
+    #[test]
+    fn a_recurring_pause_allows_the_rate_at_which_a_hundredth_is_late() {
+        // At 16,667/s, a pause comes every 6 s, and its 50 ms take 60 ms to work off.
+        let found = rate(&[1e5, 2e5, 3e5, 4e5].map(|after| (after, 0.05)), 400_000.0);
+        assert!((16_500.0..=16_667.0).contains(&found), "{found}");
+    }
+
+    #[test]
+    fn a_very_long_pause_allows_the_rate_that_does_not_reach_it_within_a_minute() {
+        let found = rate(&[(480_000.0, 2.0)], 500_000.0);
+        assert!((7_900.0..8_000.0).contains(&found), "{found}");
+    }
+}

@@ -1,0 +1,53 @@
+//! The CPU time per commit that the harness's clients and driver add to every library in this process. It is what a saturated
+//! reference protocol takes beyond its planted work.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::summary::{HARNESS_CPU, SATURATED_CPU};
+use consensus_bench_load::reference::{REFERENCE, Reference, WORK};
+
+use super::super::{Pair, RunError};
+use crate::pair::Job;
+use crate::run::block::measure_open;
+
+/// With less work, the generator could not saturate the reference, whose time would then go into waking up.
+const WORK_US: f64 = 2.0;
+/// Larger commands would fill the memory at this rate.
+const MOST_BYTES: usize = 1_024;
+const WARM_UP: Duration = Duration::from_millis(20);
+const LENGTH: Duration = Duration::from_millis(150);
+
+/// Adds the metric to a result that has the CPU time of a library without a log.
+pub(super) fn measure(job: &Job, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
+    let own = &job.pair.scenario;
+    if !job.is_in_this_process()
+        || own.storage != StorageConfig::Memory
+        || result.metric(SATURATED_CPU).is_none()
+    {
+        return Ok(());
+    }
+    let pair = Pair {
+        name: REFERENCE.into(),
+        protocol: Arc::new(Reference),
+        scenario: Scenario {
+            replicas: 1,
+            payload_bytes: own.payload_bytes.min(MOST_BYTES),
+            ..Scenario::named("harness")
+        },
+        settings: [(WORK.name.into(), WORK_US)].into(),
+        limits: job.pair.limits,
+    };
+    let scratch = tempfile::tempdir_in(folder).map_err(|source| RunError::Io {
+        what: "folder for logs in",
+        path: folder.into(),
+        source,
+    })?;
+    let measured = measure_open(&pair, 1e6 / WORK_US, WARM_UP, LENGTH, scratch.path())?;
+    let beyond_work = measured.metric("cpu_ns_per_commit").map(|cpu| (cpu.value - 1e3 * WORK_US).max(0.0));
+    result.metrics.extend(beyond_work.map(|ns| Metric::measured(HARNESS_CPU, ns, None, 1)));
+    Ok(())
+}

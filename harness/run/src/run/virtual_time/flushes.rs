@@ -1,0 +1,53 @@
+//! The flushes that a write waits for, one after the other. A real disk is too noisy to show one more. In virtual time each makes
+//! a write slower by exactly the time that is added to a flush.
+
+use std::time::Duration;
+
+use consensus_bench_data::results::{Metric, Safety};
+use consensus_bench_data::summary::FLUSHES;
+use consensus_bench_stats::nearest_rank;
+use protocol_core::{Costs, LaunchError, SimulationSpec};
+
+use super::super::{Pair, RunError};
+use super::clients::VirtualClients;
+
+/// Both are longer than a round trip on a local network, so that no message hides a flush.
+const FLUSH_MS: [u64; 2] = [2, 3];
+const COMMANDS: usize = 40;
+/// What a write has left to flush is done before the next one comes.
+const IDLE: Duration = Duration::from_millis(37);
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Returns the metric, or `None` if the protocol keeps no log in virtual time.
+pub(super) fn flushes_in_sequence(
+    pair: &Pair,
+    spec: &SimulationSpec,
+    safety: &mut Safety,
+) -> Result<Option<Metric>, RunError> {
+    let mut medians_ms = Vec::new();
+    for flush_ms in FLUSH_MS {
+        let costs = Costs { fsync_ns: flush_ms as f64 * 1e6, ..Costs::default() };
+        let spec = SimulationSpec { durable: true, costs, cores: None, ..spec.clone() };
+        let mut clients = match VirtualClients::of(&*pair.protocol, &spec, pair.scenario.payload_bytes) {
+            Err(LaunchError::NotSimulated { .. }) => return Ok(None),
+            clients => clients?,
+        };
+        medians_ms.extend(median_write_ns(&mut clients)?.map(|ns| ns as f64 / 1e6));
+        safety.include(clients.check()?);
+    }
+    let [shorter, longer] = medians_ms[..] else { return Ok(None) };
+    let flushes = (longer - shorter) / (FLUSH_MS[1] - FLUSH_MS[0]) as f64;
+    Ok(Some(Metric::exact(FLUSHES, flushes.round().max(0.0))))
+}
+
+fn median_write_ns(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
+    let mut times = Vec::new();
+    for _ in 0..COMMANDS {
+        let (sent, is_write) = (clients.now() + IDLE, !clients.next_is_read());
+        clients.send(sent, sent + PATIENCE);
+        let committed = clients.wait()?.into_iter().filter(|answer| is_write && answer.outcome.is_ok());
+        times.extend(committed.map(|answer| answer.answered.0 - sent.0));
+    }
+    times.sort_unstable();
+    Ok(nearest_rank(&times, 0.5))
+}

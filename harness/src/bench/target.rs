@@ -1,0 +1,157 @@
+//! Runs the pieces of a target in one session.
+
+use std::io::IsTerminal;
+use std::process::ExitCode;
+
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE, exit_code_of};
+use consensus_bench_data::store::check_name;
+use consensus_bench_history::{HistoryError, Retention};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Verbosity;
+use consensus_bench_run::job::{Admission, Job, floor_of, job_of};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_table::fit_terminal;
+
+use super::args::{BenchArgs, Manner};
+use super::closed::{ClosedLoops, criterion};
+use super::environment::has_quick_loads;
+use super::matching::{self, Unmatched};
+use super::piece::Piece;
+use super::samples::Samples;
+use crate::call::Call;
+use crate::session::{Baselines, Session, SessionError, SessionOptions};
+
+/// A bench target before it runs.
+pub(super) struct Target {
+    pub(super) label: String,
+    pub(super) pieces: Vec<Piece>,
+    /// The scenarios that the overview's summary shows in place of their tables; `None` in other targets.
+    pub(super) summarised: Option<&'static [&'static str]>,
+}
+
+impl Target {
+    pub(super) fn of(label: &str, pieces: Vec<Piece>) -> Target {
+        Target { label: label.into(), pieces, summarised: None }
+    }
+
+    pub(super) fn run(self, suite: &Suite) -> ExitCode {
+        // First, because it ends the process with an explanation when a flag is wrong.
+        let criterion = criterion();
+        fit_terminal();
+        let (args, manner) = (BenchArgs::from_env(), Manner::from_env());
+        // Criterion's samples are stored under this name too.
+        if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
+            return failed(&error, exit_code_of(&error));
+        }
+        if let Err(error) = interrupt::listen() {
+            eprintln!("Ctrl-C will lose results: {error}");
+        }
+        let mut pieces = match matching::matched(self.pieces, suite, &args) {
+            Ok(pieces) => pieces,
+            Err(Unmatched::Served) => return ExitCode::from(EXIT_OK),
+            Err(Unmatched::Nothing(why)) => return failed(&why, EXIT_BASELINE),
+        };
+        let has_rows = pieces.iter().any(Piece::has_rows);
+        let options = match session_options(&args, &manner, has_rows) {
+            Ok(options) => options,
+            Err(error) => return usage(&error),
+        };
+        let mut session = match Session::start(&self.label, options) {
+            Ok(session) => session.with_details(manner.verbose).failing_on_regression(false).knowing(suite),
+            Err(SessionError::Baseline(error) | SessionError::Folder(error)) => {
+                return failed(&error, exit_code_of(&error));
+            }
+        };
+        if let Some(summarised) = self.summarised.filter(|_| !(args.test || args.list || args.profile))
+            && let Err(why) = session.become_overview(suite, summarised)
+        {
+            return failed(&why, EXIT_BASELINE);
+        }
+        // The comparison replaces Criterion's closed loops.
+        pieces.retain(|piece| piece.has_rows() || !session.only_compares());
+        let samples = Samples::of(&args, &manner);
+        if let Some(missing) = samples.missing(&args, "commit").filter(|_| !has_rows) {
+            return failed(&missing, EXIT_BASELINE);
+        }
+        let mut loops = ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, manner };
+        for piece in &pieces {
+            let clients = piece.clients();
+            if !clients.is_empty() && !session.is_over() {
+                loops.run(&mut session, &piece.suite, &piece.plan.scenario, &clients);
+            }
+            if piece.has_rows() && !session.defers(&piece.plan, &piece.suite) {
+                measure(&mut session, &args, piece);
+                session.show_new_rows();
+            }
+        }
+        if pieces.iter().any(|piece| !piece.clients().is_empty()) {
+            loops.finish();
+        }
+        ExitCode::from(session.finish())
+    }
+}
+
+fn session_options(
+    args: &BenchArgs,
+    manner: &Manner,
+    has_rows: bool,
+) -> Result<SessionOptions, HistoryError> {
+    // Without a terminal each start would leave a line, and cargo names every target that it runs.
+    let quiet = !manner.verbose && !std::io::stderr().is_terminal();
+    Ok(SessionOptions {
+        baselines: if has_rows { Baselines::from(args) } else { Baselines::default() },
+        verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
+        // A mere test is not a measurement to remember.
+        history: if args.test { None } else { Some(Retention::from_environment()?) },
+        // Nor does it take the place of one on the page of all targets.
+        call: if args.test || args.list { None } else { Call::of_this_process() },
+        is_test: args.test,
+        ..SessionOptions::default()
+    })
+}
+
+fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &Piece) {
+    if args.profile || session.is_over() {
+        return;
+    }
+    let plan = if args.test { plan.brief() } else { plan.clone() };
+    let with_id = |job: Job| (format!("{}/{}", job.pair.id(), plan.work.id()), job);
+    let jobs = suite.all().iter().map(|protocol| with_id(job_of(protocol, &plan, Limits::default())));
+    let mut wanted = Vec::from_iter(jobs.filter(|(id, _)| args.wants(id)));
+    // The floor belongs to the table, whichever protocols it has. Tools that run single benchmarks do not get it.
+    if !(wanted.is_empty() || args.list || args.test || args.exact.is_some()) {
+        wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
+    }
+    if !(args.list || args.test) && has_quick_loads() {
+        wanted = wanted.into_iter().map(|(id, job)| (id, session.scaled(job, &plan))).collect();
+    }
+    if args.list {
+        wanted.iter().for_each(|(id, _)| println!("{id}: benchmark"));
+    } else {
+        session.run_compared(&Admission::of(wanted, session.home()));
+    }
+}
+
+pub(super) fn usage(error: &dyn std::fmt::Display) -> ExitCode {
+    failed(error, EXIT_USAGE)
+}
+
+pub(super) fn failed(error: &dyn std::fmt::Display, code: u8) -> ExitCode {
+    eprintln!("error: {error}");
+    ExitCode::from(code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mere_test_leaves_neither_a_page_nor_a_place_among_the_targets() {
+        let options = |test| {
+            session_options(&BenchArgs { test, ..BenchArgs::default() }, &Manner::default(), true).unwrap()
+        };
+        assert_eq!((options(true).is_test, options(true).call), (true, None));
+        assert!(!options(false).is_test);
+    }
+}

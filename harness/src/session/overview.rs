@@ -1,0 +1,92 @@
+//! The parts of a session that only the overview has: scenarios that it leaves to the comparison with a baseline, and
+//! measured advice at its end.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use consensus_bench_advise::measured::is_measured;
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::plan::Plan;
+use consensus_bench_gate::baseline::{Deferred, why_unusable};
+use consensus_bench_report::report::material::Material;
+use consensus_bench_report::report::page::page;
+use consensus_bench_run::job::job_of;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::suite::Suite;
+
+use super::Session;
+
+/// Profiles and trials together take at most 20 s: after this time no round of a trial starts.
+const TIME_FOR_ADVICE: Duration = Duration::from_secs(18);
+
+/// The state of an overview.
+pub(super) struct Overview {
+    /// The protocols that can be profiled and tried.
+    suite: Suite,
+    /// The scenarios that the summary shows in place of their tables.
+    pub(super) summarised: &'static [&'static str],
+    /// The scenarios in real time that are judged by short blocks of both programs.
+    pub(super) deferred: Vec<Deferred>,
+}
+
+impl Session {
+    /// Makes this session the overview.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason why the baseline is of no use.
+    pub(crate) fn become_overview(
+        &mut self,
+        suite: &Suite,
+        summarised: &'static [&'static str],
+    ) -> Result<(), String> {
+        if let Some(baseline) = &self.baseline
+            && let Some(why) = why_unusable(&self.store, baseline, |_| true)
+        {
+            return Err(format!("baseline `{}`: {why}", baseline.name));
+        }
+        self.overview = Some(Overview { suite: suite.clone(), summarised, deferred: Vec::new() });
+        Ok(())
+    }
+
+    pub(crate) fn is_overview(&self) -> bool {
+        self.overview.is_some()
+    }
+
+    /// Returns whether this is an overview that measures only what gets a verdict, and prints only the answer.
+    pub(crate) fn only_compares(&self) -> bool {
+        let baselines = &self.options.baselines;
+        self.is_overview() && self.has_baseline && baselines.save.is_none()
+    }
+
+    /// Leaves a plan in real time to the overview's comparison, and returns whether the plan then needs no rows of its own.
+    pub(crate) fn defers(&mut self, plan: &Plan, suite: &Suite) -> bool {
+        let is_judged_by_blocks = self.has_baseline && !plan.work.is_virtual();
+        let Some(overview) = self.overview.as_mut().filter(|_| is_judged_by_blocks) else { return false };
+        let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
+        let protocols =
+            jobs.filter(|job| job.refusal().is_none()).map(|job| (job.pair.name, job.pair.settings));
+        overview
+            .deferred
+            .push(Deferred { scenario: plan.scenario.name.clone(), protocols: protocols.collect() });
+        self.only_compares()
+    }
+
+    /// Profiles each family and tries its best setting. Returns the material with only the advice that was measured, and
+    /// writes its page to `path`.
+    pub(super) fn with_measured_advice(&mut self, mut material: Material, path: &Path) -> Material {
+        let Some(suite) = self.overview.as_ref().map(|overview| &overview.suite) else { return material };
+        if self.worst == EXIT_OK && !self.is_over() {
+            let until = Instant::now() + TIME_FOR_ADVICE;
+            self.profile(suite, &material);
+            self.try_settings(suite, &material, until);
+            material = Material::load(&self.store, &self.results.run_id).unwrap_or(material);
+        }
+        if let Err(error) = write_atomically(path, page(&material).as_bytes()) {
+            self.failed("report", &error.to_string());
+        }
+        material.advice.iter_mut().for_each(|advice| advice.recommendations.retain(is_measured));
+        material
+    }
+}

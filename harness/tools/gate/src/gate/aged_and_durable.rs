@@ -1,0 +1,118 @@
+//! The part of the paired tier that a young cluster in memory can't show: the CPU time over TCP, the CPU time with a log, and
+//! a long life.
+
+use std::time::Instant;
+
+use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
+use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::suite::Registration;
+use protocol_core::Order;
+
+use super::paired::finding_of;
+use super::sides::Built;
+use crate::pair::{
+    GOSSIP_TIMING, Match, MatchLoad, MatchPlan, Played, Player, Quantity, SATURATING_CLIENTS, causes_of,
+    play, sockets_and_log,
+};
+use crate::policy::Policy;
+use crate::report::{Effect, Finding, FindingVerdict, Tier};
+
+const OVER_TCP: &str = "over_tcp";
+const WITH_LOG: &str = "with_log";
+const LONG_LIFE: &str = "long_life";
+/// A life ends after this many times the length of a block.
+const BLOCKS_PER_LIFE: f64 = 80.0;
+/// Findings whose causes are profiled, at most.
+const MOST_PROFILED: usize = 4;
+
+/// Returns the rows and metrics of a protocol, as rules of the policy name them.
+pub(super) fn names_of(protocol: &str) -> Vec<(String, &'static str)> {
+    let of_lives = Quantity::OF_LIVES.map(|quantity| (LONG_LIFE, quantity));
+    let all = [(OVER_TCP, Quantity::CPU), (WITH_LOG, Quantity::CPU)].into_iter().chain(of_lives);
+    all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric)).collect()
+}
+
+/// Judges the libraries among these protocols. Rounds that only narrow an interval end at `until`.
+pub(super) fn judge(
+    protocols: &[&Registration],
+    built: &Built,
+    policy: &Policy,
+    until: Instant,
+    progress: &impl Fn(&str),
+) -> Vec<Finding> {
+    let libraries = protocols.iter().filter(|one| !is_server(&*one.protocol) && !is_program(&*one.protocol));
+    let matches = Vec::from_iter(libraries.flat_map(|one| matches_of(one, built, policy)));
+    let plan = MatchPlan::new(policy.paired.clone(), USUAL_SEED)
+        .within(until.saturating_duration_since(Instant::now()), &matches);
+    let (mut findings, mut profiled) = (Vec::new(), 0);
+    for (of, played) in matches.iter().zip(play(&matches, &plan, progress)) {
+        findings.extend(not_judged(of, &played, policy));
+        for quantity in &of.quantities {
+            let Some(&judged) = played.metrics.get(quantity.metric) else { continue };
+            let mut finding = finding_of(
+                policy,
+                &of.name,
+                quantity,
+                Some(judged),
+                played.medians.get(quantity.metric).copied(),
+            );
+            if judged.verdict == FindingVerdict::Inconclusive {
+                finding.effect = Effect::Warn;
+            } else if judged.verdict == FindingVerdict::Regressed && profiled < MOST_PROFILED {
+                progress(&format!("paired/{}: profiles", of.name));
+                finding.reason = Some(causes_of(of, quantity, &played, &built.head).join("; "))
+                    .filter(|causes| !causes.is_empty());
+                profiled += 1;
+            }
+            findings.push(finding);
+        }
+    }
+    findings
+}
+
+/// Returns the matches of a library, named after their rows and without what the policy ignores.
+fn matches_of(one: &Registration, built: &Built, policy: &Policy) -> Vec<Match> {
+    let descriptor = one.protocol.descriptor();
+    let cluster = Scenario { replicas: descriptor.size_for(3), ..Scenario::named("gate") };
+    let timing = (descriptor.order == Order::Set).then_some(GOSSIP_TIMING);
+    let [over_tcp, with_log] = sockets_and_log(&Scenario { timing, ..cluster.clone() });
+    let (saturated, limit_s) =
+        (MatchLoad::Saturated(SATURATING_CLIENTS), BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3);
+    let all = [
+        (OVER_TCP, over_tcp, saturated, &[Quantity::CPU][..]),
+        (WITH_LOG, with_log, saturated, &[Quantity::CPU]),
+        (LONG_LIFE, cluster, MatchLoad::Life(Lifespan { commands: None, limit_s }), &Quantity::OF_LIVES),
+    ];
+    let player = |program| Player { program, protocol: one.name.clone(), settings: one.settings.clone() };
+    let of_row = |(scenario, cluster, load, quantities): (&str, Scenario, MatchLoad, &[Quantity])| {
+        let name = format!("{scenario}/{}", one.name);
+        let ruled = |quantity: &Quantity| {
+            let ruling = policy.ruling(Tier::Paired, &name, quantity.metric);
+            // The tier's usual tolerance is for timings, and does not loosen that of memory.
+            let is_usual = ruling.tolerance == policy.paired.tolerance && quantity.tolerance > 0.0;
+            (ruling.effect != Effect::Ignore)
+                .then(|| quantity.tolerating(if is_usual { 0.0 } else { ruling.tolerance }))
+        };
+        let quantities = Vec::from_iter(quantities.iter().filter_map(ruled));
+        let (old, new, copy) = (player(built.base.clone()), player(built.head.clone()), built.copy.clone());
+        (!quantities.is_empty()).then_some(Match { name, cluster, load, quantities, old, copy, new })
+    };
+    all.into_iter().filter_map(of_row).collect()
+}
+
+/// Returns the finding of a match that did not come to its end. It blocks if the head is to blame.
+fn not_judged(of: &Match, played: &Played, policy: &Policy) -> Option<Finding> {
+    let (verdict, effect) = match played.exit_code {
+        EXIT_UNSAFE => (FindingVerdict::Unsafe, policy.safety.effect),
+        EXIT_TOOL => (FindingVerdict::Missing, policy.ruling(Tier::Paired, &of.name, "").effect),
+        _ => (FindingVerdict::Inconclusive, Effect::Warn),
+    };
+    let reason = played.why_not.as_ref()?.replacen("A can't", "the base can't", 1).replacen(
+        "B can't",
+        "the head can't",
+        1,
+    );
+    Some(Finding { verdict, reason: Some(reason), ..Finding::about(&of.name, effect) })
+}

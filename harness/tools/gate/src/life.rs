@@ -1,0 +1,72 @@
+//! Long lives in processes of their own. A library's global state and the allocator's would otherwise carry over from one life to
+//! the next, and move its pauses.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_data::row::Row;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_profile::{ThreadSampling, culprit, samples_within};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::life::{Life, simulated_life};
+use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_run::suite::Registration;
+use serde::{Deserialize, Serialize};
+
+use crate::part::{AskedLife, Part};
+
+/// A life that takes this many times its own limit, and this long besides, hangs. It may share its core with many others.
+const TIMES_THE_LIMIT: f64 = 20.0;
+const BESIDES: Duration = Duration::from_secs(120);
+
+/// The answer of a process that has run a life.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Lived {
+    pub(crate) life: Life,
+    /// The samples of the profiled slices.
+    pub(crate) samples: u64,
+    /// Those within each of the author's functions.
+    pub(crate) within: BTreeMap<String, u64>,
+}
+
+/// Runs a job with each of its simulated lives in a child of this program, and any other job as usual.
+pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Row {
+    job.run_lives(folder, progress, |span, slice| {
+        let (protocol, settings, cluster) =
+            (job.pair.name.clone(), job.pair.settings.clone(), job.pair.scenario.clone());
+        let asked =
+            AskedLife { protocol, settings, cluster, span, profiled: slice.map(|slice| slice..slice + 1) };
+        let program = std::env::current_exe().map_err(|error| RunError::Failed(error.to_string()))?;
+        Ok(ask_life(&program, asked).map_err(|error| RunError::Failed(error.reason()))?.life)
+    })
+}
+
+/// Has a program run a life.
+pub(crate) fn ask_life(program: &Path, asked: AskedLife) -> Result<Lived, PartError> {
+    let limit = BESIDES + Duration::from_secs_f64(TIMES_THE_LIMIT * asked.span.limit_s);
+    ask(program, &Part::Life(Box::new(asked)), limit)
+}
+
+/// Runs the life in this process.
+pub(crate) fn live_here(known: &Registration, asked: &AskedLife) -> Result<Lived, RunError> {
+    let registration = Registration { settings: asked.settings.clone(), ..known.clone() };
+    let (mut sampling, mut stacks) = (None, Vec::new());
+    // A life without a profile still has its numbers.
+    let mut before_slice = |slice| match &asked.profiled {
+        Some(slices) if slice == slices.start => sampling = ThreadSampling::start().ok(),
+        Some(slices) if slice == slices.end => {
+            stacks = sampling.take().and_then(|one| one.stop().ok()).unwrap_or_default()
+        }
+        _ => {}
+    };
+    let mut life =
+        simulated_life(&registration.pair(&asked.cluster, Limits::default()), asked.span, &mut before_slice)?;
+    life.profiled_function = culprit(&stacks);
+    Ok(Lived {
+        life,
+        samples: stacks.iter().map(|stack| stack.samples).sum(),
+        within: samples_within(&stacks),
+    })
+}

@@ -1,0 +1,186 @@
+//! Why a protocol got worse. For CPU time, both programs sample themselves under the same load, and the functions that grew by
+//! more than sampling explains are named. For a pause, the new program samples that moment of its life. Kept programs have no
+//! debug sections, so there an inlined function counts as its caller.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use consensus_bench_data::child::ask;
+use consensus_bench_data::plan::Lifespan;
+use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_load::quantity::{count, in_unit};
+use consensus_bench_profile::{ThreadSampling, take_profile};
+use consensus_bench_run::life::{Life, Pause};
+use consensus_bench_run::run::RunError;
+use consensus_bench_run::suite::Suite;
+use serde::{Deserialize, Serialize};
+
+use super::decision::Played;
+use super::match_plan::{Match, MatchLoad, NEW, OLD, Player};
+use super::matches::LIMIT;
+use super::quantity::Quantity;
+use crate::life::ask_life;
+use crate::part::{BlockLoad, Part, RowBlock};
+
+/// How long each side samples. The kernel often allows only 250 samples a second.
+const SECONDS: f64 = 4.0;
+/// Standard errors by which a function has to grow.
+const CERTAIN: f64 = 2.5;
+const MOST_NAMED: usize = 3;
+/// The callers of a function grow with it, but less certainly. One is named only with this share of the best certainty.
+const NEARLY_AS_CERTAIN: f64 = 0.7;
+
+/// The samples of a profile.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Samples {
+    all: u64,
+    /// Those in the functions that have most.
+    functions: BTreeMap<String, u64>,
+    /// Those within each of the author's functions, with its callees. Earlier versions report none.
+    #[serde(default)]
+    within: BTreeMap<String, u64>,
+}
+
+/// Profiles the load of a block in this process.
+pub(crate) fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<Samples, RunError> {
+    let load = match block.load {
+        BlockLoad::Closed { clients, .. } | BlockLoad::Saturated { clients, .. } => {
+            LoadKind::Closed { clients }
+        }
+        BlockLoad::Open { rate_per_s, .. } => LoadKind::Open { rate_per_s },
+        BlockLoad::Heap { .. } | BlockLoad::Fault => return Ok(Samples::default()),
+    };
+    let (pair, folder) = block.staged(suite)?;
+    let taken = take_profile(&pair, load.into(), Duration::from_secs_f64(seconds), folder.path());
+    let taken = taken.map_err(|error| RunError::Failed(error.to_string()))?;
+    let (within, profile) = (taken.samples_within(), taken.attribution);
+    let functions = profile.functions.into_iter().map(|share| (share.of, share.samples)).collect();
+    Ok(Samples { all: profile.sampling.samples, functions, within })
+}
+
+/// Returns the causes of a quantity that got worse, a line each. `named` is the new program with its debug sections.
+pub(crate) fn causes_of(of: &Match, quantity: &Quantity, played: &Played, named: &Path) -> Vec<String> {
+    let grown = match (of.load, &played.lived) {
+        (MatchLoad::Life(span), Some((life, Some(pause)))) if quantity.metric == Quantity::PAUSE.metric => {
+            return vec![place_of(pause, of, (span, life), named)];
+        }
+        (MatchLoad::Life(span), Some((life, _))) if quantity.metric == Quantity::AGED.metric => {
+            grown_with_age(of, span, life)
+        }
+        _ if quantity.metric == Quantity::CPU.metric => grown_in_blocks(of, played),
+        _ => None,
+    };
+    let line = |(function, ns): (String, f64)| format!("+{} per commit in {function}", in_unit(ns, "ns"));
+    grown.into_iter().flatten().map(line).collect()
+}
+
+/// Returns the span of a life that ends after so many commands, even if sampling slows it down.
+fn until(commands: u64, span: Lifespan) -> Lifespan {
+    Lifespan { commands: Some(commands), limit_s: 4.0 * span.limit_s }
+}
+
+fn place_of(pause: &Pause, of: &Match, (span, life): (Lifespan, &Life), named: &Path) -> String {
+    let asked = of.life_of(
+        &of.new,
+        until(pause.after_commands.min(life.commands()), span),
+        Some(pause.slice..pause.slice + 1),
+    );
+    let function = ask_life(named, asked).ok().and_then(|lived| lived.life.profiled_function);
+    let function = function.map_or_else(String::new, |function| format!(" in {function}"));
+    format!(
+        "a pause of {}{function}, after {} commands",
+        in_unit(pause.ns, "ns"),
+        count(pause.after_commands as f64)
+    )
+}
+
+fn grown_with_age(of: &Match, span: Lifespan, life: &Life) -> Option<Vec<(String, f64)>> {
+    let aged = life.old_age()?;
+    let commands = (life.slice_commands * aged.len() as u64) as f64;
+    let sample = |player: &Player| {
+        let lived =
+            ask_life(&player.program, of.life_of(player, until(life.commands(), span), Some(aged.clone())))
+                .ok()?;
+        let ns = 1e9 * lived.samples as f64 / f64::from(ThreadSampling::PER_S) / commands;
+        Some((Samples { all: lived.samples, within: lived.within, ..Samples::default() }, ns))
+    };
+    // One after the other: these samples follow the wall clock.
+    let ((before, before_ns), (after, after_ns)) = (sample(&of.old)?, sample(&of.new)?);
+    Some(grown([&before, &after], [before_ns, after_ns]))
+}
+
+/// Returns the functions that grew; none if a side can't profile itself.
+fn grown_in_blocks(of: &Match, played: &Played) -> Option<Vec<(String, f64)>> {
+    let (before, _) = *played.medians.get(Quantity::CPU.metric)?;
+    let cpu_ns = [before, before * (1.0 + played.metrics.get(Quantity::CPU.metric)?.shift.relative)];
+    let loads = match of.load {
+        MatchLoad::Timed(load) => vec![BlockLoad::of(load, 0, SECONDS)],
+        // Earlier versions know only the second.
+        MatchLoad::Saturated(clients) => {
+            vec![BlockLoad::Saturated { clients, commits: 0 }, BlockLoad::Closed { clients, commits: 0 }]
+        }
+        MatchLoad::Life(_) | MatchLoad::Fixed(..) => return None,
+    };
+    let sample = |side| {
+        let player = if side == NEW { &of.new } else { &of.old };
+        let part = |&load| Part::Profile { block: Box::new(of.block_of(player, load)), seconds: SECONDS };
+        loads.iter().find_map(|load| ask::<Samples>(&player.program, &part(load), LIMIT).ok())
+    };
+    Some(grown([&sample(OLD)?, &sample(NEW)?], cpu_ns))
+}
+
+/// Returns the author's functions that grew, or else any, with the nanoseconds per commit that each has gained.
+fn grown([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(String, f64)> {
+    let among = |of: fn(&Samples) -> &BTreeMap<String, u64>, is_complete: bool| {
+        // The cost and its variance. A function that is not listed may have as many samples as the last one that is.
+        let cost = |samples: &Samples, function: &str, cpu_ns: f64| {
+            let seen = of(samples).get(function).or(of(samples).values().min().filter(|_| !is_complete));
+            let (seen, per_sample) = (seen.copied().unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
+            (per_sample * seen, per_sample.powi(2) * seen.max(1.0))
+        };
+        let growth = |function: &String| {
+            let (old, new) = (cost(before, function, cpu_ns[0]), cost(after, function, cpu_ns[1]));
+            (function.clone(), new.0 - old.0, (new.0 - old.0) / (old.1 + new.1).sqrt())
+        };
+        let mut grown = Vec::from_iter(of(after).keys().map(growth));
+        grown.sort_by(|a, b| b.2.total_cmp(&a.2));
+        let least = CERTAIN.max(NEARLY_AS_CERTAIN * grown.first().map_or(0.0, |best| best.2));
+        let certain = grown.into_iter().take(MOST_NAMED).filter(|(.., certainty)| *certainty > least);
+        Vec::from_iter(certain.map(|(function, ns, _)| (function, ns)))
+    };
+    let of_author =
+        if before.within.is_empty() { Vec::new() } else { among(|samples| &samples.within, true) };
+    if of_author.is_empty() { among(|samples| &samples.functions, false) } else { of_author }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn samples(functions: &[(&str, u64)]) -> Samples {
+        Samples {
+            all: 1_000,
+            functions: functions.iter().map(|&(name, count)| (name.into(), count)).collect(),
+            within: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn a_function_whose_callees_grew_is_named_and_its_callers_are_not() {
+        let within = |functions| Samples { within: samples(functions).functions, ..samples(&[]) };
+        let (before, after) =
+            (within(&[("receive", 500), ("decode", 60)]), within(&[("receive", 545), ("decode", 145)]));
+        let [(name, ns)] = &grown([&before, &after], [1_000.0, 1_100.0])[..] else { panic!() };
+        assert_eq!((name.as_str(), ns.round()), ("decode", 100.0));
+    }
+
+    #[test]
+    fn only_what_grew_beyond_the_error_of_sampling_is_named() {
+        let before = samples(&[("step", 600), ("send", 398), ("tick", 2)]);
+        let after = samples(&[("step", 560), ("send", 350), ("audit", 90)]);
+        let [(name, ns)] = &grown([&before, &after], [1_000.0, 1_100.0])[..] else { panic!() };
+        assert_eq!((name.as_str(), ns.round()), ("audit", 97.0));
+        assert_eq!(grown([&before, &before], [1_000.0, 1_010.0]), []);
+    }
+}

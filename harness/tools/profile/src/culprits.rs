@@ -1,0 +1,71 @@
+//! The author's functions that a stretch of time was spent in, with everything that they called.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::attribution::whose;
+use super::names::short_name;
+use super::{Authors, Origin, Stack};
+
+/// The culprit of a pause is on at least this share of its stacks.
+const MOST: f64 = 0.5;
+
+/// Returns the samples of each of the author's functions, including those of its callees.
+pub fn samples_within(stacks: &[Stack]) -> BTreeMap<String, u64> {
+    let (authors, mut samples) = (Authors::of(stacks), BTreeMap::new());
+    for stack in stacks {
+        for function in BTreeSet::from_iter(functions_on(stack, &authors)) {
+            *samples.entry(function).or_default() += stack.samples;
+        }
+    }
+    samples
+}
+
+/// Returns the innermost of the author's functions in which most samples lie. Without one, it returns the function with the most
+/// samples of its own.
+pub fn culprit(stacks: &[Stack]) -> Option<String> {
+    let (authors, within) = (Authors::of(stacks), samples_within(stacks));
+    let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
+    let has_most = |function: &String| within[function] as f64 >= MOST * all as f64;
+    let mut votes: BTreeMap<(bool, String), u64> = BTreeMap::new();
+    for stack in stacks {
+        let innermost = functions_on(stack, &authors).find(has_most);
+        let function = innermost
+            .map_or_else(|| (false, short_name(&whose(stack).function)), |function| (true, function));
+        *votes.entry(function).or_default() += stack.samples;
+    }
+    let ((_, function), _) =
+        votes.into_iter().max_by_key(|((is_authors, _), samples)| (*is_authors, *samples))?;
+    Some(function)
+}
+
+/// Returns the author's functions on a stack with their packages, the innermost first. A closure counts as its caller.
+fn functions_on<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Item = String> + 'a {
+    stack.frames.iter().filter_map(|frame| {
+        let (origin, name) = (Origin::of(frame), short_name(&frame.function));
+        (authors.wrote(frame, origin) && !name.starts_with(['{', '(']))
+            .then(|| format!("{name} ({})", authors.package(origin)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Frame;
+
+    fn stack(functions: &[&str], samples: u64) -> Stack {
+        let frame = |name: &&str| Frame { function: name.to_string(), file: String::new() };
+        Stack { thread: "main".into(), frames: functions.iter().map(frame).collect(), samples }
+    }
+
+    #[test]
+    fn the_culprit_is_the_innermost_function_of_the_author_that_has_most_samples() {
+        let stacks = [
+            stack(&["std::thread::sleep", "mine::Log::compact", "mine::step"], 30),
+            stack(&["mine::checksum", "mine::Log::compact", "mine::step"], 35),
+            stack(&["mine::send", "mine::step"], 35),
+        ];
+        assert_eq!(culprit(&stacks).unwrap(), "Log::compact (mine)");
+        assert_eq!(samples_within(&stacks)["step (mine)"], 100);
+        assert_eq!(culprit(&[]), None);
+    }
+}
