@@ -123,7 +123,9 @@ impl ClosedLoops<'_> {
                 let stored = self.samples.beside.as_ref().and_then(|name| self.samples.stored(id, name));
                 times.push(Timed { protocol: protocol.name.clone(), clients, time, stored });
             }
-            disturbed.extend(CoreUse::disturbance(&waited).map(|why| format!("* {}: {why}", protocol.name)));
+            disturbed.extend(
+                CoreUse::disturbance(&waited, scenario).map(|why| format!("* {}: {why}", protocol.name)),
+            );
         }
         quietly(talks, || group.finish());
         let table = times_table(&scenario.name, &times, self.samples.beside.as_deref());

@@ -2,7 +2,7 @@
 //! gate's exact tier measures too.
 
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{FaultTarget, PhaseKind};
+use consensus_bench_data::scenario::{FaultTarget, PhaseKind, StorageConfig};
 use consensus_bench_run::suite::{Registration, Suite};
 
 use super::args::BenchArgs;
@@ -27,6 +27,10 @@ const WARM_UP_S: f64 = 0.1;
 const RAMP_S: f64 = 0.5;
 /// The ladder ends when the highest rate is known this well. A shared machine's speed varies by more.
 const PRECISION: f64 = 0.06;
+/// A disk's speed varies by more still.
+const PRECISION_WITH_LOG: f64 = 0.15;
+/// The measured phase of `resources`, in seconds. The long life shows whether memory grows.
+const RESOURCES_S: f64 = 1.0;
 
 /// Returns the overview of the protocols that are chosen, or all scenarios where the filter chooses among those.
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<Target, Unusable> {
@@ -87,6 +91,10 @@ fn shortened(mut plan: Plan) -> Plan {
             }
         }
     }
+    if let (Work::Resources, Some(index)) = (&plan.work, plan.scenario.measured_phase()) {
+        plan.scenario.phases[index].duration_s = RESOURCES_S;
+    }
+    let precision = if plan.scenario.storage == StorageConfig::Wal { PRECISION_WITH_LOG } else { PRECISION };
     let is_real = !plan.work.is_virtual();
     plan.change_work(|work| match work {
         Work::Events { faults, timeline, .. } if is_real && timeline.is_empty() => {
@@ -98,7 +106,7 @@ fn shortened(mut plan: Plan) -> Plan {
             sweep.replicas.truncate(SIZES);
             sweep.clients = CLIENTS.into();
         }
-        Work::Throughput(search) => search.precision = search.precision.max(PRECISION),
+        Work::Throughput(search) => search.precision = search.precision.max(precision),
         _ => {}
     });
     plan

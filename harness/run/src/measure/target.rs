@@ -13,6 +13,8 @@ const KEPT_UP: f64 = 0.97;
 const RECOVERED_WITHIN: f64 = 1.1;
 /// … for this many intervals in a row, so that one lucky interval is not taken for recovery.
 const RECOVERED_FOR: usize = 3;
+/// A higher p99 has settled if it meets the target for at least one part in so many of the recovery phase.
+const SETTLED_FOR: usize = 4;
 /// The share of the steady intervals whose p99 counts as usual.
 const USUAL_INTERVALS: f64 = 0.9;
 
@@ -74,7 +76,7 @@ pub fn derived_metrics(
         let before = result.phases.iter().take_while(|other| !std::ptr::eq(*other, phase));
         found.push(match phase.phase {
             PhaseKind::Stress => breaking_point(&phase.intervals, &scenario.target),
-            PhaseKind::Recovery => recovery(phase, steady_p99(before)),
+            PhaseKind::Recovery => recovery(phase, steady_p99(before), &scenario.target),
             _ => None,
         });
     }
@@ -175,11 +177,18 @@ fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> 
 }
 
 /// From the start of the recovery phase to the first of several intervals whose 99th percentile is
-/// within a tenth of the steady one; none when it did not come back.
-fn recovery(phase: &PhaseResult, steady_p99: Option<f64>) -> Option<Metric> {
+/// within a tenth of the steady one. An overload may leave a lasting change, such as another broadcast tree. Then recovery is the
+/// time from which the target is met for good. None when neither happened.
+fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Option<Metric> {
     let limit = steady_p99? * RECOVERED_WITHIN;
     let calm = |interval: &Interval| interval.succeeded > 0 && interval.p99_ns as f64 <= limit;
-    let back = phase.intervals.windows(RECOVERED_FOR).position(|window| window.iter().all(calm))?;
+    let back = phase.intervals.windows(RECOVERED_FOR).position(|window| window.iter().all(calm));
+    let misses = |interval: &Interval| {
+        interval.succeeded == 0 || interval.failed > 0 || !target.holds(interval.p99_ns, 1.0)
+    };
+    let for_good = phase.intervals.iter().rposition(misses).map(|last_miss| last_miss + 1);
+    let back = back
+        .or(for_good.filter(|first| SETTLED_FOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
     // Requests count in the interval in which they end, so the queue was gone when the first calm one began.
     let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;
     Some(Metric::measured(

@@ -2,12 +2,20 @@
 
 use std::time::Instant;
 
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::machine::{CpuTimes, Threads};
 use consensus_bench_load::quantity;
 use protocol_core::Cluster;
 
 use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
+
+/// Returns the share of the time for which a cluster may wait for its core. The kernel's threads that write its log look like
+/// other programs, and take some percent.
+pub(super) fn most_waited(scenario: &Scenario) -> f64 {
+    const WITH_LOG: f64 = 0.12;
+    if scenario.storage == StorageConfig::Wal { WITH_LOG } else { RUN_DELAY_AT_MOST }
+}
 
 /// A reading of the threads' times. The kernel forgets a thread that has ended, so both readings need the cluster to be running.
 pub struct CoreUse {
@@ -49,9 +57,9 @@ impl CoreUse {
 
     /// Returns the reason to mark a row whose measurements waited for these shares of their time, or `None` if they mostly had
     /// their core.
-    pub fn disturbance(shares: &[f64]) -> Option<String> {
+    pub fn disturbance(shares: &[f64], scenario: &Scenario) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
-        (mean > RUN_DELAY_AT_MOST).then(|| {
+        (mean > most_waited(scenario)).then(|| {
             format!("other programs had the cluster's core for {} of the time", quantity::share(mean))
         })
     }
@@ -63,8 +71,13 @@ mod tests {
 
     #[test]
     fn a_row_is_marked_when_its_measurements_waited_for_more_than_a_fiftieth() {
-        assert_eq!(CoreUse::disturbance(&[]), None);
-        assert_eq!(CoreUse::disturbance(&[0.0, 0.03]), None);
-        assert!(CoreUse::disturbance(&[0.0, 0.5]).unwrap().contains("for 25 %"));
+        let in_memory = Scenario::named("row");
+        assert_eq!(CoreUse::disturbance(&[], &in_memory), None);
+        assert_eq!(CoreUse::disturbance(&[0.0, 0.03], &in_memory), None);
+        assert!(CoreUse::disturbance(&[0.0, 0.1], &in_memory).unwrap().contains("for 5"));
+        assert_eq!(
+            CoreUse::disturbance(&[0.0, 0.1], &Scenario { storage: StorageConfig::Wal, ..in_memory }),
+            None
+        );
     }
 }

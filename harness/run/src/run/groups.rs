@@ -90,7 +90,7 @@ pub(super) fn run(
         groups.check_and_stop(&mut result.safety)?;
         result.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
-    result.disturbed.extend(CoreUse::disturbance(&waited));
+    result.disturbed.extend(CoreUse::disturbance(&waited, &pair.scenario));
     Ok(())
 }
 

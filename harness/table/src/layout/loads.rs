@@ -26,10 +26,11 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let (about, short) = if is_stress {
         let columns = vec![
             offered().headed("steady load"),
-            Column::metric(P99).headed("steady p99"),
+            Column::text("steady p99", |row| Some(row.number(P99)?.value_text())),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
+            Column::text("p99 at the end", last_p99),
         ];
         ("a steady load, one that rises beyond the breaking point, and the steady one again".into(), columns)
     } else if is_rising(first) {
@@ -158,6 +159,15 @@ fn at_its_rate(columns: impl Iterator<Item = Column>) -> Vec<Column> {
         Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
     });
     [offered()].into_iter().chain(columns).chain([busy]).collect()
+}
+
+/// Returns the median p99 of the last intervals of the recovery, which an overload may have raised for good.
+fn last_p99(row: &Row) -> Option<String> {
+    let recovery = row.phases.iter().find(|phase| phase.phase == PhaseKind::Recovery)?;
+    let last = recovery.intervals.iter().rev().take(5).filter(|interval| interval.succeeded > 0);
+    let mut times = Vec::from_iter(last.map(|interval| interval.p99_ns));
+    times.sort_unstable();
+    Some(quantity::in_unit(*times.get(times.len() / 2)? as f64, "ns"))
 }
 
 /// The rates of the measured phase, which may differ between protocols.

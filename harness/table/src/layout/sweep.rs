@@ -21,7 +21,9 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let note = "Where replicas share cores, the work of all counts. With a core each, only the busiest does, and the order may differ";
     Layout {
         notes: Vec::from_iter((sizes.len() > 1 && shown.len() > 1).then(|| note.into())),
-        about: format!("the most commits per second that were measured, in closed loops of up to {most}"),
+        about: format!(
+            "the most commits per second of young clusters, in short closed loops of up to {most}"
+        ),
         short: sizes.into_iter().map(best_of_size).collect(),
         headline: Headline {
             metric: Part::Loop { replicas, clients }.name_of("throughput_per_s"),

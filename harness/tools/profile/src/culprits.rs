@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::attribution::whose;
 use super::names::short_name;
+use super::places::is_harness;
 use super::{Authors, Origin, Stack};
 
 /// The culprit of a pause is on at least this share of its stacks.
@@ -29,8 +30,13 @@ pub fn culprit(stacks: &[Stack]) -> Option<String> {
     let mut votes: BTreeMap<(bool, String), u64> = BTreeMap::new();
     for stack in stacks {
         let innermost = functions_on(stack, &authors).find(has_most);
-        let function = innermost
-            .map_or_else(|| (false, short_name(&whose(stack).function)), |function| (true, function));
+        let whose = whose(stack);
+        let other = format!(
+            "{} ({})",
+            short_name(whose.function.rsplit(": ").next().unwrap_or_default()),
+            whose.krate
+        );
+        let function = innermost.map_or((false, other), |function| (true, function));
         *votes.entry(function).or_default() += stack.samples;
     }
     let ((_, function), _) =
@@ -40,7 +46,8 @@ pub fn culprit(stacks: &[Stack]) -> Option<String> {
 
 /// Returns the author's functions on a stack with their packages, the innermost first. A closure counts as its caller.
 fn functions_on<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Item = String> + 'a {
-    stack.frames.iter().filter_map(|frame| {
+    // Further out is what started the load.
+    stack.frames.iter().take_while(|frame| !is_harness(frame, Origin::of(frame))).filter_map(|frame| {
         let (origin, name) = (Origin::of(frame), short_name(&frame.function));
         (authors.wrote(frame, origin) && !name.starts_with(['{', '(']))
             .then(|| format!("{name} ({})", authors.package(origin)))

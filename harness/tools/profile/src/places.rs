@@ -397,7 +397,7 @@ impl Known {
 }
 
 /// Whether a function runs the load or is a client. The allocator that counts works for its caller.
-fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
+pub(super) fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
     let is_client = origin.krate == "protocol-core" && origin.file.starts_with("src/client");
     (is_client || HARNESS.contains(&package(origin).as_str()))
         && kind_of(frame, origin) != Some(Kind::Allocation)

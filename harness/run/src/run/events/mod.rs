@@ -223,8 +223,10 @@ impl EpisodeRun<'_> {
         if !self.is_safe {
             return Ok(());
         }
-        let waited =
-            CoreUse::disturbance(&Vec::from_iter(witnesses.iter().map(|witness| witness.waited_share)));
+        let waited = CoreUse::disturbance(
+            &Vec::from_iter(witnesses.iter().map(|witness| witness.waited_share)),
+            &pair.scenario,
+        );
         if let Some(why) = waited.filter(|_| self.result.disturbed.is_empty()) {
             self.result.disturbed.push(format!("in {}, {why}", episode.name));
         }

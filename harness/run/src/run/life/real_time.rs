@@ -109,7 +109,9 @@ pub(super) fn live(
         memory.extend(if resident > 0 { Some(resident as f64) } else { heap.map(|bytes| bytes as f64) });
     }
     result.fsync = living.closed.stage().fsync();
-    result.disturbed.extend(CoreUse::disturbance(&[CoreUse::of(&*cluster).share_waited_since(&before)]));
+    result
+        .disturbed
+        .extend(CoreUse::disturbance(&[CoreUse::of(&*cluster).share_waited_since(&before)], &pair.scenario));
     let safety = living.closed.check()?;
     if let Some(stopped) = living.closed.stage().replica_stopped().filter(|_| safety.violations.is_empty()) {
         return Err(stopped);

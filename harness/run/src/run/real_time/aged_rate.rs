@@ -79,11 +79,11 @@ pub(super) fn measure(
         return Ok(());
     }
     let factor = rate_despite(&overruns, young_per_s / slowdown, commands) / young_per_s;
-    for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE) {
+    for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE && factor < 1.0) {
         [Some(&mut rate.value), rate.lower.as_mut(), rate.upper.as_mut()]
             .into_iter()
             .flatten()
-            .for_each(|per_s| *per_s *= factor);
+            .for_each(|per_s| *per_s = (*per_s * factor).floor().max(1.0));
     }
     result.metrics.extend(
         [(YOUNG_RATE, young_per_s), (AGED_BY, commands)]

@@ -72,7 +72,7 @@ pub(crate) fn run(
         let (found, metrics) = scalability(&measured, pair.scenario.seed);
         result.scalability = Some(found);
         result.metrics = metrics;
-        result.disturbed.extend(CoreUse::disturbance(&waited));
+        result.disturbed.extend(CoreUse::disturbance(&waited, &pair.scenario));
     }
     Ok(())
 }

@@ -19,11 +19,11 @@ mod steps;
 mod targets;
 
 use boards::Boards;
-pub(super) use disagreements::disagreements;
+pub(super) use disagreements::{disagreements, lowered_rates};
 pub(crate) use families::families_among;
 pub use families::{Family, families, family_table};
 #[doc(hidden)]
-pub(crate) use families::{instrument, second_table};
+pub(super) use families::{instrument, second_table};
 pub use matrix::{Cell, Column, Matrix};
 #[doc(hidden)]
 pub use steps::step_in_words;

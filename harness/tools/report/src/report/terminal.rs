@@ -13,14 +13,14 @@ use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, Group, ProtocolStory, Story, disagreements, documented_losses, families, family_table, instrument,
+    Board, Group, ProtocolStory, Story, documented_losses, families, family_table, instrument, lowered_rates,
     second_table, step_in_words,
 };
 
 /// Width of the summary.
 const COLUMNS: usize = 80;
 /// Width of the text below the tables of families, which are as wide, and of a next step.
-const WIDER: usize = 110;
+const WIDER: usize = 120;
 /// Characters of a sparkline.
 const SPARK: usize = 48;
 /// A sparkline goes up to this many times its median.
@@ -90,18 +90,22 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let mut lines = Vec::from_iter(tables.into_iter().map(|table| table.compact().terminal()));
     let sentences =
         sources.iter().map(|source| format!("{}.", capitalised(source))).chain(instrument(&families));
-    let notes = [Vec::from_iter(sentences).join(" "), disagreements(material, &families).join(" ")];
+    let notes = [Vec::from_iter(sentences).join(" "), lowered_rates(material, &families).join(" ")];
     lines.extend(
         notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", WIDER)),
     );
-    lines.extend(crash_sparklines(material, paint));
+    lines.extend(crash_sparklines(material, paint).into_iter().filter(|line| !line.is_empty()));
     // The tables mark what was disturbed. Of protocols that they don't show, only failures belong here.
     let shown = |one: &ProtocolStory| {
         let is_shown = families.iter().any(|family| family.protocol == one.protocol);
         let has_failed = !(one.unsafe_in.is_empty() && one.failed_in.is_empty());
         (is_shown || has_failed).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
     };
-    lines.extend(problems(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint));
+    lines.extend(
+        problems(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint)
+            .into_iter()
+            .filter(|line| !line.is_empty()),
+    );
     lines.push(String::new());
     let head = with_own_command("Try next (`cargo consensus-bench recommend` has the evidence)");
     lines.push(paint.bold(&head));
@@ -277,10 +281,16 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
             (0, _) => Vec::new(),
             (_, 0) => vec![String::new(), paint.good("  ✓ all targets that were measured are met")],
             (all, open) => {
-                vec![
-                    String::new(),
-                    format!("  ? inconclusive: {open} of {all} targets; the report gives the causes"),
-                ]
+                let of_all =
+                    protocols.iter().flat_map(|one| one.targets.0.iter().map(move |held| (one, held)));
+                let mut unsure = of_all.filter(|(_, held)| held.met == Some(Kept::Unknown));
+                let first =
+                    unsure.next().map(|(one, held)| format!(", such as {} of {}", held.target, one.protocol));
+                let text = format!(
+                    "? inconclusive: {open} of {all} targets{}; the report gives the causes",
+                    first.unwrap_or_default()
+                );
+                [String::new()].into_iter().chain(paragraph(&text, 2)).collect()
             }
         };
     }

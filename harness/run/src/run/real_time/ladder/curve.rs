@@ -3,12 +3,12 @@
 use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::summary::{FIXED_COMPUTATION, HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
-use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::quantity;
 
 use super::super::rung::{Probe, Rung};
 use super::Ladder;
 use crate::measure::derived_metrics;
+use crate::run::core_use::most_waited;
 
 /// Replicas that take this much of a core are saturated, even if the generator ended the ladder.
 const BUSY_CORES: f64 = 0.9;
@@ -25,7 +25,7 @@ impl Ladder {
             |rung: &Rung| Some(cpu_of_rung(rung.rate_per_s, rung.cpu_ns_per_commit()?, rung.probes.len()));
         result.metrics.extend(self.rungs.iter().filter_map(cpu));
         result.metrics.extend(self.fixed_computation());
-        result.disturbed.extend(self.disturbance());
+        result.disturbed.extend(self.disturbance(most_waited(scenario)));
     }
 
     fn fixed_computation(&self) -> Option<Metric> {
@@ -115,10 +115,10 @@ impl Ladder {
         Some(Metric::measured(SATURATED_CPU, rung.cpu_ns_per_commit()?, range, all().count() as u64))
     }
 
-    pub(super) fn disturbance(&self) -> Option<String> {
+    pub(super) fn disturbance(&self, most_waited: f64) -> Option<String> {
         let deciding = self.rungs[self.confirmed().unwrap_or(0)..].iter();
         let waited = deciding.map(|rung| rung.median(|probe: &Probe| probe.waited_share)).fold(0.0, f64::max);
-        let shared = (waited > RUN_DELAY_AT_MOST).then(|| {
+        let shared = (waited > most_waited).then(|| {
             format!(
                 "near the highest rate, other programs had the cluster's core for {} of the time",
                 quantity::share(waited)

@@ -153,9 +153,9 @@ fn a_rate_that_met_a_slow_machine_is_probed_again_or_the_result_is_marked() {
         })
     };
     let (passing, lasting) = (slow_for(1), slow_for(usize::MAX));
-    assert!(highest(&passing) >= 9_500.0 && passing.disturbance().is_none(), "{:?}", passing.curve());
+    assert!(highest(&passing) >= 9_500.0 && passing.disturbance(0.02).is_none(), "{:?}", passing.curve());
     assert!(
-        lasting.disturbance().is_some_and(|why| why.contains("capacity varied")),
+        lasting.disturbance(0.02).is_some_and(|why| why.contains("capacity varied")),
         "{:?}",
         lasting.curve()
     );
@@ -180,12 +180,12 @@ fn a_cluster_that_never_meets_the_target_has_no_highest_rate() {
 #[test]
 fn a_core_that_other_programs_share_is_a_disturbance() {
     let queue = Queue::of(10_000.0);
-    assert_eq!(of_queue(QUICK, queue, 1).disturbance(), None);
+    assert_eq!(of_queue(QUICK, queue, 1).disturbance(0.02), None);
     let shared = climb(QUICK, Target::default(), 1, |step, seed| Probe {
         waited_share: 0.3,
         ..queue.probe(step, seed)
     });
-    assert!(shared.disturbance().unwrap().contains("30"));
+    assert!(shared.disturbance(0.02).unwrap().contains("30"));
 }
 
 #[test]
