@@ -12,6 +12,8 @@ use super::{Change, JudgedComparison, Verdict};
 
 /// Lines on changes, and on what was left out, at most.
 const MOST_LINES: usize = 16;
+/// A larger relative change, such as that of a pause where there was none, is shown in its unit.
+const LARGEST_SHARE: f64 = 9.0;
 
 /// A comparison with all that explains it.
 #[derive(Clone, Debug)]
@@ -105,6 +107,9 @@ impl Cell {
             (Basis::Busy | Basis::LeftOut, _) => NOTHING.into(),
             (Basis::Blocks { .. }, Verdict::Same) => self.word().into(),
             (_, Verdict::Same) => "equal".into(),
+            (Basis::Blocks { unit, before, change, .. }, _) if *change > LARGEST_SHARE => {
+                format!("+{} {}", quantity::in_unit(before * change, unit), self.word())
+            }
             (Basis::Blocks { change, .. }, _) => format!("{} {}", quantity::change(*change), self.word()),
             (Basis::Simulated { before, after, .. }, _) if *before > 0.0 => {
                 format!("{} {}", quantity::change(after / before - 1.0), self.word())
@@ -120,6 +125,9 @@ impl Cell {
             format!("{}: {} {} {before} → {after}", self.word(), self.line, self.column)
         };
         match &self.basis {
+            Basis::Blocks { unit, before, change, .. } if *change > LARGEST_SHARE => {
+                values(*before, before * (1.0 + change), *unit)
+            }
             Basis::Blocks { unit, before, change, interval, .. } => {
                 let [by, lower, upper] = [*change, interval.lower, interval.upper].map(quantity::change);
                 format!("{}, {by} [{lower}, {upper}]", values(*before, before * (1.0 + change), *unit))

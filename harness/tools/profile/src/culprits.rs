@@ -49,7 +49,9 @@ fn functions_on<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Ite
     // Further out is what started the load.
     stack.frames.iter().take_while(|frame| !is_harness(frame, Origin::of(frame))).filter_map(|frame| {
         let (origin, name) = (Origin::of(frame), short_name(&frame.function));
-        (authors.wrote(frame, origin) && !name.starts_with(['{', '(']))
+        // An adapter's codec counts as a tool where time is attributed by its kind.
+        let is_codec = frame.function.contains("wire::Wire>::") && origin.krate != "protocol_core";
+        ((is_codec || authors.wrote(frame, origin)) && !name.starts_with(['{', '(']))
             .then(|| format!("{name} ({})", authors.package(origin)))
     })
 }

@@ -8,22 +8,20 @@ use std::sync::Mutex;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::machine::allowed_cores;
-use consensus_bench_run::life::{Life, Pause};
+use consensus_bench_run::life::Life;
 use protocol_core::locked;
 
 use super::decision::Played;
 use super::duet::at_once;
 use super::judge::Judged;
 use super::match_plan::{Match, NEW, OLD};
+use super::pauses::{self, Pauses};
 use super::quantity::Quantity;
 use crate::life::ask_life;
 use crate::report::{FindingVerdict, Shift};
 
 const ROUNDS: usize = 3;
-/// The longest pauses of both sides are compared by rank, so that a new one shows below a longer one that both have.
-const RANKS: usize = 16;
-/// A pause has to grow by this much besides its tolerance, and memory by these bytes.
-const LEAST_PAUSE_NS: f64 = 2e6;
+/// Memory has to grow by these bytes besides its tolerance.
 const LEAST_BYTES: f64 = 16_384.0;
 /// Lives may hold gigabytes, so at most this many matches run at once.
 const MOST_AT_ONCE: usize = 4;
@@ -62,104 +60,105 @@ fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (
 }
 
 fn play(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>) -> Played {
-    let (mut played, mut seen) = (Played::default(), vec![Vec::new(); quantities.len()]);
-    let mut minima: Option<[Life; 2]> = None;
-    for _ in 0..ROUNDS {
-        let mut lives = match round() {
-            Ok(lives) => lives,
+    let (mut played, mut rounds) = (Played::default(), Vec::new());
+    while rounds.len() < ROUNDS && (rounds.is_empty() || quantities.iter().any(|one| is_open(one, &rounds))) {
+        match round() {
+            Ok(lives) => rounds.push(lives),
             Err((side, error)) => return Played::failed(side, &error),
-        };
+        }
         // A time limit may have ended one life earlier.
-        let all = lives.iter().chain(minima.iter().flatten());
-        let slices = all.map(|life| life.slices_ns.len()).min().unwrap_or(0);
-        lives.iter_mut().chain(minima.iter_mut().flatten()).for_each(|life| life.truncate(slices));
-        let minima = minima.get_or_insert_with(|| lives.clone());
-        minima.iter_mut().zip(&lives).for_each(|(minima, life)| minima.keep_minima(life));
-        for (quantity, seen) in quantities.iter().zip(&mut seen) {
-            seen.extend(values(quantity, &lives, minima));
+        let slices = rounds.iter().flatten().map(|life| life.slices_ns.len()).min().unwrap_or(0);
+        rounds.iter_mut().flatten().for_each(|life| life.truncate(slices));
+    }
+    let mut added = None;
+    for quantity in quantities {
+        let mut seen = Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives)));
+        if is_pause(quantity) && !seen.is_empty() {
+            let [old, new] = pauses_of(&rounds);
+            added = new.added_to(&old, quantity.tolerance);
+            seen = vec![
+                added.map_or((old.longest_ns(), new.longest_ns()), |(pause, before)| (before, pause.ns)),
+            ];
         }
-        played.lived = Some((minima[NEW].clone(), newest_pause(minima)));
-        if quantities
-            .iter()
-            .zip(&seen)
-            .all(|(quantity, seen)| verdict(quantity, seen) == FindingVerdict::Passed)
-        {
-            break;
+        match seen.last() {
+            Some(&last) => {
+                played.metrics.insert(quantity.metric, judged(quantity, &seen, rounds.len()));
+                played.medians.insert(quantity.metric, (last.0.max(1.0), last.1));
+            }
+            // Without a counting allocator there is no memory to compare.
+            None if quantity.metric == Quantity::SETTLED.metric => {}
+            None => {
+                played.why_not = Some("it commits too slowly for a long life within the time limit".into())
+            }
         }
     }
-    for (quantity, seen) in quantities.iter().zip(&seen) {
-        let Some(&(before, after)) = seen.last() else {
-            played.why_not = played
-                .why_not
-                .take()
-                .or((quantity.metric != Quantity::SETTLED.metric).then(|| TOO_SLOW.into()));
-            continue;
-        };
-        let change = |(before, after): &(f64, f64)| after.max(1.0) / before.max(1.0) - 1.0;
-        let [lower, upper] =
-            [f64::min, f64::max].map(|pick| seen.iter().map(change).reduce(pick).unwrap_or(0.0));
-        // The chance that so many rounds agree in their direction.
-        let (pairs, p) = (seen.len(), 0.5_f64.powi(seen.len() as i32 - 1));
-        let shift = Shift {
-            relative: change(&(before, after)),
-            lower,
-            upper,
-            p,
-            pairs,
-            detectable: quantity.tolerance,
-        };
-        played.metrics.insert(quantity.metric, Judged { verdict: verdict(quantity, seen), shift });
-        played.medians.insert(quantity.metric, (before, after));
-    }
+    played.lived = rounds.pop().map(|[_, new]| (new, added.map(|(pause, _)| pause)));
     played
 }
 
-const TOO_SLOW: &str = "it commits too slowly for a long life within the time limit";
-
-/// Returns a quantity of both sides. Pauses are those of the minima so far, at the rank where the new side is worst.
-fn values(quantity: &Quantity, [old, new]: &[Life; 2], minima: &[Life; 2]) -> Option<(f64, f64)> {
-    if quantity.metric == Quantity::SETTLED.metric {
-        return old.peak_bytes(0).zip(new.peak_bytes(0));
-    }
-    let (aged, speed) = (old.old_age()?, old.computation_ns());
-    if quantity.metric == Quantity::AGED.metric {
-        return Some((old.cost_ns(aged.clone(), speed), new.cost_ns(aged, speed)));
-    }
-    let [old, new] =
-        minima.each_ref().map(|life| life.pauses().into_iter().take(RANKS).map(|pause| pause.ns));
-    let ranks = Vec::from_iter(old.zip(new));
-    let worse = ranks.iter().filter(|(before, after)| exceeds(quantity, *after, *before));
-    worse.max_by(|a, b| (a.1 - a.0).total_cmp(&(b.1 - b.0))).or(ranks.first()).copied()
+fn is_pause(quantity: &Quantity) -> bool {
+    quantity.metric == Quantity::PAUSE.metric
 }
 
-/// Returns the pause of the new side that has grown most at its own place, relative to what the old side had there.
-fn newest_pause([old, new]: &[Life; 2]) -> Option<Pause> {
-    let old = old.pauses();
-    let growth = |pause: &Pause| {
-        let there = old.iter().filter(|other| other.slice.abs_diff(pause.slice) <= 1).map(|other| other.ns);
-        pause.ns - (1.0 + Quantity::PAUSE.tolerance) * there.fold(0.0, f64::max)
+/// Returns the pauses that each side has had in all rounds, of which there is at least one.
+fn pauses_of(rounds: &[[Life; 2]]) -> [Pauses; 2] {
+    let of_all = |side: usize| {
+        rounds[1..].iter().fold(Pauses::of(&rounds[0][side]), |all, lives| all.and(&Pauses::of(&lives[side])))
     };
-    new.pauses().into_iter().take(RANKS).max_by(|a, b| growth(a).total_cmp(&growth(b)))
+    [OLD, NEW].map(of_all)
+}
+
+/// Returns whether the rounds so far show a change, which another round has to confirm.
+fn is_open(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
+    if is_pause(quantity) {
+        // A stall of the old side looks like a pause that has moved, so any pause that the old side lacks is worth a round.
+        let [old, new] = pauses_of(rounds);
+        return !new.beyond(&old, quantity.tolerance).is_empty()
+            || exceeds(quantity, old.longest_ns(), new.longest_ns());
+    }
+    verdict(quantity, &Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives))))
+        != FindingVerdict::Passed
+}
+
+/// Returns a quantity of both sides in one round.
+fn values(quantity: &Quantity, [old, new]: &[Life; 2]) -> Option<(f64, f64)> {
+    let (aged, speed) = (old.old_age()?, old.computation_ns());
+    match quantity.metric {
+        _ if is_pause(quantity) => Some((Pauses::of(old).longest_ns(), Pauses::of(new).longest_ns())),
+        metric if metric == Quantity::AGED.metric => {
+            Some((old.cost_ns(aged.clone(), speed), new.cost_ns(aged, speed)))
+        }
+        _ => old.peak_bytes(0).zip(new.peak_bytes(0)),
+    }
 }
 
 fn exceeds(quantity: &Quantity, value: f64, other: f64) -> bool {
-    let least = [(Quantity::PAUSE, LEAST_PAUSE_NS), (Quantity::SETTLED, LEAST_BYTES)];
-    let least =
-        least.into_iter().find(|(known, _)| known.metric == quantity.metric).map_or(0.0, |(_, least)| least);
-    value > (1.0 + quantity.tolerance) * other + least
+    if is_pause(quantity) {
+        return pauses::exceeds(value, other, quantity.tolerance);
+    }
+    value > (1.0 + quantity.tolerance) * other + if quantity.unit == "bytes" { LEAST_BYTES } else { 0.0 }
 }
 
 fn verdict(quantity: &Quantity, seen: &[(f64, f64)]) -> FindingVerdict {
     let always = |is: &dyn Fn(&(f64, f64)) -> bool| !seen.is_empty() && seen.iter().all(is);
-    if always(&|&(before, after)| exceeds(quantity, after, before)) {
-        FindingVerdict::Regressed
-    } else if always(&|&(before, after)| exceeds(quantity, before, after)) {
-        FindingVerdict::Improved
-    } else if seen.last().is_some_and(|&(before, after)| exceeds(quantity, after, before)) {
-        FindingVerdict::Inconclusive
-    } else {
-        FindingVerdict::Passed
+    let worse = seen.iter().filter(|&&(before, after)| exceeds(quantity, after, before)).count();
+    match worse {
+        0 if always(&|&(before, after)| exceeds(quantity, before, after)) => FindingVerdict::Improved,
+        1.. if worse == seen.len() => FindingVerdict::Regressed,
+        1.. if 2 * worse >= seen.len() => FindingVerdict::Inconclusive,
+        _ => FindingVerdict::Passed,
     }
+}
+
+/// Returns the verdict, with the last round's change and the range of all.
+fn judged(quantity: &Quantity, seen: &[(f64, f64)], rounds: usize) -> Judged {
+    let changes = Vec::from_iter(seen.iter().map(|(before, after)| after.max(1.0) / before.max(1.0) - 1.0));
+    let [lower, upper] = [f64::min, f64::max].map(|pick| changes.iter().copied().reduce(pick).unwrap_or(0.0));
+    // The chance that so many rounds agree in their direction.
+    let p = 0.5_f64.powi(rounds as i32 - 1);
+    let relative = changes.last().copied().unwrap_or(0.0);
+    let shift = Shift { relative, lower, upper, p, pairs: rounds, detectable: quantity.tolerance };
+    Judged { verdict: verdict(quantity, seen), shift }
 }
 
 #[cfg(test)]
@@ -183,11 +182,19 @@ mod tests {
 
     #[test]
     fn a_new_pause_is_found_and_placed_below_longer_ones_that_both_sides_have() {
-        let own = [(100, 80.0), (200, 160.0), (400, 320.0)];
+        let own = Vec::from_iter((1..20).map(|index| (50 * index, 10.0 * index as f64)));
         let pair = [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)];
         let (found, played) = verdicts(vec![pair; ROUNDS]);
         assert_eq!(found, [FindingVerdict::Regressed, FindingVerdict::Passed, FindingVerdict::Passed]);
         assert_eq!(played.lived.unwrap().1.unwrap().slice, 390);
+    }
+
+    #[test]
+    fn a_pause_that_has_only_moved_is_no_regression_and_a_stall_of_the_old_side_hides_none() {
+        let moved = [life(&[(100, 20.0)], 1.0), life(&[(150, 20.0)], 1.0)];
+        assert_eq!(verdicts(vec![moved; ROUNDS]).0[0], FindingVerdict::Passed);
+        let stalled = |slice| [life(&[(slice, 90.0)], 1.0), life(&[(150, 20.0)], 1.0)];
+        assert_eq!(verdicts(vec![stalled(10), stalled(20), stalled(30)]).0[0], FindingVerdict::Regressed);
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod lives;
 mod match_plan;
 mod matches;
 mod noise;
+mod pauses;
 mod quantity;
 mod released;
 mod row_block;

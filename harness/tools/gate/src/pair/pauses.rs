@@ -1,0 +1,74 @@
+//! The pauses of two programs in the same life. A pause is new if the other side has none like it at that place, unless one of
+//! that length has vanished elsewhere: then it has only moved.
+
+use consensus_bench_run::life::{Life, Pause};
+
+/// Tables with random keys grow a few slices earlier or later in each life.
+const NEAR: usize = 3;
+/// A pause has to grow by this much besides its tolerance.
+const LEAST_NS: f64 = 2e6;
+
+/// The pauses that all lives of one side have had.
+#[derive(Clone, Debug)]
+pub(super) struct Pauses {
+    /// The pause of each slice but the first, in the order of the life.
+    at: Vec<Pause>,
+    /// The longest pause near each of those slices.
+    near_ns: Vec<f64>,
+}
+
+impl Pauses {
+    pub(super) fn of(life: &Life) -> Pauses {
+        let mut at = life.pauses();
+        at.sort_by_key(|pause| pause.slice);
+        let near = |index: usize| {
+            at[index.saturating_sub(NEAR)..at.len().min(index + NEAR + 1)]
+                .iter()
+                .map(|pause| pause.ns)
+                .fold(0.0, f64::max)
+        };
+        Pauses { near_ns: (0..at.len()).map(near).collect(), at }
+    }
+
+    /// Returns what both have had, within the shorter life.
+    pub(super) fn and(&self, again: &Pauses) -> Pauses {
+        Pauses {
+            at: self
+                .at
+                .iter()
+                .zip(&again.at)
+                .map(|(one, other)| Pause { ns: one.ns.min(other.ns), ..*one })
+                .collect(),
+            near_ns: self.near_ns.iter().zip(&again.near_ns).map(|(one, other)| one.min(*other)).collect(),
+        }
+    }
+
+    pub(super) fn longest_ns(&self) -> f64 {
+        self.at.iter().map(|pause| pause.ns).fold(0.0, f64::max)
+    }
+
+    /// Returns the pauses that the other side lacks, the longest first, each with what that side has there.
+    pub(super) fn beyond(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
+        let both = self.at.iter().copied().zip(other.near_ns.iter().copied());
+        let mut beyond =
+            Vec::from_iter(both.filter(|(pause, there_ns)| exceeds(pause.ns, *there_ns, tolerance)));
+        beyond.sort_by(|a, b| b.0.ns.total_cmp(&a.0.ns));
+        beyond
+    }
+
+    /// Returns the longest of those that has not merely moved, with the length that it is compared with.
+    pub(super) fn added_to(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, f64)> {
+        let vanished = other
+            .beyond(self, tolerance)
+            .into_iter()
+            .map(|(pause, _)| pause.ns)
+            .chain(std::iter::repeat(0.0));
+        let ranks = self.beyond(other, tolerance).into_iter().zip(vanished);
+        let mut compared = ranks.map(|((pause, there_ns), vanished_ns)| (pause, there_ns.max(vanished_ns)));
+        compared.find(|(pause, before_ns)| exceeds(pause.ns, *before_ns, tolerance))
+    }
+}
+
+pub(super) fn exceeds(ns: f64, other_ns: f64, tolerance: f64) -> bool {
+    ns > (1.0 + tolerance) * other_ns + LEAST_NS
+}
