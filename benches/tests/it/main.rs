@@ -16,6 +16,7 @@ mod history;
 mod kept_programs;
 mod known_answers;
 mod languages;
+mod long_life;
 mod measurements;
 mod model;
 mod named_faults;

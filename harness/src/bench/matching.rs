@@ -24,16 +24,7 @@ pub(super) fn matched(own: Vec<Piece>, suite: &Suite, args: &BenchArgs) -> Resul
     let Some(pattern) = asked(args) else { return Ok(own) };
     let (call, store) = (Call::of_this_process(), Store::from_environment(""));
     let earlier = call.and_then(|call| call.matched(&store));
-    // A piece with reads has the ids of the plain scenario, but does other work.
-    let is_open = |piece: &Piece| {
-        let done = earlier.as_deref().filter(|_| piece.plan.read_percent.is_none()).unwrap_or_default();
-        piece.wanted(args).iter().any(|id| !done.contains(id))
-    };
-    let (mut pieces, mut stood_in) = (Vec::from_iter(own.into_iter().filter(is_open)), Vec::new());
-    if pieces.is_empty() && earlier.is_none() {
-        pieces = Vec::from_iter(everything(suite).unwrap_or_default().into_iter().filter(is_open));
-        stood_in = pieces.iter().flat_map(|piece| piece.wanted(args)).collect();
-    }
+    let (pieces, stood_in) = chosen(own, suite, args, earlier.as_deref());
     match (pieces.is_empty(), earlier) {
         (true, Some(_)) => Err(Unmatched::Served),
         (true, None) => {
@@ -46,6 +37,28 @@ pub(super) fn matched(own: Vec<Piece>, suite: &Suite, args: &BenchArgs) -> Resul
             Ok(pieces)
         }
     }
+}
+
+/// Returns the pieces with a match, and their benchmarks if they are other targets'. `earlier` holds those that earlier targets
+/// ran in place of others, once the filter has matched.
+fn chosen(
+    own: Vec<Piece>,
+    suite: &Suite,
+    args: &BenchArgs,
+    earlier: Option<&[String]>,
+) -> (Vec<Piece>, Vec<String>) {
+    let is_open = |piece: &Piece| {
+        // A piece with reads has the ids of the plain scenario, but does other work.
+        let done = earlier.filter(|_| piece.plan.read_percent.is_none()).unwrap_or_default();
+        piece.wanted(args).iter().any(|id| !done.contains(id))
+    };
+    let own = Vec::from_iter(own.into_iter().filter(is_open));
+    if !own.is_empty() || earlier.is_some() {
+        return (own, Vec::new());
+    }
+    let others = Vec::from_iter(everything(suite).unwrap_or_default().into_iter().filter(is_open));
+    let ids = others.iter().flat_map(|piece| piece.wanted(args)).collect();
+    (others, ids)
 }
 
 /// Returns the closed loops of `commit` and every scenario, as their own targets run them.
@@ -85,6 +98,24 @@ mod tests {
             "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` lists all benchmarks"
         );
         assert!(explained("paxos").contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: "));
+    }
+
+    #[test]
+    fn a_scenario_that_the_filter_matches_runs_once_whichever_targets_cargo_starts() {
+        let suite = Suite::default().select(&["no-op".into()]).unwrap();
+        let run = |target: &str, filter: &str, earlier: Option<&[String]>| {
+            let own = Piece::of(configured_plans().unwrap().take(target).unwrap(), &suite, Closed::Scenario)
+                .unwrap();
+            let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
+            let (pieces, stood_in) = chosen(vec![own], &suite, &args, earlier);
+            (Vec::from_iter(pieces.into_iter().map(|piece| piece.plan.scenario.name)).join(" "), stood_in)
+        };
+        assert_eq!(run("cost", "no-op", None), ("cost".into(), Vec::new()));
+        assert_eq!(run("cost", "no_op", None).0, "");
+        let (first, stood_in) = run("cost", "^wan", None);
+        assert_eq!((first.as_str(), &stood_in[..]), ("wan", &["wan/no-op/exact".to_string()][..]));
+        assert_eq!(run("wan", "^wan", Some(&stood_in)).0, "");
+        assert_eq!(run("cost", "^wan", Some(&[])).0, "");
     }
 
     #[test]

@@ -255,12 +255,16 @@ mod tests {
             p99s.iter().enumerate().map(|(index, &p99)| interval(index, 100.0, 50, p99)).collect();
         let steady = phase(PhaseKind::Steady, Vec::new(), 100.0);
         let recovering = phase(PhaseKind::Recovery, intervals.clone(), 0.0);
+        let recovery = |phase, steady_p99| recovery(phase, steady_p99, &Target::default());
         let found = recovery(&recovering, steady_p99([&steady].into_iter())).unwrap();
         assert_eq!((found.lower, found.value, found.upper), (Some(1e9), 1.5e9, Some(1.5e9)));
         let uneven = phase(PhaseKind::Steady, intervals.clone(), 100.0);
         assert_eq!(recovery(&recovering, steady_p99([&uneven].into_iter())).unwrap().value, 0.0);
         let never = phase(PhaseKind::Recovery, intervals[..5].to_vec(), 0.0);
         assert_eq!(recovery(&never, Some(100.0)), None);
+        let higher_for_good =
+            super::recovery(&recovering, Some(1.0), &Target { response_p99_ms: 115e-6, ..Target::default() });
+        assert_eq!(higher_for_good.map(|metric| metric.value), Some(found.value));
         assert_eq!(recovery(&recovering, None), None, "without a steady phase there is nothing to reach");
     }
 

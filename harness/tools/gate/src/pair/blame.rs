@@ -26,10 +26,10 @@ use crate::part::{BlockLoad, Part, RowBlock};
 /// How long each side samples. The kernel often allows only 250 samples a second.
 const SECONDS: f64 = 4.0;
 /// Standard errors by which a function has to grow.
-const CERTAIN: f64 = 2.5;
+const CERTAIN: f64 = 3.0;
 const MOST_NAMED: usize = 3;
 /// The callers of a function grow with it, but less certainly. One is named only with this share of the best certainty.
-const NEARLY_AS_CERTAIN: f64 = 0.7;
+const NEARLY_AS_CERTAIN: f64 = 0.8;
 
 /// The samples of a profile.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -1,0 +1,106 @@
+//! Long lives and durable clusters against planted properties, from their rows to the verdicts on them.
+
+use serde_json::Value;
+
+use crate::place::{Place, text};
+
+const SCENARIOS: &str = r#"
+[[scenario]]
+name = "life"
+replicas = 1
+measure = { kind = "long_life", commands = 120000, limit_s = 600 }
+
+[[scenario]]
+name = "cut_short"
+measure = { kind = "long_life", commands = 1000000000, limit_s = 0.1 }
+
+[[scenario]]
+name = "life_over_tcp"
+network = { kind = "tcp" }
+timeout_ms = 60000
+measure = { kind = "long_life", commands = 10000, limit_s = 600 }
+
+[[scenario]]
+name = "flushes"
+measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], commits = 100, recovery = false }
+"#;
+
+fn run(place: &Place, arguments: &str) -> Value {
+    place.json(&format!("run -q --file s.toml --format json {arguments}"))
+}
+
+fn value(run: &Value, name: &str) -> Option<f64> {
+    let metrics = run["results"][0]["metrics"].as_array().unwrap();
+    metrics.iter().find(|metric| metric["name"].as_str().unwrap().ends_with(name))?["value"].as_f64()
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_planted_pause_is_found_at_its_place_and_kept_memory_is_the_settled_level() {
+    let place = Place::with("s.toml", SCENARIOS);
+    let planted = "--set pause_ms=300 --set kept_bytes=1000 --set kept_commands=20000";
+    let found = run(&place, &format!("--scenario life --protocol reference {planted}"));
+    assert_eq!(value(&found, "longest_pause_after_commands"), Some(100_096.0));
+    assert!(value(&found, "longest_pause_ns").unwrap() >= 290e6);
+    assert!((20e6..22e6).contains(&value(&found, "settled_heap_bytes").unwrap()), "{found}");
+    assert_eq!(value(&found, "unsettled_bytes_per_commit"), None);
+    let advice = place.says("recommend");
+    assert!(advice.contains("long-life") && advice.contains("after 100k commands"), "{advice}");
+}
+
+#[test]
+fn memory_that_never_settles_is_a_bound_and_misses_its_target() {
+    let place = Place::with("s.toml", SCENARIOS);
+    let said = place.says("run -q --file s.toml --scenario life --protocol reference --set kept_bytes=100");
+    assert!(said.contains("≥ memory was still growing") && said.contains("misses memory stable"), "{said}");
+}
+
+#[test]
+fn a_life_that_its_limit_ends_says_so_and_one_with_sockets_runs_in_real_time() {
+    let place = Place::with("s.toml", SCENARIOS);
+    let said = place.says("run -q --file s.toml --scenario cut_short --protocol raft-rs");
+    assert!(said.contains("raft-rs: the time limit ended its life"), "{said}");
+    let found = run(&place, "--scenario life_over_tcp --protocol raft-rs");
+    assert!(
+        value(&found, "life_commands").unwrap() >= 1e4 && found["results"][0]["safety"]["checked"] == true
+    );
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
+    let place = Place::with("s.toml", SCENARIOS);
+    let life = "run -q --file s.toml --scenario life --protocol reference";
+    place.says(&format!("{life} --save before"));
+    let compared = place.run(&format!("{life} --set pause_ms=300 --baseline before --fail-on-regression"));
+    let said = text(&compared.stdout);
+    assert_eq!(compared.status.code(), Some(3), "{said}{}", text(&compared.stderr));
+    assert!(said.contains("worse: life reference pause") && said.contains("after 100k commands"), "{said}");
+}
+
+#[test]
+fn flushes_in_sequence_are_counted_exactly() {
+    let place = Place::with("s.toml", SCENARIOS);
+    for (protocol, flushes) in
+        [("reference --set flushes=4", 4.0), ("raft-rs", 1.0), ("omnipaxos", 2.0), ("plumtree", 0.0)]
+    {
+        let found = run(&place, &format!("--scenario flushes --protocol {protocol}"));
+        assert_eq!(value(&found, "flushes_in_sequence"), Some(flushes), "{protocol}");
+    }
+}
+
+#[test]
+fn two_protocols_are_compared_with_sockets_and_a_log_on_request_and_stored_runs_are_not() {
+    let policy = "[paired]\nblock_ms = 20\nscreen_pairs = 6\nconfirm_pairs = 10\neffect = \"warn\"\n";
+    let place = Place::with("policy.toml", policy);
+    let slowest = |flags: &str| {
+        let report = place.json(&format!("compare no-op no-op --policy policy.toml --format json {flags}"));
+        let findings = report["tiers"][0]["findings"].as_array().unwrap().clone();
+        findings.iter().find(|finding| finding["metric"] == "cpu_ns_per_commit").unwrap()["base"]
+            .as_f64()
+            .unwrap()
+    };
+    // Without them the floor makes no system call at all.
+    assert!(slowest("--network tcp --storage wal") > slowest(""));
+    assert!(place.refuses("compare one other --storage wal", 2).contains("`--storage` does not apply"));
+}
