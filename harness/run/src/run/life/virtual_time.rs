@@ -13,6 +13,8 @@ use super::{BURST, Life, usual_commands};
 
 /// Bursts come this often, which makes 3,200 commands per second.
 const BURST_EVERY: Duration = Duration::from_millis(20);
+/// The last commands of a burst come alone, so that the life also shows what is paid for each batch.
+const ALONE_AFTER: [Duration; 2] = [Duration::from_millis(7), Duration::from_millis(14)];
 const BURSTS_PER_SLICE: u32 = 4;
 /// How long clients wait: gossip may leave a replica out, and then no answer would ever come.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -37,7 +39,10 @@ pub fn simulated_life(
     while life.slices_ns.len() < slices && (spent_ns as f64) < span.limit_s * 1e9 && !interrupt::requested() {
         let start = clients.now();
         for at in (0..BURSTS_PER_SLICE).map(|burst| start + BURST_EVERY * burst) {
-            (0..BURST).for_each(|_| clients.send(at, at + PATIENCE));
+            let together = std::iter::repeat_n(at, BURST as usize - ALONE_AFTER.len());
+            together
+                .chain(ALONE_AFTER.map(|after| at + after))
+                .for_each(|at| clients.send(at, at + PATIENCE));
         }
         life.computations_ns.push(fixed_computation_ns() as f64);
         before_slice(life.slices_ns.len());
