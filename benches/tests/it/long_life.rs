@@ -75,7 +75,7 @@ fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
     let compared = place.run(&format!("{life} --set pause_ms=300 --baseline before --fail-on-regression"));
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(3), "{said}{}", text(&compared.stderr));
-    assert!(said.contains("worse: life reference pause") && said.contains("after 100k commands"), "{said}");
+    assert!(said.contains("memory] pause ") && said.contains("after 100k commands"), "{said}");
 }
 
 #[test]
@@ -91,7 +91,8 @@ fn flushes_in_sequence_are_counted_exactly() {
 
 #[test]
 fn two_protocols_are_compared_with_sockets_and_a_log_on_request_and_stored_runs_are_not() {
-    let policy = "[paired]\nblock_ms = 20\nscreen_pairs = 6\nconfirm_pairs = 10\neffect = \"warn\"\n";
+    let policy = "[paired]\nblock_ms = 20\nscreen_pairs = 6\nconfirm_pairs = 10\neffect = \"warn\"\n\
+        [[rule]]\ntier = \"paired\"\ntolerance = 1.0\n";
     let place = Place::with("policy.toml", policy);
     let slowest = |flags: &str| {
         let report = place.json(&format!("compare no-op no-op --policy policy.toml --format json {flags}"));

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::event_lines::EventLines;
-use super::plan::{Plan, Where};
+use super::plan::{Plan, Where, Work};
 use super::tables::ScenarioTable;
 use super::{Place, Scenario, ScenarioError};
 use crate::output::printable;
@@ -99,8 +99,14 @@ impl Plans {
         eprintln!("{}: scenario `{name}` {hint}", printable(&self.source));
     }
 
-    /// The scenarios alone. A plan that says more than a scenario can hold is refused.
-    fn scenarios(self) -> Result<Vec<Scenario>, ScenarioError> {
+    /// The scenarios alone. A plan that says more than a scenario can hold is refused, except that the `long_life` of a preset is
+    /// left out: programs that read a preset's file have to keep working.
+    fn scenarios(mut self) -> Result<Vec<Scenario>, ScenarioError> {
+        if self.all.len() > 1 {
+            self.all.retain(|plan| {
+                !(plan.scenario.name == "long_life" && matches!(plan.work, Work::LongLife(_)))
+            });
+        }
         self.all.into_iter().map(|plan| scenario_of(plan, &self.source)).collect()
     }
 }
@@ -109,11 +115,9 @@ pub(super) fn known_profiles() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")
 }
 
-/// The scenarios of a built-in profile, without the long life, which a [`Scenario`] cannot hold.
+/// The scenarios of a built-in profile.
 pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    let mut plans = Plans::of_profile(name)?;
-    plans.all.retain(|plan| !matches!(plan.work, super::plan::Work::LongLife(_)));
-    plans.scenarios()
+    Plans::of_profile(name)?.scenarios()
 }
 
 /// The scenarios of a file. Paths in it are relative to it.

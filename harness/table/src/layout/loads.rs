@@ -26,7 +26,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let (about, short) = if is_stress {
         let columns = vec![
             offered().headed("steady load"),
-            Column::text("steady p99", |row| Some(row.number(P99)?.value_text())),
+            Column::number("steady p99", |row| row.number(P99).map(without_interval)),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
@@ -159,6 +159,12 @@ fn at_its_rate(columns: impl Iterator<Item = Column>) -> Vec<Column> {
         Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
     });
     [offered()].into_iter().chain(columns).chain([busy]).collect()
+}
+
+/// The full tables have the interval, for which the short one has no room.
+fn without_interval(mut number: Number) -> Number {
+    (number.metric.lower, number.metric.upper) = (None, None);
+    number
 }
 
 /// Returns the median p99 of the last intervals of the recovery, which an overload may have raised for good.

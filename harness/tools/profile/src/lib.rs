@@ -55,7 +55,7 @@ pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, S
 pub use sensitivity::Sensitivity;
 pub use stacks::{Folded, FoldedError, Frame, Stack};
 #[doc(hidden)]
-pub use take::{TakenProfile, take_profile};
+pub use take::{TakenProfile, stacks_of, take_profile};
 pub use text::{allocations_text, attribution_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};
 pub use work::Work;

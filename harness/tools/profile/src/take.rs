@@ -49,12 +49,12 @@ pub fn take_profile(
     Ok(TakenProfile { attribution, places, authors, counters, samples: seen.samples })
 }
 
-impl TakenProfile {
-    /// Returns the samples of each of the author's functions, including those of its callees.
-    pub fn samples_within(&self) -> std::collections::BTreeMap<String, u64> {
-        super::samples_within(&self.samples.stacks)
-    }
+/// Returns the stacks of a profile.
+pub fn stacks_of(profile: &TakenProfile) -> &[super::Stack] {
+    &profile.samples.stacks
+}
 
+impl TakenProfile {
     /// Writes its files into the folder of a run.
     pub fn write(&self, run_folder: &Path) -> Result<ProfileFiles, ProfileError> {
         let files = ProfileFiles::write(&run_folder.join(PROFILE_FOLDER), &self.samples, &self.attribution)?;

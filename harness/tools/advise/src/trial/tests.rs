@@ -94,8 +94,9 @@ fn a_plan_of_several_places_or_sizes_is_refused_and_one_is_told() {
 fn every_built_in_scenario_is_tried_as_it_is_or_refused() {
     for scenario in consensus_bench_data::scenario::profile("quick").unwrap() {
         let name = scenario.name.clone();
-        let is_one_load =
-            ["load", "stress", "throughput", "latency", "resources"].iter().any(|of| name.contains(of));
+        let is_one_load = ["load", "stress", "throughput", "durable", "latency", "resources"]
+            .iter()
+            .any(|of| name.contains(of));
         let is_counted = matches!(scenario.measure, Measure::Exact(_));
         let checked = trial(Order::Total, scenario, Goal::MinCost).check();
         assert!(is_counted || checked.is_ok() == is_one_load, "{name}: {checked:?}");

@@ -1,4 +1,4 @@
-//! The story in 80 columns, for the end of a run: who won, by how much, how sure, what to try next.
+//! The story in a terminal, for the end of a run: who won, by how much, how sure, what to try next.
 
 use std::io::IsTerminal;
 
@@ -95,11 +95,12 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
         notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", WIDER)),
     );
     lines.extend(crash_sparklines(material, paint).into_iter().filter(|line| !line.is_empty()));
-    // The tables mark what was disturbed. Of protocols that they don't show, only failures belong here.
+    // The tables mark what was disturbed. Of protocols that they don't show, only failures and doubts about targets belong here.
     let shown = |one: &ProtocolStory| {
         let is_shown = families.iter().any(|family| family.protocol == one.protocol);
         let has_failed = !(one.unsafe_in.is_empty() && one.failed_in.is_empty());
-        (is_shown || has_failed).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
+        let misses = one.targets.0.iter().any(|held| held.met.is_some_and(|met| met != Kept::Yes));
+        (is_shown || has_failed || misses).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
     };
     lines.extend(
         problems(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint)

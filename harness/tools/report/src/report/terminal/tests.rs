@@ -8,16 +8,43 @@ use super::*;
 use crate::report::samples;
 
 #[test]
-fn the_summary_is_eighty_columns_and_says_the_same_without_colours() {
+fn the_summary_fits_its_width_and_says_the_same_without_colours() {
     let material = samples::material();
     let plain = summary(&material, false);
-    assert!(plain.lines().all(|line| line.chars().count() <= COLUMNS), "{plain}");
+    assert!(plain.lines().all(|line| line.chars().count() <= WIDER), "{plain}");
     assert!(!plain.contains('\u{1b}'));
     let coloured = summary(&material, true);
     let codes = regex::Regex::new("\u{1b}\\[[0-9]+m").unwrap();
     assert!(codes.is_match(&coloured));
     assert_eq!(codes.replace_all(&coloured, ""), plain);
     insta::assert_snapshot!(plain);
+}
+
+#[test]
+fn a_durable_cluster_and_a_long_life_stand_in_a_second_table_and_not_in_the_first() {
+    use consensus_bench_data::results::Metric;
+    use consensus_bench_data::scenario::TransportKind;
+    use consensus_bench_data::summary::{HIGHEST_RATE, LONGEST_PAUSE};
+
+    let mut material = samples::material();
+    let rows = &mut material.runs[0].rows;
+    let mut durable = rows
+        .iter()
+        .find(|row| row.protocol == "raft-rs" && row.metric(HIGHEST_RATE).is_some())
+        .unwrap()
+        .clone();
+    let mut life = Row { work: Work::LongLife(Default::default()), ..durable.clone() };
+    (life.scenario.name, life.result.metrics) =
+        ("long_life".into(), vec![Metric::measured(LONGEST_PAUSE, 7e6, None, 1)]);
+    (durable.scenario.network.kind, durable.scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
+    durable.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE).for_each(|rate| rate.value = 3.0);
+    rows.splice(0..0, [durable, life]);
+    let shown = summary(&material, false);
+    let lines = Vec::from_iter(shown.lines().filter(|line| line.starts_with(" raft ")));
+    assert!(
+        lines[0].contains("8.42/s") && lines[1].contains("3.00/s") && lines[1].contains("7.00 ms"),
+        "{shown}"
+    );
 }
 
 #[test]
@@ -30,6 +57,7 @@ fn nothing_is_well_while_something_failed() {
     let tell =
         |material: &Material| summary(material, false).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(tell(&material).contains(well), "{}", tell(&material));
+    assert!(summary(&material, false).lines().all(|line| line.chars().count() <= COLUMNS));
     let mut failed = material.clone();
     failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
     let mut ended = material.clone();
