@@ -91,6 +91,7 @@ impl Protocol for Reference {
         let work_ns = if spec.virtual_time && ageing == 0.0 { 0 } else { ns(&WORK, 1e3) };
         let planted = Planted {
             work_ns: [work_ns, (work_ns as f64 * (1.0 + ageing)) as u64],
+            computes: spec.virtual_time,
             pause_ns: ns(&PAUSE, 1e6),
             flushes: spec.settings.get(&FLUSHES) as u64,
             kept_commands: Some(spec.settings.get(&KEPT_COMMANDS) as u64)

@@ -11,7 +11,7 @@ use protocol_core::{
 };
 
 use super::{OLD_AFTER, PAUSE_EVERY};
-use crate::machine::thread_cpu_ns;
+use crate::machine::{fixed_computation_ns, thread_cpu_ns};
 use crate::no_op::RoundTrip;
 
 /// Followers read the shared log this often.
@@ -21,11 +21,16 @@ const RELEASE: TimerId = TimerId(1);
 /// Timers of real time are up to 2 ms late, so the end of a wait is polled for.
 const POLLED_NS: u64 = 3_000_000;
 
+/// About how long the fixed computation takes.
+const COMPUTATION_NS: u64 = 35_000;
+
 /// The planted properties.
 #[derive(Clone, Copy)]
 pub(super) struct Planted {
     /// Of a young replica, and of an old one.
     pub(super) work_ns: [u64; 2],
+    /// Whether the work is a fixed computation, which follows the machine's speed as a long life expects, and not a fixed time.
+    pub(super) computes: bool,
     pub(super) pause_ns: u64,
     pub(super) flushes: u64,
     pub(super) kept_commands: u64,
@@ -59,6 +64,8 @@ pub(super) struct ReferenceReplica {
     /// The flushes that were asked for, and those that are complete.
     syncs: u64,
     synced: u64,
+    /// Planted work that is not done yet.
+    owed_ns: u64,
     taken_up: u64,
     applied: u64,
     /// The former leader while it is down, with the time of its crash.
@@ -77,6 +84,7 @@ impl ReferenceReplica {
             held: Default::default(),
             syncs: 0,
             synced: 0,
+            owed_ns: 0,
             taken_up: 0,
             applied: 0,
             crashed: None,
@@ -120,7 +128,13 @@ impl ReferenceReplica {
         }
         effects.proposed();
         let (before, count) = (self.taken_up, commands.len() as u64);
-        work(self.planted.work_ns[usize::from(before >= OLD_AFTER)] * count);
+        self.owed_ns += self.planted.work_ns[usize::from(before >= OLD_AFTER)] * count;
+        if self.planted.computes {
+            (0..self.owed_ns / COMPUTATION_NS).for_each(|_| _ = fixed_computation_ns());
+            self.owed_ns %= COMPUTATION_NS;
+        } else {
+            work(std::mem::take(&mut self.owed_ns));
+        }
         if (before + count) / PAUSE_EVERY > before / PAUSE_EVERY {
             work(self.planted.pause_ns);
         }

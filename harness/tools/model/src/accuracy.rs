@@ -154,7 +154,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     )?;
     flushes.plan.change_work(|work| {
         if let Work::Exact(plan) = work {
-            (plan.replicas, plan.clients, plan.recovery) = (vec![1], vec![1], false);
+            (plan.replicas, plan.clients, plan.recovery) = (vec![3], vec![1], false);
         }
     });
 
