@@ -49,10 +49,10 @@ fn a_planted_pause_is_found_at_its_place_and_kept_memory_is_the_settled_level() 
 }
 
 #[test]
-fn memory_that_never_settles_is_a_bound_and_misses_its_target() {
+fn memory_that_never_settles_is_a_bound_and_meets_no_target() {
     let place = Place::with("s.toml", SCENARIOS);
     let said = place.says("run -q --file s.toml --scenario life --protocol reference --set kept_bytes=100");
-    assert!(said.contains("≥ memory was still growing") && said.contains("misses memory stable"), "{said}");
+    assert!(said.contains("≥ memory was still growing") && said.contains("? inconclusive"), "{said}");
 }
 
 #[test]

@@ -18,10 +18,20 @@ static HOLDS_A_FILE: AtomicBool = AtomicBool::new(false);
 /// reads any more is dropped.
 pub fn line(text: Arguments<'_>) {
     let write = |output: &mut dyn Write| output.write_fmt(text).and_then(|()| output.write_all(b"\n"));
-    match HOLDS_A_FILE.load(Relaxed) {
-        true => write(&mut std::io::stderr().lock()).ok(),
-        false => write(&mut std::io::stdout().lock()).ok(),
+    let written = match HOLDS_A_FILE.load(Relaxed) {
+        true => write(&mut std::io::stderr().lock()),
+        false => write(&mut std::io::stdout().lock()),
     };
+    if let Some(error) = written.err().filter(|error| error.kind() != std::io::ErrorKind::BrokenPipe) {
+        LOST.get_or_init(|| error.to_string());
+    }
+}
+
+static LOST: OnceLock<String> = OnceLock::new();
+
+/// Returns the reason why a line could not be written although it had a reader, such as a full disk.
+pub fn why_lost() -> Option<&'static str> {
+    LOST.get().map(String::as_str)
 }
 
 /// Standard output for a file alone: nothing that is said may be in it.

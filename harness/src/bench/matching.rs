@@ -19,9 +19,13 @@ pub(super) enum Unmatched {
     Nothing(String),
 }
 
-/// Returns the pieces that a target runs under the filter.
-pub(super) fn matched(own: Vec<Piece>, suite: &Suite, args: &BenchArgs) -> Result<Vec<Piece>, Unmatched> {
-    let Some(pattern) = asked(args) else { return Ok(own) };
+/// Returns the pieces that a target runs under the filter, and whether an earlier target has run something that it matches.
+pub(super) fn matched(
+    own: Vec<Piece>,
+    suite: &Suite,
+    args: &BenchArgs,
+) -> Result<(Vec<Piece>, bool), Unmatched> {
+    let Some(pattern) = asked(args) else { return Ok((own, false)) };
     let (call, store) = (Call::of_this_process(), Store::from_environment(""));
     let earlier = call.and_then(|call| call.matched(&store));
     let (pieces, stood_in) = chosen(own, suite, args, earlier.as_deref());
@@ -31,10 +35,10 @@ pub(super) fn matched(own: Vec<Piece>, suite: &Suite, args: &BenchArgs) -> Resul
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
             Err(Unmatched::Nothing(explained(pattern, &names)))
         }
-        (false, _) => {
+        (false, earlier) => {
             // Without the note, a later target only runs the same benchmarks again.
             call.map(|call| call.note_match(&store, stood_in));
-            Ok(pieces)
+            Ok((pieces, earlier.is_some()))
         }
     }
 }
@@ -69,7 +73,7 @@ pub(super) fn everything(suite: &Suite) -> Result<Vec<Piece>, Unusable> {
 }
 
 /// What has to match something; none without a filter, and in lists, which may be empty.
-fn asked(args: &BenchArgs) -> Option<&str> {
+pub(super) fn asked(args: &BenchArgs) -> Option<&str> {
     let pattern = args.exact.as_deref().or(args.filter.as_ref().map(|filter| filter.as_str()));
     pattern.filter(|pattern| !pattern.is_empty() && !args.list)
 }
@@ -78,7 +82,7 @@ fn explained(pattern: &str, protocols: &[&str]) -> String {
     let letters = |name: &str| -> String {
         name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
     };
-    let meant = protocols.iter().find(|name| letters(name) == letters(pattern));
+    let meant = protocols.iter().find(|name| letters(name) == letters(pattern) && **name != pattern);
     let hint = match meant {
         Some(name) => format!("did you mean `{name}`?"),
         None => format!("they are called SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", ")),

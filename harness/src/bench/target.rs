@@ -4,6 +4,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE, exit_code_of};
+use consensus_bench_data::output::say;
 use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
@@ -47,8 +48,8 @@ impl Target {
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose results: {error}");
         }
-        let mut pieces = match matching::matched(self.pieces, suite, &args) {
-            Ok(pieces) => pieces,
+        let (mut pieces, is_served) = match matching::matched(self.pieces, suite, &args) {
+            Ok(matched) => matched,
             Err(Unmatched::Served) => return ExitCode::from(EXIT_OK),
             Err(Unmatched::Nothing(why)) => return failed(&why, EXIT_BASELINE),
         };
@@ -85,10 +86,21 @@ impl Target {
                 session.show_new_rows();
             }
         }
-        if pieces.iter().any(|piece| !piece.clients().is_empty()) {
+        let has_loops = pieces.iter().any(|piece| !piece.clients().is_empty());
+        if has_loops {
             loops.finish();
         }
-        ExitCode::from(session.finish())
+        let is_relied_on =
+            matching::asked(&args).is_some() || args.baseline.is_some() || args.save_baseline.is_some();
+        let ran_nothing =
+            !(has_loops || session.only_compares() || args.list) && session.results().results.is_empty();
+        match session.finish() {
+            EXIT_OK if is_relied_on && ran_nothing && !is_served => failed(
+                &"every benchmark that was asked for is refused, so nothing ran; choose other protocols",
+                EXIT_BASELINE,
+            ),
+            code => ExitCode::from(code),
+        }
     }
 }
 
@@ -127,7 +139,7 @@ fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &
         wanted = wanted.into_iter().map(|(id, job)| (id, session.scaled(job, &plan))).collect();
     }
     if args.list {
-        wanted.iter().for_each(|(id, _)| println!("{id}: benchmark"));
+        wanted.iter().for_each(|(id, _)| say!("{id}: benchmark"));
     } else {
         session.run_compared(&Admission::of(wanted, session.home()));
     }

@@ -1,4 +1,4 @@
-//! What a cluster in this process has had of the cores, and for how long other programs kept it from its own.
+//! The CPU time of a cluster in this process, and the time for which other programs kept it from its core.
 
 use std::time::Instant;
 
@@ -21,7 +21,7 @@ pub(super) fn most_waited(scenario: &Scenario) -> f64 {
 pub struct CoreUse {
     pub(super) cpu: Option<CpuTimes>,
     at: Instant,
-    /// How long the cluster's thread was ready and had no core.
+    /// The time for which the cluster's thread was ready and had no core.
     run_delay_ns: u64,
     /// The CPU time of the threads that share its cores, such as those of logs.
     neighbours_ns: u64,

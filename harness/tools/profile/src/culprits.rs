@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::attribution::whose;
 use super::names::short_name;
 use super::places::is_harness;
 use super::{Authors, Origin, Stack};
@@ -21,27 +20,18 @@ pub fn samples_within(stacks: &[Stack]) -> BTreeMap<String, u64> {
     samples
 }
 
-/// Returns the innermost of the author's functions in which most samples lie. Without one, it returns the function with the most
-/// samples of its own.
+/// Returns the innermost of the author's functions in which most samples lie, or `None` if the time was not the author's.
 pub fn culprit(stacks: &[Stack]) -> Option<String> {
     let (authors, within) = (Authors::of(stacks), samples_within(stacks));
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let has_most = |function: &String| within[function] as f64 >= MOST * all as f64;
-    let mut votes: BTreeMap<(bool, String), u64> = BTreeMap::new();
+    let mut votes: BTreeMap<String, u64> = BTreeMap::new();
     for stack in stacks {
-        let innermost = functions_on(stack, &authors).find(has_most);
-        let whose = whose(stack);
-        let other = format!(
-            "{} ({})",
-            short_name(whose.function.rsplit(": ").next().unwrap_or_default()),
-            whose.krate
-        );
-        let function = innermost.map_or((false, other), |function| (true, function));
-        *votes.entry(function).or_default() += stack.samples;
+        if let Some(innermost) = functions_on(stack, &authors).find(has_most) {
+            *votes.entry(innermost).or_default() += stack.samples;
+        }
     }
-    let ((_, function), _) =
-        votes.into_iter().max_by_key(|((is_authors, _), samples)| (*is_authors, *samples))?;
-    Some(function)
+    Some(votes.into_iter().max_by_key(|(_, samples)| *samples)?.0)
 }
 
 /// Returns the author's functions on a stack with their packages, the innermost first. A closure counts as its caller.
@@ -75,6 +65,6 @@ mod tests {
         ];
         assert_eq!(culprit(&stacks).unwrap(), "Log::compact (mine)");
         assert_eq!(samples_within(&stacks)["step (mine)"], 100);
-        assert_eq!(culprit(&[]), None);
+        assert_eq!(culprit(&[stack(&["consensus_bench_load::work"], 9), stack(&["mine::step"], 1)]), None);
     }
 }

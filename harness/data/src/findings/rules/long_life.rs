@@ -1,4 +1,4 @@
-//! What a long life shows: a pause, a cost that grows with age, and memory that does not settle.
+//! The findings of a long life: a pause, a cost that grows with age, and memory that does not settle.
 
 use consensus_bench_load::quantity::{count, in_unit};
 

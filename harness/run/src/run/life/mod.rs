@@ -10,10 +10,10 @@ mod virtual_time;
 use std::path::Path;
 
 use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
+use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::row::Record;
+use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_load::{interrupt, quantity};
 use protocol_core::Role;
 
 pub use numbers::{Life, Pause};
@@ -51,22 +51,19 @@ pub(super) fn run(
     (result, record): (&mut ScenarioResult, &mut Record),
 ) -> Result<(), RunError> {
     let commands = span.commands.map_or_else(|| usual_commands(&job.pair), Ok)?;
-    let life = if job.has_simulated_life() {
-        shortest_of_lives(span, progress, live, record)?
-    } else {
-        real_time::live(&job.pair, commands, span.limit_s, folder, progress, result)?
+    let simulated =
+        job.has_simulated_life().then(|| shortest_of_lives(span, progress, live, record)).transpose()?;
+    // A closed loop adapts to a protocol that is too slow for the simulated load.
+    let life = match simulated.filter(|life| !life.was_overloaded || !life.safety.violations.is_empty()) {
+        Some(life) => life,
+        None => real_time::live(&job.pair, commands, span.limit_s, folder, progress, result)?,
     };
     result.safety.include(life.safety.clone());
     if interrupt::requested() {
         result.outcome = Outcome::Interrupted;
     }
     result.metrics = life.metrics();
-    let success = life.safety.acknowledged as f64 / life.commands().max(1) as f64;
-    if life.safety.checked && success < job.pair.scenario.target.success {
-        result.metrics.push(Metric::measured("success_ratio", success, None, life.commands()));
-        result.disturbed.push(format!("only {} of the commands were committed", quantity::share(success)));
-    }
-    if life.commands() < commands {
+    if life.commands() < commands && !interrupt::requested() {
         record.life_planned = Some(commands);
     }
     Ok(())
@@ -85,17 +82,22 @@ fn shortest_of_lives(
     progress.step(&format!("life 1 of {LIVES}"));
     let (mut life, mut profiled) = (live(span, None)?, None);
     for number in 2..=LIVES {
-        if !life.safety.violations.is_empty() || interrupt::requested() {
+        if life.was_overloaded || !life.safety.violations.is_empty() || interrupt::requested() {
             return Ok(life);
         }
         progress.step(&format!("life {number} of {LIVES}"));
         profiled = longest(&life).map(|pause| pause.slice).filter(|_| number == LIVES);
-        let again = live(until(life.commands()), profiled)?;
+        let again = match live(until(life.commands()), profiled) {
+            Err(_) if interrupt::requested() => return Ok(life),
+            again => again?,
+        };
         life.keep_minima(&again);
         record.paused_in = again.profiled_function;
     }
     if let Some(pause) = longest(&life).filter(|pause| Some(pause.slice) != profiled) {
-        record.paused_in = live(until(pause.after_commands), Some(pause.slice))?.profiled_function;
+        record.paused_in = live(until(pause.after_commands), Some(pause.slice))
+            .ok()
+            .and_then(|again| again.profiled_function);
     }
     Ok(life)
 }

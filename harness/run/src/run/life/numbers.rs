@@ -24,6 +24,10 @@ const FEWEST_SLICES: usize = 10;
 pub struct Life {
     /// The commands of each slice.
     pub slice_commands: u64,
+    /// The commands that the life was to have.
+    pub planned_commands: u64,
+    /// Whether the life ended early because the protocol did not commit its load.
+    pub was_overloaded: bool,
     /// The time of each slice, in nanoseconds.
     pub slices_ns: Vec<f64>,
     /// The time of a fixed computation before each slice; empty in real time.
@@ -53,6 +57,11 @@ impl Life {
     /// Returns the number of commands.
     pub fn commands(&self) -> u64 {
         self.slice_commands * self.slices_ns.len() as u64
+    }
+
+    /// Returns whether the life ended before its planned commands.
+    pub fn was_cut_short(&self) -> bool {
+        self.commands() < self.planned_commands
     }
 
     /// Returns the bytes that these measurements take from the heap.

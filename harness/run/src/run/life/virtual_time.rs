@@ -16,7 +16,7 @@ const BURST_EVERY: Duration = Duration::from_millis(20);
 /// The last commands of a burst come alone, so that the life also shows what is paid for each batch.
 const ALONE_AFTER: [Duration; 2] = [Duration::from_millis(7), Duration::from_millis(14)];
 const BURSTS_PER_SLICE: u32 = 4;
-/// How long clients wait: gossip may leave a replica out, and then no answer would ever come.
+/// The clients' time-out: gossip may leave a replica out, and then no answer would ever come.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs one life on this thread, and checks its safety. `before_slice` is called with the index of each slice, and once more
@@ -27,16 +27,20 @@ pub fn simulated_life(
     before_slice: &mut dyn FnMut(usize),
 ) -> Result<Life, RunError> {
     let slice_commands = BURST * u64::from(BURSTS_PER_SLICE);
-    let slices = span.commands.map_or_else(|| usual_commands(pair), Ok)?.div_ceil(slice_commands) as usize;
+    let planned_commands = span.commands.map_or_else(|| usual_commands(pair), Ok)?;
     let spec = simulation_spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?;
-    let mut life = Life { slice_commands, ..Life::default() };
+    let mut life = Life { slice_commands, planned_commands, ..Life::default() };
     let (mut clock, before) = (OwnClock::of_this_thread(), kept_by_thread());
     let mut clients = VirtualClients::of(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
     // The election is not part of the life.
     clients.send(clients.now(), clients.now() + PATIENCE);
     clients.drain()?;
-    let (born, mut spent_ns) = (clients.now(), 0);
-    while life.slices_ns.len() < slices && (spent_ns as f64) < span.limit_s * 1e9 && !interrupt::requested() {
+    let (born, mut spent_ns, mut failed) = (clients.now(), 0, 0);
+    while life.was_cut_short()
+        && !life.was_overloaded
+        && (spent_ns as f64) < span.limit_s * 1e9
+        && !interrupt::requested()
+    {
         let start = clients.now();
         for at in (0..BURSTS_PER_SLICE).map(|burst| start + BURST_EVERY * burst) {
             let together = std::iter::repeat_n(at, BURST as usize - ALONE_AFTER.len());
@@ -47,7 +51,9 @@ pub fn simulated_life(
         life.computations_ns.push(fixed_computation_ns() as f64);
         before_slice(life.slices_ns.len());
         let took_ns = clock.time(|| clients.simulation.run_until(start + BURST_EVERY * BURSTS_PER_SLICE));
-        clients.take_answers();
+        failed += clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count();
+        life.was_overloaded =
+            failed as f64 > (1.0 - pair.scenario.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;
         life.slices_ns.push(took_ns as f64);
         let held = kept_by_thread().zip(before).map(|(now, before)| now - before - life.own_bytes() as i64);

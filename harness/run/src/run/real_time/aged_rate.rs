@@ -30,7 +30,7 @@ const TIMES_A_PROBE: f64 = 24.0;
 const LONGER_WHILE_GROWING: f64 = 1.25;
 /// Rounds of the aged and the young cluster, in turn.
 const PAIRS: usize = 7;
-/// A smaller slowdown can't be told from noise by so few pairs.
+/// So few pairs cannot distinguish a smaller slowdown from noise.
 const SLOWER_FROM: f64 = 1.1;
 /// A pause without CPU time may be a stall of the machine, unless it comes this often.
 const RECURRING: usize = 3;

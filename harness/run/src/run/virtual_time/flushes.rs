@@ -14,7 +14,7 @@ use super::clients::VirtualClients;
 /// Both are longer than a round trip on a local network, so that no message hides a flush.
 const FLUSH_MS: [u64; 2] = [2, 3];
 const COMMANDS: usize = 40;
-/// What a write has left to flush is done before the next one comes.
+/// The time between two writes, in which the remaining flushes of the first one end.
 const IDLE: Duration = Duration::from_millis(37);
 const PATIENCE: Duration = Duration::from_secs(10);
 

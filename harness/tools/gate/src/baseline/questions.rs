@@ -68,7 +68,7 @@ pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'stat
             return None;
         }
         Work::LongLife(_) => {
-            "a long life with sockets or a log runs once in real time, which is too noisy; compare it in memory"
+            "a long life with a `network` or a log runs once in real time, which is too noisy; compare it without them"
         }
         Work::Events { .. } if work.is_virtual() => return None,
         Work::Events { .. } => {
@@ -128,7 +128,7 @@ fn of_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     }
 }
 
-/// Where the columns of a row come in the grid.
+/// Returns the position of a row's columns in the grid.
 pub(super) fn place_in_grid(row: &Row) -> usize {
     match row.work {
         Work::Throughput(_) => is_durable(row).into(),

@@ -189,6 +189,7 @@ fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question,
         answer.cells.push(cell);
         ran.metrics.extend(metric);
     }
+    answer.notes.extend(played.and_then(|played| Some(format!("{line}: {}.", played.caveat.as_ref()?))));
     answer.least_exit_code = answer.least_exit_code.max(played.map_or(0, |played| played.exit_code));
     ran.why_not = ran.why_not.take().or_else(|| played?.why_not.clone());
 }

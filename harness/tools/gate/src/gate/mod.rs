@@ -12,7 +12,6 @@
 //!
 //! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
 
-mod aged_and_durable;
 mod counting;
 mod coverage;
 mod error;

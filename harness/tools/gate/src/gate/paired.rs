@@ -2,6 +2,7 @@
 //! get fresh ones, and only these decide. The base against its own copy shows whether the machine allows any
 //! verdict.
 
+pub(super) mod aged_and_durable;
 mod judging;
 mod unmeasured;
 
@@ -17,7 +18,6 @@ use consensus_bench_run::run::{stoppable, time_limit};
 use self::judging::Benches;
 pub(super) use self::judging::finding_of;
 pub use self::unmeasured::blocked_unmeasured;
-use super::aged_and_durable;
 use super::error::GateError;
 use super::sides::Built;
 use super::tiers::{Gate, broken_promise, ran};
@@ -117,9 +117,10 @@ impl Gate<'_> {
         self.remember(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
         let mut report = self.contest_with_noise(built, progress)?.0;
         if report.findings.iter().all(|finding| finding.verdict != FindingVerdict::Unsafe) {
-            let findings = aged_and_durable::judge(&protocols, built, policy, until, progress);
+            let (findings, notes) = aged_and_durable::judge(&protocols, built, policy, until, progress);
             report.judged += findings.iter().filter(|finding| finding.shift.is_some()).count();
             report.findings.extend(findings);
+            report.notes.extend(notes);
         }
         Ok(report)
     }

@@ -13,11 +13,10 @@ use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
-use super::aged_and_durable;
 use super::counting::counted_plans;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
-use super::paired::row;
+use super::paired::{aged_and_durable, row};
 use super::sides::{Built, io};
 use super::tiers::{Gate, not_run, or_not_run, ran};
 use crate::pair::PAIRED_METRICS;

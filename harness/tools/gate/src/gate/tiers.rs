@@ -153,7 +153,9 @@ fn nothing_to_judge(tier: Tier) -> &'static str {
         Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
         Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
         Tier::Instructions => "no workload of these protocols is counted, or the policy ignores all of them",
-        Tier::Paired => "base and head have no benchmark in common that the policy covers",
+        Tier::Paired => {
+            "base and head have no benchmark in common that the policy covers; gossip has none with `--network` or `--storage`"
+        }
         Tier::Targets => "nothing that was measured has a target",
     }
 }

@@ -1,4 +1,4 @@
-//! Why a protocol got worse. For CPU time, both programs sample themselves under the same load, and the functions that grew by
+//! The causes of a regression. For CPU time, both programs sample themselves under the same load, and the functions that grew by
 //! more than sampling explains are named. For a pause, the new program samples that moment of its life. Kept programs have no
 //! debug sections, so there an inlined function counts as its caller.
 

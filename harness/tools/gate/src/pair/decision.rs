@@ -58,6 +58,8 @@ pub(crate) struct Played {
     pub(crate) why_not: Option<String>,
     /// The exit code of the new side's failure or violation; 0 without one.
     pub(crate) exit_code: u8,
+    /// The part of the work that its verdicts do not cover.
+    pub(crate) caveat: Option<String>,
     /// The new side's long life, with the pause that has grown most.
     pub(super) lived: Option<(Life, Option<Pause>)>,
 }
@@ -215,6 +217,7 @@ impl Rounds {
             was_busy: self.was_busy(plan),
             why_not: self.failed.clone(),
             exit_code: self.exit_code,
+            caveat: None,
             lived: None,
         }
     }

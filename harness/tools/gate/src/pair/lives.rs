@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use consensus_bench_data::child::PartError;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::machine::allowed_cores;
+use consensus_bench_load::quantity::count;
 use consensus_bench_run::life::Life;
 use protocol_core::locked;
 
@@ -50,13 +51,21 @@ fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (
             ask_life(&player.program, of.life_of(player, span, None)).map_err(|error| (side, error))?.life;
         match life.safety.violations.first() {
             Some(reason) => Err((side, PartError::Unsafe { reason: reason.clone() })),
+            None if life.was_overloaded => {
+                let reason = "it does not commit the load of a simulated long life".into();
+                Err((side, PartError::Failed { program: player.program.clone(), reason }))
+            }
             None => Ok(life),
         }
     };
     let mut lives = at_once(core, &[OLD, NEW], live);
-    // A violation of the new side counts even if the old one can't run.
-    let new = lives.remove(NEW)?;
-    Ok([lives.remove(OLD)?, new])
+    match (lives.remove(NEW), lives.remove(OLD)) {
+        (Ok(new), Ok(old)) => Ok([old, new]),
+        // Any other failure of the new side is its own only if the old side runs.
+        (Err(failure @ (_, PartError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
+            Err(failure)
+        }
+    }
 }
 
 fn play(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>) -> Played {
@@ -92,6 +101,11 @@ fn play(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (u
             }
         }
     }
+    played.caveat = rounds.last().map(|[_, new]| new).filter(|life| life.was_cut_short()).map(|life| {
+        let [lived, planned] =
+            [life.commands(), life.planned_commands].map(|commands| count(commands as f64));
+        format!("the time limit ended the long life, so only {lived} of its {planned} commands were compared")
+    });
     played.lived = rounds.pop().map(|[_, new]| (new, added.map(|(pause, _)| pause)));
     played
 }
@@ -195,6 +209,15 @@ mod tests {
         assert_eq!(verdicts(vec![moved; ROUNDS]).0[0], FindingVerdict::Passed);
         let stalled = |slice| [life(&[(slice, 90.0)], 1.0), life(&[(150, 20.0)], 1.0)];
         assert_eq!(verdicts(vec![stalled(10), stalled(20), stalled(30)]).0[0], FindingVerdict::Regressed);
+    }
+
+    #[test]
+    fn a_verdict_on_a_life_that_was_cut_short_says_how_much_it_covers() {
+        let whole = Life { planned_commands: 256_000, ..life(&[], 1.0) };
+        assert_eq!(verdicts(vec![[whole.clone(), whole.clone()]]).1.caveat, None);
+        let mut short = whole.clone();
+        short.truncate(100);
+        assert!(verdicts(vec![[short, whole]]).1.caveat.unwrap().contains("only 25.6k of its 256k commands"));
     }
 
     #[test]

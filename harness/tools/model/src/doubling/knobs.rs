@@ -17,6 +17,12 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
         Knob::Timeout if !has_timeout(&job.work) => {}
         Knob::Timeout => other.pair.scenario.timeout_ms *= 2.0,
         Knob::Duration => double_duration(&mut other),
+        // A long life in memory compacts by its snapshots.
+        Knob::Compaction if matches!(job.work, Work::LongLife(_)) => {
+            let tunables = job.pair.protocol.descriptor().tunables;
+            let interval = tunables.iter().find(|one| one.role == protocol_core::Role::SnapshotInterval)?;
+            *other.pair.settings.entry(interval.name.into()).or_insert(interval.default) *= 2.0;
+        }
         Knob::Compaction => {
             let tunable =
                 job.pair.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION)?;

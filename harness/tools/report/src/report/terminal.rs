@@ -80,7 +80,10 @@ pub fn summary(material: &Material, colours: bool) -> String {
 
 /// Whether the summary is one table of families, because the material answers most questions for several of them.
 pub fn is_by_family(material: &Material) -> bool {
-    families(material).iter().filter(|family| family.is_answered()).count() > 1
+    let families = families(material);
+    // Only that table shows a durable cluster beside one in memory.
+    let fewest = if second_table(&families).is_some() { 1 } else { 2 };
+    families.iter().filter(|family| family.is_answered()).count() >= fewest
 }
 
 fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {

@@ -143,7 +143,8 @@ fn settled(results: &[&Row]) -> Option<Held> {
     let (met, seen) = match row.metric(UNSETTLED_GROWTH) {
         None => (Kept::Yes, format!("it settles at {}", level.value_text())),
         Some(growth) => {
-            let met = if row.record.life_planned.is_some() { Kept::Unknown } else { Kept::No };
+            let is_whole = row.record.life_planned.is_none() && row.safety.acknowledged >= COMPACTED_AFTER;
+            let met = if is_whole { Kept::No } else { Kept::Unknown };
             (met, format!("it still grows by {} per command", quantity::in_unit(growth.value, "bytes")))
         }
     };

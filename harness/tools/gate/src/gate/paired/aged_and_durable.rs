@@ -10,8 +10,8 @@ use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::suite::Registration;
 use protocol_core::Order;
 
-use super::paired::finding_of;
-use super::sides::Built;
+use super::judging::finding_of;
+use crate::gate::sides::Built;
 use crate::pair::{
     GOSSIP_TIMING, Match, MatchLoad, MatchPlan, Played, Player, Quantity, SATURATING_CLIENTS, causes_of,
     play, sockets_and_log,
@@ -28,26 +28,28 @@ const BLOCKS_PER_LIFE: f64 = 80.0;
 const MOST_PROFILED: usize = 4;
 
 /// Returns the rows and metrics of a protocol, as rules of the policy name them.
-pub(super) fn names_of(protocol: &str) -> Vec<(String, &'static str)> {
+pub(in crate::gate) fn names_of(protocol: &str) -> Vec<(String, &'static str)> {
     let of_lives = Quantity::OF_LIVES.map(|quantity| (LONG_LIFE, quantity));
     let all = [(OVER_TCP, Quantity::CPU), (WITH_LOG, Quantity::CPU)].into_iter().chain(of_lives);
     all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric)).collect()
 }
 
-/// Judges the libraries among these protocols. Rounds that only narrow an interval end at `until`.
+/// Judges the libraries among these protocols, and returns the findings with notes on what they do not cover.
+/// Rounds that only narrow an interval end at `until`.
 pub(super) fn judge(
     protocols: &[&Registration],
     built: &Built,
     policy: &Policy,
     until: Instant,
     progress: &impl Fn(&str),
-) -> Vec<Finding> {
+) -> (Vec<Finding>, Vec<String>) {
     let libraries = protocols.iter().filter(|one| !is_server(&*one.protocol) && !is_program(&*one.protocol));
     let matches = Vec::from_iter(libraries.flat_map(|one| matches_of(one, built, policy)));
     let plan = MatchPlan::new(policy.paired.clone(), USUAL_SEED)
         .within(until.saturating_duration_since(Instant::now()), &matches);
-    let (mut findings, mut profiled) = (Vec::new(), 0);
+    let (mut findings, mut notes, mut profiled) = (Vec::new(), Vec::new(), 0);
     for (of, played) in matches.iter().zip(play(&matches, &plan, progress)) {
+        notes.extend(played.caveat.iter().map(|caveat| format!("{}: {caveat}", of.name)));
         findings.extend(not_judged(of, &played, policy));
         for quantity in &of.quantities {
             let Some(&judged) = played.metrics.get(quantity.metric) else { continue };
@@ -69,7 +71,7 @@ pub(super) fn judge(
             findings.push(finding);
         }
     }
-    findings
+    (findings, notes)
 }
 
 /// Returns the matches of a library, named after their rows and without what the policy ignores.
