@@ -7,6 +7,7 @@ mod admission;
 pub mod block {
     pub use crate::run::block::*;
     pub use crate::run::core_use::CoreUse;
+    pub use crate::run::flushes::count_flushes;
     pub use crate::run::open::{OpenClients, OpenLoad, check_book};
 }
 pub mod costs;

@@ -6,8 +6,10 @@ use std::process::ExitCode;
 use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::output::say;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_explore::{ExploreError, Series};
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::block::count_flushes;
+use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
 
@@ -73,6 +75,10 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         Part::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
         Part::Profile { block, seconds } => serde_json::to_string(&sample_block(suite, &block, seconds)?)?,
         Part::Life(asked) => serde_json::to_string(&live_here(suite.get(&asked.protocol)?, &asked)?)?,
+        Part::Flushes { protocol } => {
+            let pair = suite.get(&protocol)?.pair(&Scenario::named("flushes"), Limits::default());
+            serde_json::to_string(&count_flushes(&pair)?)?
+        }
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         Part::Schedules(asked) => {
             serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?

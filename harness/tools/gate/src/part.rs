@@ -24,6 +24,8 @@ pub(crate) enum Part {
     Profile { block: Box<RowBlock>, seconds: f64 },
     /// One long life in virtual time, as [`Lived`](crate::life::Lived). Earlier versions refuse it.
     Life(Box<AskedLife>),
+    /// The flushes in sequence of a protocol, as a number or none. Earlier versions refuse it.
+    Flushes { protocol: String },
     /// Commits in virtual time for a tool that counts what they take, as [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountedWork),
     /// Schedules of faults, and what they found.

@@ -10,6 +10,8 @@ use protocol_core::{Costs, LaunchError, SimulationSpec};
 
 use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
+use super::simulated::spec;
+use crate::run::block::require_safe;
 
 /// Both are longer than a round trip on a local network, so that no message hides a flush.
 const FLUSH_MS: [u64; 2] = [2, 3];
@@ -17,6 +19,14 @@ const COMMANDS: usize = 40;
 /// The time between two writes, in which the remaining flushes of the first one end.
 const IDLE: Duration = Duration::from_millis(37);
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Returns the flushes in sequence of the pair's cluster on a local network, and checks its safety.
+pub fn count_flushes(pair: &Pair) -> Result<Option<f64>, RunError> {
+    let (spec, mut safety) =
+        (spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?, Safety::default());
+    let counted = flushes_in_sequence(pair, &spec, &mut safety)?;
+    require_safe(&safety).map(|()| counted.map(|metric| metric.value))
+}
 
 /// Returns the metric, or `None` if the protocol keeps no log in virtual time.
 pub(super) fn flushes_in_sequence(

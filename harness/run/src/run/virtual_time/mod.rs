@@ -6,7 +6,7 @@ mod cluster;
 mod counted;
 pub(crate) mod exact;
 mod exact_open;
-mod flushes;
+pub(crate) mod flushes;
 mod reads;
 pub(crate) mod simulated;
 mod stoppable;

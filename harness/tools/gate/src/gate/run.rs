@@ -111,7 +111,12 @@ pub fn run_pair(
     let side = |path: &Path| Side { name: path.display().to_string(), commit: None };
     let mut gate = Gate::of_programs(suite, store, options, built.clone());
     let started = Instant::now();
-    let paired = or_not_run(gate.contest(&built, &progress)?);
+    let mut paired = or_not_run(gate.contest(&built, &progress)?);
+    let flushes = Vec::from_iter(
+        suite.all().iter().filter_map(|one| aged_and_durable::flushes(&one.name, &built, &options.policy)),
+    );
+    paired.judged += flushes.len();
+    paired.findings.extend(flushes);
     let tiers = vec![TierReport { seconds: started.elapsed().as_secs_f64(), ..paired }];
     Ok(report_of(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
 }

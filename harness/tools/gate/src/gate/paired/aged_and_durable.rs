@@ -1,11 +1,15 @@
 //! The part of the paired tier that a young cluster in memory can't show: the CPU time over TCP, the CPU time with a log, and
 //! a long life.
 
+use std::cmp::Ordering;
 use std::time::Instant;
 
+use consensus_bench_data::child::{QUICK, ask};
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
+use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::suite::Registration;
 use protocol_core::Order;
@@ -16,6 +20,7 @@ use crate::pair::{
     GOSSIP_TIMING, Match, MatchLoad, MatchPlan, Played, Player, Quantity, SATURATING_CLIENTS, causes_of,
     play, sockets_and_log,
 };
+use crate::part::Part;
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier};
 
@@ -72,6 +77,32 @@ pub(super) fn judge(
         }
     }
     (findings, notes)
+}
+
+/// Returns the finding on a protocol's flushes in sequence, or `None` if a side cannot count them. The gate has them in its exact
+/// tier, where a change can be declared.
+pub(in crate::gate) fn flushes(protocol: &str, built: &Built, policy: &Policy) -> Option<Finding> {
+    let row = format!("{WITH_LOG}/{protocol}");
+    let effect =
+        Some(policy.ruling(Tier::Paired, &row, FLUSHES).effect).filter(|effect| *effect != Effect::Ignore)?;
+    let count =
+        |program| ask::<Option<f64>>(program, &Part::Flushes { protocol: protocol.into() }, QUICK).ok()?;
+    let (base, head) = (count(&built.base)?, count(&built.head)?);
+    let verdict = match head.total_cmp(&base) {
+        Ordering::Greater => FindingVerdict::Regressed,
+        Ordering::Less => FindingVerdict::Improved,
+        Ordering::Equal => FindingVerdict::Passed,
+    };
+    let (metric, unit, better) = (FLUSHES.into(), "1".into(), Better::Lower);
+    Some(Finding {
+        metric,
+        unit,
+        better,
+        verdict,
+        base: Some(base),
+        head: Some(head),
+        ..Finding::about(&row, effect)
+    })
 }
 
 /// Returns the matches of a library, named after their rows and without what the policy ignores.
