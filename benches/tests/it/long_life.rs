@@ -45,7 +45,7 @@ fn a_planted_pause_is_found_at_its_place_and_kept_memory_is_the_settled_level() 
     assert!((20e6..22e6).contains(&value(&found, "settled_heap_bytes").unwrap()), "{found}");
     assert_eq!(value(&found, "unsettled_bytes_per_commit"), None);
     let advice = place.says("recommend");
-    assert!(advice.contains("long-life") && advice.contains("after 100k commands"), "{advice}");
+    assert!(advice.contains("it pauses for") && advice.contains("after 100k commands"), "{advice}");
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::KneeSearch;
 use consensus_bench_data::summary::{AGED_BY, HIGHEST_RATE, YOUNG_RATE};
 use consensus_bench_load::interrupt;
@@ -76,6 +76,7 @@ pub(super) fn measure(
     }
     result.safety.include(life.closed.check()?);
     if interrupt::requested() {
+        result.outcome = Outcome::Interrupted;
         return Ok(());
     }
     let factor = rate_despite(&overruns, young_per_s / slowdown, commands) / young_per_s;
