@@ -29,8 +29,12 @@ const RAMP_S: f64 = 0.5;
 const PRECISION: f64 = 0.06;
 /// A disk's speed varies by more still.
 const PRECISION_WITH_LOG: f64 = 0.15;
+/// The length of a probe, in seconds.
+const PROBE_S: f64 = 0.2;
 /// The measured phase of `resources`, in seconds. The long life shows whether memory grows.
 const RESOURCES_S: f64 = 1.0;
+/// That of `low_load`, which has enough requests for its p99.
+const LOW_LOAD_S: f64 = 2.0;
 
 /// Returns the overview of the protocols that are chosen, or all scenarios where the filter chooses among those.
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<Target, Unusable> {
@@ -91,8 +95,11 @@ fn shortened(mut plan: Plan) -> Plan {
             }
         }
     }
-    if let (Work::Resources, Some(index)) = (&plan.work, plan.scenario.measured_phase()) {
-        plan.scenario.phases[index].duration_s = RESOURCES_S;
+    let is_constant = plan.scenario.phases.iter().all(|phase| phase.ramp.is_none());
+    match (&plan.work, plan.scenario.measured_phase()) {
+        (Work::Resources, Some(index)) => plan.scenario.phases[index].duration_s = RESOURCES_S,
+        (Work::Load, Some(index)) if is_constant => plan.scenario.phases[index].duration_s = LOW_LOAD_S,
+        _ => {}
     }
     let precision = if plan.scenario.storage == StorageConfig::Wal { PRECISION_WITH_LOG } else { PRECISION };
     let is_real = !plan.work.is_virtual();
@@ -106,7 +113,10 @@ fn shortened(mut plan: Plan) -> Plan {
             sweep.replicas.truncate(SIZES);
             sweep.clients = CLIENTS.into();
         }
-        Work::Throughput(search) => search.precision = search.precision.max(precision),
+        Work::Throughput(search) => {
+            (search.precision, search.probe_s) =
+                (search.precision.max(precision), search.probe_s.min(PROBE_S))
+        }
         _ => {}
     });
     plan

@@ -3,6 +3,7 @@
 use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::PhaseKind;
 
 use super::Table;
 use super::quantity::{self, NOTHING};
@@ -60,7 +61,10 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let spun = rows.iter().filter_map(|row| row.metric("spin_cpu_ns_per_request")).map(|spun| spun.value);
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
-        notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
+        // The table of a stress scenario shows no CPU time.
+        if rows.iter().flat_map(|row| &row.scenario.phases).all(|phase| phase.kind != PhaseKind::Stress) {
+            notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
+        }
         // Rows of one run are treated alike, but a table may hold rows of several.
         let slept = rows.iter().filter(|row| row.metric("spin_cpu_ns_per_request").is_none());
         let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
