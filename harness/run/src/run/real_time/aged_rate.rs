@@ -63,7 +63,7 @@ pub(super) fn measure(
     let limit = Duration::from_secs_f64(HOLDS_FOR_S.min(TIMES_A_PROBE * search.confirm_s));
     let target_s = pair.scenario.target.response_p99_ms / 1e3;
     let mut life = RealLife::begin(pair, folder)?;
-    age(&mut life, usual_commands(pair)? as f64, (young_per_s, target_s), limit)?;
+    let still_grows = age(&mut life, usual_commands(pair)? as f64, (young_per_s, target_s), limit)?;
     let (commands, overruns) = (life.commands() as f64, overruns(&life, target_s));
     // Two clusters can't listen on the same ports.
     let young =
@@ -79,7 +79,12 @@ pub(super) fn measure(
         result.outcome = Outcome::Interrupted;
         return Ok(());
     }
-    let factor = rate_despite(&overruns, young_per_s / slowdown, commands) / young_per_s;
+    let mut aged_per_s = rate_despite(&overruns, young_per_s / slowdown, commands);
+    // The pauses of a cluster that still grows get longer, so nothing is known beyond the commands that it has lived.
+    if still_grows && !overruns.is_empty() {
+        aged_per_s = aged_per_s.min(commands / HOLDS_FOR_S);
+    }
+    let factor = aged_per_s / young_per_s;
     for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE && factor < 1.0) {
         [Some(&mut rate.value), rate.lower.as_mut(), rate.upper.as_mut()]
             .into_iter()
@@ -93,20 +98,21 @@ pub(super) fn measure(
     Ok(())
 }
 
-/// Ages the cluster until it has had its usual life, or until no later pause can matter.
+/// Ages the cluster until it has had its usual life, or until no later pause can matter. Returns whether its memory grew in
+/// the second half of that life, or `true` if the limit came before that half.
 fn age(
     life: &mut RealLife,
     usual: f64,
     (young_per_s, target_s): (f64, f64),
     limit: Duration,
-) -> Result<(), RunError> {
-    let (until, mut heap_at_half) = (Instant::now() + limit, None);
+) -> Result<bool, RunError> {
+    let (until, mut heap_at_half, mut grows) = (Instant::now() + limit, None, false);
     let heap = || HeapCounts::now().map(|heap| heap.live_bytes as f64);
     while Instant::now() < until && !interrupt::requested() {
         life.live_a_slice()?;
         let commands = life.commands() as f64;
         heap_at_half = heap_at_half.or_else(|| heap().filter(|_| commands >= usual / 2.0));
-        let grows = heap().zip(heap_at_half).is_some_and(|(now, half)| now > 1.2 * half);
+        grows = heap().zip(heap_at_half).is_some_and(|(now, half)| now > 1.2 * half);
         let is_old = commands >= usual * if grows { LONGER_WHILE_GROWING } else { 1.0 };
         if is_old
             || commands >= HOLDS_FOR_S * rate_despite(&overruns(life, target_s), young_per_s, f64::INFINITY)
@@ -114,7 +120,7 @@ fn age(
             break;
         }
     }
-    Ok(())
+    Ok(grows || (life.commands() as f64) < usual / 2.0)
 }
 
 fn overruns(life: &RealLife, target_s: f64) -> Vec<Overrun> {
