@@ -1,4 +1,4 @@
-//! How a run ends for people: its tables, its page, and the summary.
+//! The end of a run as people see it: its tables, its page, and the summary.
 
 use std::path::PathBuf;
 

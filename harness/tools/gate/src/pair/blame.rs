@@ -23,7 +23,7 @@ use super::quantity::Quantity;
 use crate::life::ask_life;
 use crate::part::{BlockLoad, Part, RowBlock};
 
-/// How long each side samples. The kernel often allows only 250 samples a second.
+/// The seconds for which each side samples. The kernel often allows only 250 samples a second.
 const SECONDS: f64 = 4.0;
 /// Standard errors by which a function has to grow.
 const CERTAIN: f64 = 3.0;
