@@ -5,7 +5,7 @@ use std::path::Path;
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, launch_serving, measure_closed, require_safe};
-use consensus_bench_run::run::{Limits, Pair, RunError};
+use consensus_bench_run::run::{ClosedStage, Limits, Pair, RunError};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats as stats;
 use protocol_core::Order;
@@ -85,6 +85,21 @@ pub fn measure_block(
     closed_block(&pair, spec.clients, spec.commits, spec.burn, folder)
 }
 
+/// Launches a cluster of the pair's, and warms it up for a block of this many commits.
+fn warmed_up(
+    pair: &Pair,
+    clients: usize,
+    commits: u64,
+    burn: u64,
+    folder: &Path,
+) -> Result<ClosedStage, RunError> {
+    let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
+    let closed = launch_serving(pair, &scenario, folder)?;
+    closed.burn(burn);
+    closed.round(clients, (commits / WARM_UP_SHARE).max(1), ROUND_LIMIT)?;
+    Ok(closed)
+}
+
 /// Measures a block of this many commits on a cluster of the pair's, with logs in `folder`.
 pub(super) fn closed_block(
     pair: &Pair,
@@ -93,10 +108,7 @@ pub(super) fn closed_block(
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
-    let closed = launch_serving(pair, &scenario, folder)?;
-    closed.burn(burn);
-    closed.round(clients, (commits / WARM_UP_SHARE).max(1), ROUND_LIMIT)?;
+    let closed = warmed_up(pair, clients, commits, burn, folder)?;
     let part = BlockShape::round(clients, (commits / PARTS as u64).max(1));
     let mut parts = measure_closed(&closed, BlockShape { rounds: PARTS, ..part })?;
     let alone = BlockShape::round(1, (commits / SINGLE_SHARE).max(1));
@@ -126,10 +138,7 @@ pub(super) fn saturated_block(
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
-    let closed = launch_serving(pair, &scenario, folder)?;
-    closed.burn(burn);
-    closed.round(clients, (commits / WARM_UP_SHARE).max(1), ROUND_LIMIT)?;
+    let closed = warmed_up(pair, clients, commits, burn, folder)?;
     let measured = measure_closed(&closed, BlockShape::round(clients, commits))?;
     require_safe(&closed.check()?)?;
     let (cpu_ns_per_commit, wall_ns) = (measured.cpu_ns_per_commit(), 1e9 / measured.throughput_per_s());
