@@ -3,7 +3,7 @@
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{AGED_BY, HIGHEST_RATE, YOUNG_RATE, cpu_at};
+use consensus_bench_data::summary::{HIGHEST_RATE, YOUNG_RATE, cpu_at};
 
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
@@ -41,7 +41,8 @@ pub fn throughput_table(rows: &[&Row]) -> String {
         let name = &result.row_name();
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point, cpu_at(result, point))));
     }
-    let aged = String::from_iter(rows.iter().filter_map(|(row, _)| Some(lowered_by_age(row)? + ".\n")));
+    let aged = lowered_by_age(rows.iter().map(|(row, _)| *row))
+        .map_or_else(String::new, |sentence| sentence + ".\n");
     format!(
         "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, without a growing queue.\nOptimal: the best interval of \
          the ramp that reached this success ratio.\n{aged}\nLatency against throughput\n{}",
@@ -94,17 +95,15 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
     ]
 }
 
-/// Returns a sentence on a highest rate that is lower than that of the ladder's young clusters.
-pub fn lowered_by_age(row: &Row) -> Option<String> {
-    let [aged, young, commands] =
-        [HIGHEST_RATE, YOUNG_RATE, AGED_BY].map(|name| Some(row.metric(name)?.value));
-    let [aged, young] = [aged?, young?].map(|rate| quantity::in_unit(rate, "1/s"));
-    let commands = quantity::count(commands?);
-    (aged != young).then(|| {
-        format!(
-            "{} sustains {young} when young, and {aged} with the pauses and costs of {commands} commands",
-            row.protocol
-        )
+/// Returns a sentence on the highest rates that are lower than those of the ladder's young clusters.
+pub fn lowered_by_age<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
+    let young = Vec::from_iter(rows.filter_map(|row| {
+        let [aged, young] =
+            [HIGHEST_RATE, YOUNG_RATE].map(|name| Some(quantity::in_unit(row.metric(name)?.value, "1/s")));
+        (aged? != *young.as_ref()?).then_some(format!("{} {}", row.protocol, young?))
+    }));
+    (!young.is_empty()).then(|| {
+        format!("Without age and the machine's slow spells, the highest rate is: {}", young.join(", "))
     })
 }
 

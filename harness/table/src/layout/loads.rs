@@ -85,7 +85,7 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
 
 pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
     let mut short = vec![Column::metric(HIGHEST_RATE).headed("highest rate"), Column::metric(SATURATED_CPU)];
-    let mut notes = Vec::from_iter(shown.iter().filter_map(|row| lowered_by_age(row)));
+    let mut notes = Vec::from_iter(lowered_by_age(shown.iter().copied()));
     let measured = first.scenario.measured_phase().map(|index| &first.scenario.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
         short.extend([offered(), Column::metric("response_ns_p50"), Column::metric(P99)]);

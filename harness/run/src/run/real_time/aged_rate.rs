@@ -44,10 +44,12 @@ struct Overrun {
     by_s: f64,
 }
 
-/// Lowers the result's highest rate to that of an aged cluster, and keeps the ladder's own beside it.
+/// Lowers the result's highest rate to that of an aged cluster, and keeps the ladder's own beside it. `slow_per_s` is the
+/// capacity that the ladder saw in a slow spell of the machine.
 pub(super) fn measure(
     job: &Job,
     search: &KneeSearch,
+    slow_per_s: Option<f64>,
     folder: &Path,
     result: &mut ScenarioResult,
 ) -> Result<(), RunError> {
@@ -79,17 +81,18 @@ pub(super) fn measure(
         result.outcome = Outcome::Interrupted;
         return Ok(());
     }
-    let mut aged_per_s = rate_despite(&overruns, young_per_s / slowdown, commands);
     // The pauses of a cluster that still grows get longer, so nothing is known beyond the commands that it has lived.
-    if still_grows && !overruns.is_empty() {
-        aged_per_s = aged_per_s.min(commands / HOLDS_FOR_S);
-    }
-    let factor = aged_per_s / young_per_s;
-    for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE && factor < 1.0) {
-        [Some(&mut rate.value), rate.lower.as_mut(), rate.upper.as_mut()]
-            .into_iter()
-            .flatten()
-            .for_each(|per_s| *per_s = (*per_s * factor).floor().max(1.0));
+    let known_per_s =
+        if still_grows && !overruns.is_empty() { commands / HOLDS_FOR_S } else { f64::INFINITY };
+    let aged = |per_s: f64| rate_despite(&overruns, per_s / slowdown, commands).min(known_per_s);
+    let [usual, slow] =
+        [young_per_s, slow_per_s.unwrap_or(young_per_s)].map(|per_s| aged(per_s) / young_per_s);
+    let lowered =
+        |per_s: f64, factor: f64| if factor < 1.0 { (per_s * factor).floor().max(1.0) } else { per_s };
+    for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE) {
+        rate.value = lowered(rate.value, slow);
+        rate.lower = rate.lower.map(|lower| lowered(lower, usual).min(rate.value));
+        rate.upper = rate.upper.map(|upper| lowered(upper, usual).max(rate.value));
     }
     result.metrics.extend(
         [(YOUNG_RATE, young_per_s), (AGED_BY, commands)]

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use consensus_bench_data::scenario::{KneeSearch, Phase, Target};
 use consensus_bench_stats::order;
 
-use super::rung::{Judge, Probe, Rung};
+use super::rung::{ALL_SERVED, Judge, Probe, Rung};
 
 /// The rungs as shares of the estimated capacity. The last one saturates the cluster, and so measures the capacity.
 const SHARES: [f64; 6] = [0.05, 0.2, 0.4, 0.6, 0.8, OVERLOAD];
@@ -25,8 +25,6 @@ const BELOW_CAPACITY: f64 = 0.01;
 const CAPACITY_ERROR: f64 = 0.01;
 /// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
 const OTHER_SPEED: f64 = 1.15;
-/// A probe that commits this share of its rate was not saturated.
-const ALL_SERVED: f64 = 0.99;
 /// How many contradicted rates are discarded, at most.
 const MOST_RETRIES: usize = 2;
 /// A probe of the estimate is too short to tell a slight overload from a stall. Committing less than this share is clear.
@@ -80,6 +78,8 @@ pub(super) struct Ladder {
     /// Rungs that were dropped because the machine was slow for them.
     retries: usize,
     steps: VecDeque<Step>,
+    /// The lowest capacity that a probe has shown, also on a rung that was dropped.
+    lowest_capacity_per_s: f64,
     /// The times of a fixed computation, one before each probe.
     pub(super) computations_ns: Vec<f64>,
 }
@@ -96,6 +96,7 @@ impl Ladder {
             added_rungs: 0,
             retries: 0,
             steps,
+            lowest_capacity_per_s: f64::INFINITY,
             computations_ns,
         };
         ladder.scout(limits.start_per_s);
@@ -116,6 +117,8 @@ impl Ladder {
         };
         self.rungs[index].probes.push(probe);
         let (judge, rung) = (self.judge(), &self.rungs[index]);
+        self.lowest_capacity_per_s =
+            judge.capacity_per_s(&probe).into_iter().fold(self.lowest_capacity_per_s, f64::min);
         let passed = rung.count(|probe| judge.passes(probe));
         if rung.confirming && 2 * passed.max(rung.probes.len() - passed) > self.rounds() {
             // The other probes could not change the majority.

@@ -83,6 +83,7 @@ impl Phases<'_> {
             let probed = self.on_fresh_cluster(&scenario, turns, load.ladder.take(), result)?;
             (turns, load.ladder) = (probed.turns, probed.ladder);
         }
+        let slow_per_s = load.ladder.as_ref().and_then(Ladder::slow_capacity_per_s);
         report(pair, load, self.folder, result)?;
         if search.precision > ladder::ROUGH || !result.safety.violations.is_empty() || interrupt::requested()
         {
@@ -91,7 +92,7 @@ impl Phases<'_> {
         turns.iter_mut().for_each(|turns| turns.wait());
         self.progress.step("ageing a cluster");
         harness_cost::measure(self.job, self.folder, result)?;
-        aged_rate::measure(self.job, &search, self.folder, result)
+        aged_rate::measure(self.job, &search, slow_per_s, self.folder, result)
     }
 
     /// Launches a cluster, gives it the phases and then the probes, and adds its safety check to the result.

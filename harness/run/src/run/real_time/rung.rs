@@ -5,6 +5,10 @@ use consensus_bench_stats::median;
 
 /// A cluster keeps pace if it commits this share of the offered rate.
 const KEEPS_PACE: f64 = 0.98;
+/// A probe that commits this share of its requests has counted all its work.
+pub(super) const ALL_SERVED: f64 = 0.99;
+/// Replicas that take this much of a core are saturated, even if the generator ended the ladder.
+pub(super) const BUSY_CORES: f64 = 0.9;
 
 /// What one probe showed: a fixed rate for a while, and then the wait for the last answer.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -65,6 +69,15 @@ impl Judge {
 
     pub(super) fn passes(&self, probe: &Probe) -> bool {
         self.meets_target(probe) && !self.is_saturated(probe)
+    }
+
+    /// Returns the commits per second of a probe that had the CPU all the time and whose queue grew all the time. One pause
+    /// or stall leaves either the core idle or most requests unaffected.
+    pub(super) fn capacity_per_s(&self, probe: &Probe) -> Option<f64> {
+        let achieved_per_s = self.achieved_per_s(probe);
+        let is_busy = probe.cpu_ns_per_commit? * achieved_per_s >= BUSY_CORES * 1e9;
+        let grew = self.is_saturated(probe) && probe.p50_ns / 1e9 >= self.overtime_s(probe) / 4.0;
+        (is_busy && grew && probe.success >= ALL_SERVED).then_some(achieved_per_s)
     }
 
     /// Whether the queue was mostly in the generator, so that the probe says little about the cluster.

@@ -93,7 +93,7 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     let mut lines = Vec::from_iter(tables.into_iter().map(|table| table.compact().terminal()));
     let sentences =
         sources.iter().map(|source| format!("{}.", capitalised(source))).chain(instrument(&families));
-    let notes = [Vec::from_iter(sentences).join(" "), lowered_rates(material, &families).join(" ")];
+    let notes = [Vec::from_iter(sentences).join(" "), lowered_rates(material, &families).unwrap_or_default()];
     lines.extend(
         notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", WIDER)),
     );

@@ -5,13 +5,10 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::summary::{FIXED_COMPUTATION, HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
 use consensus_bench_load::quantity;
 
-use super::super::rung::{Probe, Rung};
-use super::Ladder;
+use super::super::rung::{BUSY_CORES, Probe, Rung};
+use super::{Ladder, OTHER_SPEED};
 use crate::measure::derived_metrics;
 use crate::run::core_use::most_waited;
-
-/// Replicas that take this much of a core are saturated, even if the generator ended the ladder.
-const BUSY_CORES: f64 = 0.9;
 
 impl Ladder {
     /// Adds its numbers to the result of the scenario's phases.
@@ -26,6 +23,13 @@ impl Ladder {
         result.metrics.extend(self.rungs.iter().filter_map(cpu));
         result.metrics.extend(self.fixed_computation());
         result.disturbed.extend(self.disturbance(most_waited(scenario)));
+    }
+
+    /// Returns the capacity in the machine's slowest spell, if that was clearly below the highest rate. A slow spell lasts for
+    /// seconds, so a rate above this capacity does not hold for long.
+    pub(in super::super) fn slow_capacity_per_s(&self) -> Option<f64> {
+        let highest_per_s = self.rungs[self.confirmed()?].rate_per_s;
+        Some(self.lowest_capacity_per_s).filter(|lowest| OTHER_SPEED * lowest < highest_per_s)
     }
 
     fn fixed_computation(&self) -> Option<Metric> {

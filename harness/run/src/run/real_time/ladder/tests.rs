@@ -162,6 +162,26 @@ fn a_rate_that_met_a_slow_machine_is_probed_again_or_the_result_is_marked() {
 }
 
 #[test]
+fn a_slow_spell_gives_its_capacity_and_a_single_stall_does_not() {
+    // The disturbance meets the third round of the ladder.
+    let disturbed = |disturb: fn(Step, u64) -> Probe| {
+        let mut rounds = 0;
+        climb(QUICK, Target::default(), 1, |step, seed| {
+            rounds += usize::from(step.begins_round);
+            if rounds == 3 { disturb(step, seed) } else { Queue::of(10_000.0).probe(step, seed) }
+        })
+    };
+    let slow = disturbed(|step, seed| Queue::of(6_000.0).probe(step, seed)).slow_capacity_per_s();
+    assert!(slow.is_some_and(|slow| (5_800.0..=6_000.0).contains(&slow)), "{slow:?}");
+    let stalled = disturbed(|step, seed| {
+        let probe = Queue::of(10_000.0).probe(step, seed);
+        Probe { draining_s: probe.draining_s + 0.1, ..probe }
+    });
+    assert_eq!(stalled.slow_capacity_per_s(), None);
+    assert_eq!(of_queue(QUICK, Queue::of(10_000.0), 1).slow_capacity_per_s(), None);
+}
+
+#[test]
 fn a_limit_that_is_not_the_cluster_is_named_and_gives_no_saturated_cpu_time() {
     let slow_generator = of_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::of(1e6) }, 1);
     assert_eq!((slow_generator.knee().limit, slow_generator.saturated_cpu()), (KneeLimit::Generator, None));

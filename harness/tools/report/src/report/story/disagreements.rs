@@ -75,11 +75,11 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
     lowered_rates(material, families).into_iter().chain(found.into_iter().map(sentence)).collect()
 }
 
-/// Returns a sentence for each family whose highest rate in memory is lower than that of its young clusters.
-pub(crate) fn lowered_rates(material: &Material, families: &[Family]) -> Vec<String> {
+/// Returns a sentence on the families whose highest rate in memory is lower than that of its young clusters.
+pub(crate) fn lowered_rates(material: &Material, families: &[Family]) -> Option<String> {
     let is_of_family =
         |row: &&Row| families.iter().any(|family| family.protocol == row.protocol) && !is_durable(row);
-    material.results().filter(is_of_family).filter_map(|row| Some(lowered_by_age(row)? + ".")).collect()
+    Some(lowered_by_age(material.results().filter(is_of_family))? + ".")
 }
 
 /// Whether both have the same network, storage and commands, so that they measure one quantity.
