@@ -5,6 +5,8 @@ use consensus_bench_stats::median;
 
 /// A cluster keeps pace if it commits this share of the offered rate.
 const KEEPS_PACE: f64 = 0.98;
+/// A probe that takes this much longer than planned has not just met one slow flush.
+const CLEAR_OVERTIME: f64 = 0.1;
 /// A probe that commits this share of its requests has counted all its work.
 pub(super) const ALL_SERVED: f64 = 0.99;
 /// Replicas that take this much of a core are saturated, even if the generator ended the ladder.
@@ -76,7 +78,8 @@ impl Judge {
     pub(super) fn capacity_per_s(&self, probe: &Probe) -> Option<f64> {
         let achieved_per_s = self.achieved_per_s(probe);
         let is_busy = probe.cpu_ns_per_commit? * achieved_per_s >= BUSY_CORES * 1e9;
-        let grew = self.is_saturated(probe) && probe.p50_ns / 1e9 >= self.overtime_s(probe) / 4.0;
+        let overtime_s = self.overtime_s(probe);
+        let grew = overtime_s >= CLEAR_OVERTIME * probe.planned_s && probe.p50_ns / 1e9 >= overtime_s / 4.0;
         (is_busy && grew && probe.success >= ALL_SERVED).then_some(achieved_per_s)
     }
 
