@@ -126,7 +126,8 @@ impl Cell {
         };
         match &self.basis {
             Basis::Blocks { unit, before, change, .. } if *change > LARGEST_SHARE => {
-                values(*before, before * (1.0 + change), *unit)
+                // A side that had nothing is stored as 1, so that the change is finite.
+                values(if *before > 1.0 { *before } else { 0.0 }, before * (1.0 + change), *unit)
             }
             Basis::Blocks { unit, before, change, interval, .. } => {
                 let [by, lower, upper] = [*change, interval.lower, interval.upper].map(quantity::change);
