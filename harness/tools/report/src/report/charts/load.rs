@@ -10,7 +10,7 @@ use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; right is more, and lower is better. The last \
-                     full mark of a line is its knee: the highest rate that met the target without a growing queue.";
+                     full mark of a line is its knee: the highest rate at which a young cluster met the target without a growing queue.";
 /// Rates within this factor of each other are one mark.
 const ALIKE: f64 = 1.1;
 
