@@ -1,7 +1,10 @@
 //! Programs without what only debuggers read: of an optimised build that is nine tenths of the file.
 
-use object::build::elf::Builder;
-use object::{Object, ObjectSection, elf};
+use object::elf::{FileHeader64, SHT_NOBITS, SHT_NULL, SectionHeader64};
+use object::read::elf::{FileHeader, ProgramHeader, SectionHeader};
+use object::{NativeEndian, pod};
+
+const ENDIAN: NativeEndian = NativeEndian;
 
 /// What becomes of the names of functions.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -11,33 +14,50 @@ pub(super) enum Symbols {
     Removed,
 }
 
-/// The program without its debug sections; none where there is nothing to remove, or it is not ELF as we know it.
+/// Returns the program without its debug sections, or `None` if there is nothing to remove or it is not 64-bit ELF.
+///
+/// A removed section leaves an empty header behind. All others so keep their numbers, and no symbol has to be rewritten.
 pub(super) fn stripped(program: &[u8], symbols: Symbols) -> Option<Vec<u8>> {
-    let removes_symbols = symbols == Symbols::Removed;
-    let is_for_debuggers = |name: &[u8]| name.starts_with(b".debug");
-    // Rewriting the symbols takes a second.
-    let file = object::File::parse(program).ok()?;
-    let is_removed =
-        |one: object::Section| one.address() == 0 && one.name_bytes().is_ok_and(is_for_debuggers);
-    if !removes_symbols && !file.sections().any(is_removed) {
+    let mut file = *FileHeader64::<NativeEndian>::parse(program).ok()?;
+    let sections = file.sections(file.endian().ok()?, program).ok()?;
+    let is_removed = |section: &SectionHeader64<NativeEndian>| {
+        let name = sections.section_name(ENDIAN, section).unwrap_or_default();
+        let is_of_symbols = name == b".symtab" || name == b".strtab";
+        section.sh_addr(ENDIAN) == 0
+            && (name.starts_with(b".debug") || symbols == Symbols::Removed && is_of_symbols)
+    };
+    if !sections.iter().any(is_removed) {
         return None;
     }
-    let mut builder = Builder::read(program).ok()?;
-    for section in &mut builder.sections {
-        let is_loaded = section.is_alloc();
-        let is_of_symbols = section.sh_type == elf::SHT_SYMTAB || section.name.as_slice() == b".strtab";
-        section.delete = !is_loaded && (removes_symbols && is_of_symbols || is_for_debuggers(&section.name));
+    let segments = file.program_headers(ENDIAN, program).ok()?.iter();
+    let loaded_end = segments.map(|one| one.p_offset(ENDIAN).saturating_add(one.p_filesz(ENDIAN))).max()?;
+    let mut left = program.get(..usize::try_from(loaded_end).ok()?)?.to_vec();
+    let mut append = |bytes: &[u8]| {
+        let offset = left.len().next_multiple_of(size_of::<u64>());
+        left.resize(offset, 0);
+        left.extend_from_slice(bytes);
+        offset as u64
+    };
+    let empty = *sections.iter().next()?;
+    let mut headers =
+        Vec::from_iter(sections.iter().map(|section| if is_removed(section) { empty } else { *section }));
+    for section in &mut headers {
+        if section.sh_offset(ENDIAN) >= loaded_end
+            && ![SHT_NULL, SHT_NOBITS].contains(&section.sh_type(ENDIAN))
+        {
+            let offset = append(section.data(ENDIAN, program).ok()?);
+            section.sh_offset.set(ENDIAN, offset);
+        }
     }
-    // Without their section there is no place for them.
-    builder.symbols.iter_mut().for_each(|symbol| symbol.delete = removes_symbols);
-    builder.delete_orphans();
-    let mut left = Vec::new();
-    builder.write(&mut left).ok()?;
+    file.e_shoff.set(ENDIAN, append(pod::bytes_of_slice(&headers)));
+    left.get_mut(..size_of_val(&file))?.copy_from_slice(pod::bytes_of(&file));
     Some(left)
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use object::{Object, ObjectSection, ObjectSymbol};
+
     use super::*;
 
     #[test]
@@ -48,10 +68,17 @@ mod tests {
         // By how much depends on how it was built.
         assert!(less.len() < whole.len(), "{} of {} bytes", less.len(), whole.len());
         let for_debuggers = |program: &[u8]| {
-            let sections = Builder::read(program).unwrap().sections;
-            let names = sections.iter().map(|section| section.name.to_string());
-            names.filter(|name| [".debug_info", ".debug_line", ".symtab"].contains(&name.as_str())).count()
+            let file = object::File::parse(program).unwrap();
+            let names = file.sections().map(|section| section.name().unwrap());
+            names.filter(|name| [".debug_info", ".debug_line", ".symtab"].contains(name)).count()
         };
+        let functions = |program: &[u8]| {
+            let file = object::File::parse(program).unwrap();
+            Vec::from_iter(
+                file.symbols().map(|symbol| (symbol.name().unwrap().to_string(), symbol.address())),
+            )
+        };
+        assert!(functions(&less) == functions(&whole));
         assert!(for_debuggers(&whole) > 0);
         assert_eq!(
             [&less, &stripped(&whole, Symbols::Removed).unwrap()].map(|one| for_debuggers(one)),
