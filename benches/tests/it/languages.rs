@@ -91,14 +91,14 @@ fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
                 while time.process_time() < end:\n            pass\n";
     edit(&place, "main.py", "        host = self.host\n", spin);
     edit(&place, "main.py", "from collections", "import time\nfrom collections");
-    let scenario = "[[scenario]]\nname = \"short\"\n[[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 200\n";
+    let duration_s = patient(std::time::Duration::from_secs(1)).as_secs();
+    let scenario = format!(
+        "[[scenario]]\nname = 'short'\nphase = [{{ kind = 'steady', duration_s = {duration_s}, rate_per_s = 100 }}]\n"
+    );
     std::fs::write(place.path().join("short.toml"), scenario).unwrap();
     let said = place.says(&format!("run --protocol {MANIFEST},raft-rs --file short.toml"));
     assert!(said.contains("example: times and rates include a pipe"), "{said}");
-    // On a busy machine, a second may pass without a commit.
-    let mut runs =
-        (0..10).map(|_| place.json(&format!("run --protocol {MANIFEST} --file short.toml --format json")));
-    let run = runs.find(|run| metric(run, "cpu_ns_per_commit").is_some()).unwrap();
+    let run = place.json(&format!("run --protocol {MANIFEST} --file short.toml --format json"));
     assert!(metric(&run, "cpu_ns_per_commit").unwrap() >= 200_000.0, "{run}");
     assert_eq!([metric(&run, "through_pipe"), metric(&run, "allocations_per_commit")], [Some(1.0), None]);
 }

@@ -78,15 +78,6 @@ impl Place {
         text(&output.stdout)
     }
 
-    /// Takes a profile, and a longer one while a busy machine gives too few samples. Returns what the command printed.
-    pub fn profiles(&self, arguments: &str) -> String {
-        let mut outputs =
-            ["2s", "10s", "60s"].into_iter().map(|time| self.run(&format!("{arguments} --time {time}")));
-        let output = outputs.find(|output| !text(&output.stderr).contains("are too few")).unwrap();
-        assert_eq!(output.status.code(), Some(0), "{arguments}: {}", text(&output.stderr));
-        text(&output.stdout)
-    }
-
     pub fn json(&self, arguments: &str) -> Value {
         serde_json::from_str(&self.says(arguments)).unwrap()
     }

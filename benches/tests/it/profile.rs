@@ -76,7 +76,7 @@ fn a_profile_is_made_found_and_compared() {
     assert_eq!(runs(&place), 0);
 
     let plain: serde_json::Value =
-        serde_json::from_str(&place.profiles("profile high_load raft-rs --format json")).unwrap();
+        serde_json::from_str(&place.says("profile high_load raft-rs --format json --time 1s")).unwrap();
     let shares: f64 =
         plain["kinds"].as_array().unwrap().iter().map(|kind| kind["share"].as_f64().unwrap()).sum();
     assert!((shares - 1.0).abs() < 1e-9);
@@ -90,16 +90,8 @@ fn a_profile_is_made_found_and_compared() {
     assert!(plain["runtime"]["busy"].as_f64().unwrap() > 0.0);
 
     // Under an open loop, and of a protocol whose work is known: it signs.
-    let profile = |time| {
-        place.run(&format!(
-            "profile high_load pbft-signed --set client_signatures_flag=0 --rate 500 --time {time}"
-        ))
-    };
-    // A busy machine gives fewer samples in the same time.
-    let output =
-        Some(profile("1500ms")).filter(|brief| brief.status.success()).unwrap_or_else(|| profile("15s"));
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    let reported = text(&output.stdout);
+    let reported =
+        place.says("profile high_load pbft-signed --set client_signatures_flag=0 --rate 500 --time 1500ms");
     assert!(
         reported.contains("500 requests/s in an open loop") && reported.contains("per CPU second"),
         "{reported}"
@@ -127,6 +119,6 @@ fn advice_on_a_protocol_is_found_after_a_run_of_another_one() {
     place.says("run --scenario cost --protocol abd");
     place.says("recommend --protocol raft-rs");
     assert!(place.refuses("recommend --protocol pbft", 2).contains("no results of protocol `pbft`"));
-    place.profiles("profile high_load pbft");
+    place.says("profile high_load pbft --time 1s");
     place.says("recommend --protocol pbft");
 }

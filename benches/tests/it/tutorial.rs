@@ -27,10 +27,7 @@ fn the_commands_of_the_tutorial_work() {
     let (place, mut ran) = (Place::new(), 0);
     for line in lines(&page, true) {
         if let Some(arguments) = line.strip_prefix("cargo consensus-bench ") {
-            match arguments.starts_with("profile") {
-                true => drop(place.profiles(arguments)),
-                false => drop(place.says(arguments)),
-            }
+            place.says(arguments);
             ran += 1;
         } else if let Some(patch) = line.strip_prefix("git apply ").filter(|rest| !rest.starts_with('-')) {
             let applies = Command::new("git").current_dir(root()).args(["apply", "--check", patch]).status();

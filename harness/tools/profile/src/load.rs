@@ -15,7 +15,7 @@ use consensus_bench_run::block::{
 use consensus_bench_run::measure::{disturbances, phase_metrics};
 use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage};
 use consensus_bench_stats::bootstrap_interval;
-use protocol_core::Counters;
+use protocol_core::{Counters, patient};
 
 use super::waits::RuntimeLook;
 use super::{Bounded, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, Waits};
@@ -32,7 +32,7 @@ pub(super) const COMMANDS_PER_CLIENT: u64 = 4;
 const STOP_LIMIT: Duration = Duration::from_secs(120);
 /// A process that spent this little CPU time gave too few samples, at the slowest usual clock tick of 100 Hz.
 const ENOUGH_CPU_NS: u64 = 1_200_000_000;
-/// Then the load goes on, for this many times as long at most.
+/// Then the load goes on, for this many times as long at most, and longer still where other programs take the cores.
 const LONGEST: u32 = 5;
 const RESAMPLES: usize = 200;
 
@@ -258,7 +258,7 @@ impl Length {
         let elapsed = self.started.elapsed();
         let spent = CpuTimes::now().zip(self.cpu).map(|(now, before)| (now - before).process_ns);
         let is_enough = elapsed >= self.time && spent.is_none_or(|spent| spent >= ENOUGH_CPU_NS);
-        is_enough || elapsed >= self.time * LONGEST || interrupt::requested()
+        is_enough || elapsed >= patient(self.time * LONGEST) || interrupt::requested()
     }
 }
 
