@@ -32,6 +32,7 @@ mod published;
 mod quorum_choice;
 mod quorums;
 mod receipts;
+mod register_slips;
 mod report;
 mod series;
 #[cfg(target_os = "linux")]

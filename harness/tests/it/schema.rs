@@ -34,10 +34,10 @@ fn errors_in(results: &Value) -> Vec<String> {
 }
 
 fn errors(schema: &Value, instance: &Value) -> Vec<String> {
-    match jsonschema::validator_for(schema) {
-        Ok(validator) => validator.iter_errors(instance).map(|error| error.to_string()).collect(),
-        Err(error) => vec![format!("no usable schema: {error}")],
-    }
+    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    compiler.add_resource("urn:schema", schema.clone()).unwrap();
+    let index = compiler.compile("urn:schema", &mut schemas).unwrap();
+    Vec::from_iter(schemas.validate(instance, index).err().map(|error| format!("{error:#}")))
 }
 
 #[test]

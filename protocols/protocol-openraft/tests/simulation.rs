@@ -236,7 +236,7 @@ fn faults_and_settings_that_make_no_sense_are_refused() {
     assert!(matches!(Openraft.simulate(&spec), Err(LaunchError::Settings(_))));
 }
 
-/// `cargo test --release -p protocol-openraft --test simulation -- --ignored --nocapture` tells how fast
+/// `cargo test --release -p protocol-openraft simulation:: -- --ignored --nocapture` tells how fast
 /// virtual time is.
 #[test]
 #[ignore = "prints what wall-clock time a simulation takes"]

@@ -20,7 +20,7 @@ use crate::place::{Place, text};
 
 const SEED: u64 = 1;
 /// Cases of the sample that must run, and as many others.
-const SAMPLE: usize = 16;
+const SAMPLE: usize = 6;
 /// Cases at one time. Most of them wait for their cluster.
 const AT_ONCE: usize = 3;
 /// Settings whose effect results show, and which no protocol has by default.

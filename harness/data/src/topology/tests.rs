@@ -130,8 +130,10 @@ fn a_topology_survives_being_written() {
         let text = toml::to_string(&topology).unwrap();
         assert_eq!(parse("again", &text).unwrap(), topology);
         let json = serde_json::to_value(&topology).unwrap();
-        let schema = serde_json::to_value(schemars::schema_for!(Topology)).unwrap();
-        assert!(jsonschema::is_valid(&schema, &json), "{json}");
+        let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+        compiler.add_resource("urn:topology", schemars::schema_for!(Topology).to_value()).unwrap();
+        let index = compiler.compile("urn:topology", &mut schemas).unwrap();
+        schemas.validate(&json, index).unwrap();
         assert_eq!(serde_json::from_value::<Topology>(json).unwrap(), topology);
     }
 }

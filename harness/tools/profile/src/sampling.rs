@@ -254,8 +254,9 @@ mod tests {
     use std::hint::black_box;
     use std::process::Command;
 
-    use pprof::protos::{Message, Profile};
+    use prost::Message;
 
+    use super::messages::Profile;
     use super::*;
 
     /// What the profiler has to find. It uses this much CPU time, however long that takes.

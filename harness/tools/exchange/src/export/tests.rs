@@ -33,8 +33,10 @@ fn shown(export: &Export) -> String {
 fn errors(schema: &str, text: &str) -> Vec<String> {
     let schema: Value = serde_json::from_str(schema).unwrap();
     let instance: Value = serde_json::from_str(text).unwrap();
-    let validator = jsonschema::validator_for(&schema).unwrap();
-    validator.iter_errors(&instance).map(|error| format!("{error} in {text}")).collect()
+    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    compiler.add_resource("urn:export", schema).unwrap();
+    let index = compiler.compile("urn:export", &mut schemas).unwrap();
+    Vec::from_iter(schemas.validate(&instance, index).err().map(|error| format!("{error:#} in {text}")))
 }
 
 #[test]

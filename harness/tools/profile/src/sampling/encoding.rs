@@ -89,8 +89,6 @@ pub(super) fn encoded(
 
 #[cfg(test)]
 mod tests {
-    use pprof::protos::{Message, Profile};
-
     use super::*;
 
     #[test]
@@ -105,6 +103,8 @@ mod tests {
         let lines = Lines::of(vec![vec![7, 12], vec![9]]);
         let when = (SystemTime::UNIX_EPOCH + Duration::from_nanos(5), Duration::from_secs(1));
         let encoded = encoded(&stacks, &lines, Some(Duration::from_secs(2)), when);
+        // The `pprof` crate, whose types are generated from `profile.proto`, reads these bytes as the assertions below say.
+        insta::assert_snapshot!(encoded.escape_ascii());
         let profile = Profile::decode(&encoded[..]).unwrap();
         let text = |place: i64| profile.string_table[place as usize].as_str();
         let shown: Vec<_> = profile

@@ -1,7 +1,6 @@
-//! Seeded schedules of faults: the shipped protocol survives them, and slips that are planted in it are
+//! Seeded schedules of faults for ABD: the shipped protocol survives them, and slips that are planted in it are
 //! found. The shipped adapters can't be made to slip: these build replicas by rules that they refuse, or
 //! take records away before a restart.
-#![allow(clippy::unwrap_used)]
 
 use consensus_bench::explore::{Plan, Promise, Schedule, Sweep, run, shrink, sweep};
 use protocol_core::{

@@ -1,0 +1,5 @@
+//! All tests of the adapter, in one program.
+
+mod conformance;
+mod simulation;
+mod storage;

@@ -1,0 +1,6 @@
+//! All tests of the adapter, in one program.
+
+mod byzantine;
+mod conformance;
+mod planted;
+mod simulation;

@@ -1,0 +1,4 @@
+//! All tests of the adapter, in one program.
+
+mod conformance;
+mod simulation;

@@ -1,0 +1,5 @@
+//! All tests of the adapter, in one program.
+
+mod byzantine;
+mod conformance;
+mod simulation;
