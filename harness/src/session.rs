@@ -133,7 +133,10 @@ impl Session {
         let baseline = match baselines.compare.as_deref().map(|name| store.baseline_rows(name)) {
             None => None,
             Some(Ok(recorded)) => Some(recorded),
-            Some(Err(StoreError::UnknownBaseline { .. })) if baselines.lenient => None,
+            Some(Err(error @ StoreError::UnknownBaseline { .. })) if baselines.lenient => {
+                eprintln!("nothing is compared: {error}");
+                None
+            }
             Some(Err(error)) => return Err(SessionError::Baseline(error)),
         };
         let results = RunResults {

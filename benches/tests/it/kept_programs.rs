@@ -44,6 +44,16 @@ fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_sta
     assert!(text(&place.run("baseline show before").stdout).contains("brief"));
 }
 
+#[test]
+fn a_program_that_could_not_be_kept_fails_the_saving() {
+    let place = Place::with("s.toml", SCENARIO);
+    std::fs::create_dir(place.home()).unwrap();
+    std::fs::write(place.home().join("programs"), "").unwrap();
+    let saved = place.run("run -q --no-history --file s.toml --protocol raft-rs --save before");
+    let said = text(&saved.stderr);
+    assert!(saved.status.code() == Some(1) && said.contains("are saved but not the program"), "{said}");
+}
+
 /// The exit code and the output of a comparison with a baseline whose files were all changed.
 fn against_changed(scenarios: &str, change: impl Fn(&mut serde_json::Value)) -> (Option<i32>, String) {
     let place = Place::new();

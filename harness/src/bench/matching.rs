@@ -33,7 +33,12 @@ pub(super) fn matched(
         (true, Some(_)) => Err(Unmatched::Served),
         (true, None) => {
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
-            Err(Unmatched::Nothing(explained(pattern, &names)))
+            Err(Unmatched::Nothing(match args.profile {
+                true => format!(
+                    "`--profile-time` samples only closed loops, and none matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
+                ),
+                false => explained(pattern, &names),
+            }))
         }
         (false, earlier) => {
             // Without the note, a later target only runs the same benchmarks again.

@@ -118,7 +118,9 @@ impl Session {
         if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
             eprintln!("{line}");
         }
-        let code = answer.exit_code(self.fails_on_regression);
+        // The overview fails for what it did not compare, even where a regression does not fail it.
+        let is_incomplete = self.is_overview() && answer.exit_code(true) == EXIT_BASELINE;
+        let code = answer.exit_code(self.fails_on_regression || is_incomplete);
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.end_with(code);
         }
@@ -154,10 +156,10 @@ impl Session {
             keep.map_err(|error| error.to_string())
         });
         if let Err(reason) = kept {
-            eprintln!(
-                "baseline `{name}`: the numbers are saved but not the program, so that later comparisons \
-                 can't run it: {reason}"
+            let why = format!(
+                "the numbers of `{name}` are saved but not the program, so comparisons can't run it: {reason}"
             );
+            self.failed("save-baseline", &why);
         }
     }
 }

@@ -67,8 +67,9 @@ impl Job {
             Work::Events { .. } => {
                 self.episodes().iter().map(|episode| of_episode(scenario, episode)).collect()
             }
-            Work::LongLife(span) => {
-                vec![Needs::of(span.limit_s, under_way(scenario, (scenario.replicas as f64, 256.0)))]
+            // A life is as short as the protocol is fast, and so has no least duration.
+            Work::LongLife(_) => {
+                vec![Needs::of(0.0, under_way(scenario, (scenario.replicas as f64, 256.0)))]
             }
             Work::Scalability(sweep) => {
                 let seconds = sweep.rounds as f64 * sweep.round_s;

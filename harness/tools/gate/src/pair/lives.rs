@@ -212,6 +212,14 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_that_stays_hides_no_longer_one_beside_it() {
+        let beside = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0), (103, 14.0)], 1.0)];
+        assert_eq!(verdicts(vec![beside; ROUNDS]).0[0], FindingVerdict::Regressed);
+        let earlier = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0)], 1.0)];
+        assert_eq!(verdicts(vec![earlier; ROUNDS]).0[0], FindingVerdict::Passed);
+    }
+
+    #[test]
     fn a_verdict_on_a_life_that_was_cut_short_says_how_much_it_covers() {
         let whole = Life { planned_commands: 256_000, ..life(&[], 1.0) };
         assert_eq!(verdicts(vec![[whole.clone(), whole.clone()]]).1.caveat, None);

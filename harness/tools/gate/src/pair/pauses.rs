@@ -1,6 +1,8 @@
 //! The pauses of two programs in the same life. A pause is new if the other side has none like it at that place, unless one of
 //! that length has vanished elsewhere: then it has only moved.
 
+use std::ops::Range;
+
 use consensus_bench_run::life::{Life, Pause};
 
 /// Tables with random keys grow a few slices earlier or later in each life.
@@ -21,13 +23,9 @@ impl Pauses {
     pub(super) fn of(life: &Life) -> Pauses {
         let mut at = life.pauses();
         at.sort_by_key(|pause| pause.slice);
-        let near = |index: usize| {
-            at[index.saturating_sub(NEAR)..at.len().min(index + NEAR + 1)]
-                .iter()
-                .map(|pause| pause.ns)
-                .fold(0.0, f64::max)
-        };
-        Pauses { near_ns: (0..at.len()).map(near).collect(), at }
+        let longest =
+            |index: usize| at[near(index, at.len())].iter().map(|pause| pause.ns).fold(0.0, f64::max);
+        Pauses { near_ns: (0..at.len()).map(longest).collect(), at }
     }
 
     /// Returns what both have had, within the shorter life.
@@ -49,11 +47,24 @@ impl Pauses {
 
     /// Returns the pauses that the other side lacks, the longest first, each with what that side has there.
     pub(super) fn beyond(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
-        let both = self.at.iter().copied().zip(other.near_ns.iter().copied());
+        let both =
+            (0..self.at.len().min(other.at.len())).map(|index| (self.at[index], self.like_ns(other, index)));
         let mut beyond =
             Vec::from_iter(both.filter(|(pause, there_ns)| exceeds(pause.ns, *there_ns, tolerance)));
         beyond.sort_by(|a, b| b.0.ns.total_cmp(&a.0.ns));
         beyond
+    }
+
+    /// Returns the other side's pause that may be the same as this side's at the index. A shorter one nearby is not the same if
+    /// this side still has that one too.
+    fn like_ns(&self, other: &Pauses, index: usize) -> f64 {
+        let near_ns = other.near_ns[index];
+        if self.at[index].ns <= near_ns + LEAST_NS {
+            return near_ns;
+        }
+        let beside = near(index, self.at.len()).filter(|&one| one != index);
+        let still_ns = beside.map(|one| self.at[one].ns).fold(0.0, f64::max);
+        other.at[index].ns.max(near_ns - still_ns)
     }
 
     /// Returns the longest of those that has not merely moved, with the length that it is compared with.
@@ -67,6 +78,10 @@ impl Pauses {
         let mut compared = ranks.map(|((pause, there_ns), vanished_ns)| (pause, there_ns.max(vanished_ns)));
         compared.find(|(pause, before_ns)| exceeds(pause.ns, *before_ns, tolerance))
     }
+}
+
+fn near(index: usize, slices: usize) -> Range<usize> {
+    index.saturating_sub(NEAR)..slices.min(index + NEAR + 1)
 }
 
 pub(super) fn exceeds(ns: f64, other_ns: f64, tolerance: f64) -> bool {
