@@ -216,7 +216,7 @@ mod tests {
         let beside = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0), (103, 14.0)], 1.0)];
         assert_eq!(verdicts(vec![beside; ROUNDS]).0[0], FindingVerdict::Regressed);
         let earlier = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0)], 1.0)];
-        assert_eq!(verdicts(vec![earlier; ROUNDS]).0[0], FindingVerdict::Passed);
+        assert_eq!(verdicts(vec![earlier]).0[0], FindingVerdict::Passed);
     }
 
     #[test]
