@@ -67,7 +67,7 @@ pub struct MakeProfile {
     pub protocol: Option<String>,
     #[command(flatten)]
     source: Source,
-    /// How long to profile: 500ms, 3s, 1m; extended up to five times while there are too few samples, and more on a busy machine
+    /// Length of the profile: 500ms, 3s, 1m; extended up to five times while there are too few samples, and more on a busy machine
     #[arg(long, default_value = "3s", value_name = "TIME", help_heading = help::MEASUREMENT)]
     time: String,
     /// Number of replicas
