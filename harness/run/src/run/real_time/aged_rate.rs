@@ -34,6 +34,8 @@ const PAIRS: usize = 7;
 const SLOWER_FROM: f64 = 1.1;
 /// A pause without CPU time may be a stall of the machine, unless it comes this often.
 const RECURRING: usize = 3;
+/// Pauses from this share of the target's response time on show whether they grow with the cluster's age.
+const NOTICEABLE: f64 = 0.05;
 /// Gossip with a lower rate spreads updates in rounds, which a closed loop would only wait for.
 const PROMPT_PER_S: f64 = 2_000.0;
 
@@ -67,6 +69,12 @@ pub(super) fn measure(
     let mut life = RealLife::begin(pair, folder)?;
     let still_grows = age(&mut life, usual_commands(pair)? as f64, (young_per_s, target_s), limit)?;
     let (commands, overruns) = (life.commands() as f64, overruns(&life, target_s));
+    let busy_pauses = life.pauses_beyond(Duration::from_secs_f64(NOTICEABLE * target_s)).into_iter();
+    let busy_pauses = Vec::from_iter(
+        busy_pauses
+            .filter(|(_, was_busy)| *was_busy)
+            .map(|(pause, _)| (pause.after_commands as f64, pause.ns / 1e9)),
+    );
     // Two clusters can't listen on the same ports.
     let young =
         pair.scenario.network.base_port.is_none().then(|| launch_serving(pair, &pair.scenario, folder));
@@ -82,8 +90,12 @@ pub(super) fn measure(
         return Ok(());
     }
     // The pauses of a cluster that still grows get longer, so nothing is known beyond the commands that it has lived.
-    let known_per_s =
-        if still_grows && !overruns.is_empty() { commands / HOLDS_FOR_S } else { f64::INFINITY };
+    let known_commands = match still_grows {
+        true if !overruns.is_empty() => Some(commands),
+        true => age_of_first_overrun(&busy_pauses, target_s).map(|age| age.max(commands)),
+        false => None,
+    };
+    let known_per_s = known_commands.map_or(f64::INFINITY, |commands| commands / HOLDS_FOR_S);
     let aged = |per_s: f64| rate_despite(&overruns, per_s / slowdown, commands).min(known_per_s);
     let [usual, slow] =
         [young_per_s, slow_per_s.unwrap_or(young_per_s)].map(|per_s| aged(per_s) / young_per_s);
@@ -137,6 +149,16 @@ fn overruns(life: &RealLife, target_s: f64) -> Vec<Overrun> {
     .collect()
 }
 
+/// Returns the commands after which pauses will exceed the target, if they have grown with the cluster's age, as those of tables
+/// that double do. `pauses` are the commands before each, and its seconds.
+fn age_of_first_overrun(pauses: &[(f64, f64)], target_s: f64) -> Option<f64> {
+    let &(age, longest_s) = pauses.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
+    // Two doublings earlier a pause takes a quarter of the time, or half of it in a slow spell of the machine.
+    let early = pauses.iter().filter(|(earlier, _)| *earlier <= 0.3 * age);
+    let early_s = early.map(|&(_, pause_s)| pause_s).reduce(f64::max)?;
+    (longest_s >= 2.0 * early_s).then(|| age * target_s / longest_s)
+}
+
 /// Returns how many times as long the aged cluster takes as one of the ladder's age, or 1 if that is within the noise.
 fn slowdown_against(aged: &RealLife, young: &ClosedStage, young_commands: u64) -> Result<f64, RunError> {
     let (clients, commands) = (aged.shape.clients, aged.shape.commands);
@@ -180,6 +202,15 @@ mod tests {
     #[test]
     fn without_overruns_the_capacity_holds() {
         assert_eq!(rate(&[], 400_000.0), 100_000.0);
+    }
+
+    #[test]
+    fn only_pauses_that_grow_with_age_are_expected_to_exceed_the_target() {
+        let doubling = [(115_000.0, 0.02), (230_000.0, 0.04), (460_000.0, 0.08)];
+        assert_eq!(age_of_first_overrun(&doubling, 0.1), Some(575_000.0));
+        let compactions = [(100_000.0, 0.05), (200_000.0, 0.06), (300_000.0, 0.05), (400_000.0, 0.08)];
+        assert_eq!(age_of_first_overrun(&compactions, 0.1), None);
+        assert_eq!(age_of_first_overrun(&[(460_000.0, 0.08)], 0.1), None, "one pause shows no trend");
     }
 
     #[test]
