@@ -192,8 +192,8 @@ impl Checker<'_> {
         reference: &str,
         replicas: usize,
     ) -> Result<Topology, ScenarioError> {
-        let found =
-            topology::resolve(reference).and_then(|topology| topology.links(replicas).map(|_| topology));
+        let found = topology::resolve(reference)
+            .and_then(|topology| topology.check_size(replicas).map(|()| topology));
         found.map_err(|error| ScenarioError::Topology {
             file: self.file.into(),
             scenario: self.scenario.into(),

@@ -243,12 +243,18 @@ impl Topology {
         &self.regions[self.region_index(replica)]
     }
 
-    /// The link from each replica to each: rows are senders, columns are receivers.
-    pub fn links(&self, replicas: usize) -> Result<Vec<Vec<LinkSpec>>, TopologyError> {
+    /// Checks that the placement has a region for each of so many replicas.
+    pub(crate) fn check_size(&self, replicas: usize) -> Result<(), TopologyError> {
         if let Some(placement) = self.placement.as_ref().filter(|placement| placement.len() < replicas) {
             let (topology, places) = (self.name.clone(), placement.len());
             return Err(TopologyError::PlacementTooSmall { topology, places, replicas });
         }
+        Ok(())
+    }
+
+    /// The link from each replica to each: rows are senders, columns are receivers.
+    pub fn links(&self, replicas: usize) -> Result<Vec<Vec<LinkSpec>>, TopologyError> {
+        self.check_size(replicas)?;
         let link = |from, to| if from == to { LinkSpec::default() } else { self.link(from, to) };
         Ok((0..replicas).map(|from| (0..replicas).map(|to| link(from, to)).collect()).collect())
     }
