@@ -57,7 +57,12 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64, awaited_bytes: u64) 
     let spec = LaunchSpec {
         storage: StorageSpec::Wal { folder: folder.path().into() },
         settings: settings(name, &values),
-        timing: Timing::for_delay(25 * MILLISECOND),
+        // An election would lose a request.
+        timing: Timing {
+            election_min: 3_000 * MILLISECOND,
+            election_max: 4_000 * MILLISECOND,
+            ..Timing::default()
+        },
         ..LaunchSpec::in_memory(4)
     };
     let largest = || {
@@ -84,16 +89,8 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64, awaited_bytes: u64) 
     bytes
 }
 
-/// Commits a payload. A busy machine can cause an election, which loses the request.
 async fn commit_live(cluster: &dyn Cluster, ids: &mut impl Iterator<Item = CommandId>, payload: &[u8]) {
-    let mut errors = Vec::new();
-    for id in ids.take(6) {
-        match submit_and_wait(cluster, Command::new(id, payload)).await {
-            Ok(_) => return,
-            Err(error) => errors.push(error),
-        }
-    }
-    panic!("{errors:?}");
+    submit_and_wait(cluster, Command::new(ids.next().unwrap(), payload)).await.unwrap();
 }
 
 #[tokio::test]

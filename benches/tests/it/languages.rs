@@ -12,6 +12,15 @@ use serde_json::Value;
 use crate::place::{Place, text};
 
 const MANIFEST: &str = "./protocol.toml";
+/// The file `small.toml`: one cell of `cost` and a short `low_load`, because every step of a replica passes through a pipe.
+const SMALL: &str = r#"
+[[scenario]]
+name = "cost"
+measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1] }
+[[scenario]]
+name = "low_load"
+phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 100 }]
+"#;
 
 /// Whether a command works here; if not, one line says what to install.
 fn has(words: &[&str], packages: &str) -> bool {
@@ -28,7 +37,7 @@ fn has_python() -> bool {
 
 /// The example of a language, in the place's own folder, with the name `example`.
 fn example(language: &str) -> Place {
-    let place = Place::new();
+    let place = Place::with("small.toml", SMALL);
     place.says(&format!("new example --language {language}"));
     for entry in place.path().join("example").read_dir().unwrap().map(Result::unwrap) {
         std::fs::rename(entry.path(), place.path().join(entry.file_name())).unwrap();
@@ -75,7 +84,8 @@ fn the_example_of_each_language_conforms_and_sends_four_messages_per_commit() {
             "{said}"
         );
         assert!(said.contains("skipped  promises_outlast_power_failures: it tolerates no fault"), "{said}");
-        let run = place.json(&format!("run --protocol {MANIFEST} --scenario cost --format json"));
+        let run =
+            place.json(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost --format json"));
         assert_eq!(metric(&run, "lan_replicas_3_clients_1_messages_per_commit"), Some(4.0), "{language}");
     }
 }
@@ -114,7 +124,8 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
         git.current_dir(place.path()).args(["-c", "user.name=test", "-c", "user.email=test@localhost"]);
         assert!(git.args(words.split(' ')).output().unwrap().status.success(), "git {words}");
     };
-    let policy = "[exact]\nscenarios = [\"cost\"]\nseeded_scenarios = []\n";
+    let policy =
+        "[scenarios]\nfiles = [\"../small.toml\"]\n[exact]\nscenarios = [\"cost\"]\nseeded_scenarios = []\n";
     std::fs::create_dir(place.path().join("ci")).unwrap();
     std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
     edit(&place, ".gitignore", "/target", "/home");
@@ -208,7 +219,7 @@ fn a_program_in_c_goes_on_after_a_signal() {
         format!("#define _DEFAULT_SOURCE\n{}{alarms}", std::fs::read_to_string(&source).unwrap()),
     )
     .unwrap();
-    place.says(&format!("run --protocol {MANIFEST} --scenario cost"));
+    place.says(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost"));
 }
 
 #[test]
@@ -228,7 +239,7 @@ fn a_program_that_hangs_is_killed_with_what_it_started() {
         return;
     }
     let place = broken("hang");
-    let error = place.refuses(&format!("run --protocol {MANIFEST} --scenario cost"), 1);
+    let error = place.refuses(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost"), 1);
     assert!(
         error.contains("did not answer a frame within ") && error.ends_with("about to fail\n"),
         "{error}"
@@ -250,8 +261,8 @@ fn a_program_that_fails_later_is_a_failure_in_both_clocks_and_no_violation() {
     let place = broken("exit 5");
     for command in [
         "explore --replicas 5 --seeds 3 --commands 4",
-        "run --scenario cost",
-        "run --scenario low_load --replicas 5",
+        "run --file small.toml --scenario cost --replicas 5",
+        "run --file small.toml --scenario low_load --replicas 5",
     ] {
         let output = place.run(&format!("{command} --protocol {MANIFEST}"));
         let said = text(&output.stdout) + &text(&output.stderr);
@@ -283,9 +294,7 @@ fn shrinking_keeps_to_the_same_crash_and_to_what_fails_in_a_new_process() {
     assert!(causes.len() >= 2 && causes[..causes.len() / 2] == causes[causes.len() / 2..], "{said}");
     let (place, said) = failing_by("assert len(PROPOSALS) < 50");
     let replay = said.lines().find_map(|line| line.split_once(" explore --protocol ")).unwrap().1;
-    // On a busy machine, shrinking may end before it reaches a schedule that fails only in the old process.
-    let endings = ["not shrunk: the smaller schedule passes in a new process", ", shrunk to "];
-    assert!(endings.iter().any(|ending| said.contains(ending)), "{said}");
+    assert!(said.contains("not shrunk: the smaller schedule passes in a new process"), "{said}");
     assert_eq!(place.run(&format!("explore --protocol {replay}")).status.code(), Some(1), "{said}");
 }
 
@@ -322,7 +331,7 @@ fn replicas_that_all_drop_the_payloads_violate_validity() {
     let trace = std::fs::read_to_string(said.lines().find_map(|line| line.strip_prefix("trace: ")).unwrap());
     assert!(trace.unwrap().contains("sends 1: Accept of command 0 for slot "), "{said}");
     for scenario in ["cost", "low_load"] {
-        let found = place.run(&format!("run --protocol {MANIFEST} --scenario {scenario} --preset quick"));
+        let found = place.run(&format!("run --protocol {MANIFEST} --file small.toml --scenario {scenario}"));
         let said = text(&found.stdout) + &text(&found.stderr);
         assert_eq!(found.status.code(), Some(6), "{said}");
         assert!(said.contains("a payload that its client did not send: 0 bytes"), "{said}");
@@ -335,9 +344,11 @@ fn a_snapshot_that_can_not_be_read_fails_in_both_clocks_and_under_schedules() {
         return;
     }
     let place = broken("restore");
-    for command in
-        ["run --scenario cost", "run --scenario low_load --preset quick", "explore --seeds 1 --commands 4"]
-    {
+    for command in [
+        "run --file small.toml --scenario cost",
+        "run --file small.toml --scenario low_load",
+        "explore --seeds 1 --commands 4",
+    ] {
         let output = place.run(&format!("{command} --protocol {MANIFEST}"));
         let said = text(&output.stdout) + &text(&output.stderr);
         assert!(output.status.code() == Some(1) && said.contains("snapshot"), "{command}: {said}");
@@ -389,7 +400,7 @@ fn a_receipt_starts_only_a_program_that_the_user_names() {
     }
     let place = example("python");
     edit(&place, "protocol.toml", "[replica]", "build = [\"touch\", \"started\"]\n[replica]");
-    place.says(&format!("run --protocol {MANIFEST} --scenario cost"));
+    place.says(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost"));
     place.says("receipt latest --output receipt.json");
     let started = place.path().join("started");
     std::fs::remove_file(&started).unwrap();
@@ -400,8 +411,10 @@ fn a_receipt_starts_only_a_program_that_the_user_names() {
 
 /// A copy of a folder of `benches/manifests`, so that tests build side by side.
 fn library(name: &str) -> Place {
-    let (place, folder): (_, PathBuf) =
-        (Place::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests").join(name));
+    let (place, folder): (_, PathBuf) = (
+        Place::with("small.toml", SMALL),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests").join(name),
+    );
     for entry in folder.read_dir().unwrap().map(Result::unwrap) {
         std::fs::copy(entry.path(), place.path().join(entry.file_name())).unwrap();
     }
@@ -425,7 +438,8 @@ fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
     assert!(
         place.says(&format!("explore --protocol {MANIFEST} --varied --seeds 20")).contains("no violations")
     );
-    let count = || place.json(&format!("run --protocol {MANIFEST} --scenario cost --format json"));
+    let count =
+        || place.json(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost --format json"));
     let (first, again) = (count(), count());
     assert_eq!(first["results"][0]["metrics"], again["results"][0]["metrics"]);
     assert_eq!(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use consensus_bench::explore::{Plan, Promise, Schedule, run};
 use consensus_bench::results::Outcome;
-use consensus_bench::scenario::{find, profile};
+use consensus_bench::scenario::parse;
 use consensus_bench::suite::Suite;
 use protocol_core::{
     Application, Change, ClusterSpec, Command, CommandId, Descriptor, DriverOptions, Effects, Input,
@@ -136,12 +136,13 @@ impl Planted {
 
 #[test]
 fn logs_of_removed_members_and_of_procedures_that_hang_are_checked() {
-    let scenarios = profile("quick").unwrap();
+    let file = "[[scenario]]\nname = 'members'\nstorage = 'wal'\nmeasure = { kind = 'virtual_members', clients = 1, seeds = 1 }";
+    let scenarios = parse("members.toml", file).unwrap();
     for (slip, procedure) in
         [(Slip::RemovedLeaderDiverges, "remove_leader"), (Slip::DivergesInsteadOfChanging, "add_member")]
     {
         let suite = Suite::of([Arc::new(slip) as Arc<dyn Protocol>]).unwrap();
-        let pair = suite.all()[0].pair(find(&scenarios, "virtual_members").unwrap(), Default::default());
+        let pair = suite.all()[0].pair(&scenarios[0], Default::default());
         let result = pair.run(tempfile::tempdir().unwrap().path(), &Default::default());
         assert_eq!(result.outcome, Outcome::Unsafe, "{slip:?}");
         let first = &result.safety.violations[0];

@@ -6,11 +6,12 @@ use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
 
 use crate::place::{Place, text};
 
-/// A busy machine may hold requests up for long, and must not fail them.
+/// A busy machine may hold requests up for long, and must neither fail them nor cause an election.
 const LOAD: &str = r#"
 [[scenario]]
 name = "load"
 timeout_ms = 60000
+timing = { heartbeat_ms = 50, election_min_ms = 5000, election_max_ms = 10000 }
 [[scenario.phase]]
 kind = "steady"
 duration_s = 1
@@ -64,7 +65,7 @@ fn protocols_of_every_kind_commit_across_processes() {
     for result in &results {
         assert!(result.protocol.ends_with("@processes"), "{}", result.protocol);
         let value = |name: &str| result.metric(name).unwrap_or_else(|| panic!("no {name}")).value;
-        assert!(value("success_ratio") > 0.97, "{}", result.protocol);
+        assert_eq!(value("success_ratio"), 1.0, "{}", result.protocol);
         assert!(value("messages_per_commit") > 0.0 && value("cpu_ns_per_commit") > 0.0);
     }
 }
@@ -95,11 +96,12 @@ fn several_generators_send_one_load() {
         (result.protocol.as_str(), result.metric("generators").unwrap().value),
         ("raft-rs@processes", 3.0)
     );
-    // Every request of the schedule is sent once, unless a busy machine leaves some out. All go by the same rate of the ramp.
+    // Every request of the part of the schedule that was reached is sent once. All go by the same rate of the ramp.
     for phase in &result.phases {
-        let due: f64 = phase.intervals.iter().map(|one| one.offered_per_s * one.duration_s).sum();
+        let due: f64 =
+            phase.intervals.iter().map(|one| one.offered_per_s * one.duration_s * one.reached).sum();
         let sent: u64 = phase.intervals.iter().map(|one| one.sent).sum();
-        assert!((0.8..1.1).contains(&(sent as f64 / due)), "{sent} of {due} in {:?}", phase.phase);
+        assert!((0.95..1.05).contains(&(sent as f64 / due)), "{sent} of {due} in {:?}", phase.phase);
     }
     assert!(result.safety.acknowledged >= 300, "{:?}", result.safety);
     // What each saw is there too.

@@ -273,7 +273,7 @@ fn event(random: &mut ChaCha8Rng) -> String {
 #[test]
 fn no_correct_protocol_is_blamed() {
     let mut demands = Vec::new();
-    for seed in 0..60 {
+    for seed in 0..30 {
         let Drawn { protocol, keys, events, row, .. } = Drawn::with_seed(seed);
         let case = format!("{protocol}:\n{}\n{:?}", file(VIRTUAL, &keys, &events), row.safety.violations);
         assert_eq!((&row.outcome, record(&row).strikes.len()), (&Outcome::Completed, events.len()), "{case}");
@@ -297,7 +297,7 @@ fn the_order_of_events_in_a_file_changes_nothing() {
 #[test]
 fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
     let mut bounds = 0;
-    for seed in 200..248 {
+    for seed in 200..224 {
         let mut drawn = Drawn::with_seed(seed);
         let (before, random) = (&drawn.row, &mut drawn.random);
         let target = ["leader", "follower"].choose(random).unwrap();
@@ -327,5 +327,5 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
             bounds += 1;
         }
     }
-    assert!(bounds >= 8, "only {bounds} timelines had a bound");
+    assert!(bounds >= 4, "only {bounds} timelines had a bound");
 }

@@ -13,7 +13,7 @@ pub fn patient(limit: Duration) -> Duration {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         std::fs::read_to_string("/proc/loadavg").map_or(1, |load| 1 + waiting_per_core(&load, cores))
     });
-    limit * *times
+    limit.saturating_mul(*times)
 }
 
 /// How many threads want each core, by the average of the last minute or by now, whichever is more.

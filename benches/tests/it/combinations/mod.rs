@@ -7,11 +7,13 @@ use std::panic::catch_unwind;
 use std::process::Output;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
 use cases::{Case, Dimensions, Happening, SettingsFrom, Subcommand};
 use consensus_bench::exit::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench::scenario::{StorageConfig, TransportKind};
+use protocol_core::patient;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -104,7 +106,8 @@ impl Trial {
         let (name, flags) = (self.case.named(), &self.flags);
         let first = self.place.run(&match self.case.command {
             Subcommand::Tune => format!("tune {name} --scenario s {flags} --goal min-p99 --trials 4 --budget 20s --block-ms 100 --format json"),
-            Subcommand::Profile => format!("profile s {name} {flags} --time 2s --format json"),
+            // A load that mostly waits gives a profile too few samples.
+            Subcommand::Profile => format!("profile s {name} {flags} --clients 1024 --time {}s --format json", patient(Duration::from_secs(2)).as_secs()),
             _ => self.run("--save first"),
         });
         if first.status.code() == Some(EXIT_USAGE.into()) {
@@ -251,10 +254,6 @@ impl Trial {
     /// A tuner's or a profile's answer names what it ran.
     fn check_study(&self, output: &Output) {
         let said = text(&output.stdout);
-        // A busy machine, or a load that mostly waits, gives a profile too little to show.
-        if self.case.command == Subcommand::Profile && text(&output.stderr).contains("are too few") {
-            return assert!(!output.status.success() && said.is_empty(), "{said}");
-        }
         assert_eq!(output.status.code(), Some(EXIT_OK.into()), "{:?}: {}", self.case, text(&output.stderr));
         serde_json::from_str::<serde_json::Value>(&said).unwrap();
         let name = self.case.named() + if self.case.in_processes { "@processes" } else { "" };

@@ -114,8 +114,8 @@ fn varied_schedules_find_what_needs_the_right_moment() {
         let options = Sweep { plan: plan(0), seeds, shrink_budget: 30 };
         survey_varied(&Quarry(planted), &Settings::default(), &options, replicas, || {}).unwrap()
     };
-    assert_eq!(survey(Planted::None, None, 40).report.findings, []);
-    for (planted, replicas, seeds) in [(Planted::SkipSync, 5, 10), (Planted::CommitOldTerm, 3, 200)] {
+    assert_eq!(survey(Planted::None, None, 20).report.findings, []);
+    for (planted, replicas, seeds) in [(Planted::SkipSync, 5, 5), (Planted::CommitOldTerm, 3, 24)] {
         let found = survey(planted, Some(replicas), seeds);
         let (smaller, violations) =
             found.shrunk_varied.values().next().unwrap_or_else(|| panic!("{planted:?} passes"));

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use consensus_bench_run::run::{stoppable, time_limit};
-use protocol_core::{Protocol, Settings, check_size, locked};
+use protocol_core::{Protocol, Settings, check_size, locked, patient};
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
@@ -196,7 +196,7 @@ pub enum Series {
 pub struct Effort {
     /// Runs.
     pub runs: usize,
-    /// Wall-clock time, after which no run begins.
+    /// The time after which no run begins, on an idle machine.
     pub time: Duration,
 }
 
@@ -257,12 +257,13 @@ impl Search<'_> {
             finding.violations.push(Violation { promise: Promise::Health, what });
             return Ok(None);
         }
+        let limit = patient(effort.time);
         let is_kept = |ran: Ran| {
             let firsts = ran.outcome.violations.first().zip(finding.violations.first());
             firsts.is_some_and(|(now, found)| are_alike(now, found))
         };
         let fails = |candidate: &Timeline| {
-            let fails = started.elapsed() < effort.time && self.run_one(candidate).is_ok_and(is_kept);
+            let fails = started.elapsed() < limit && self.run_one(candidate).is_ok_and(is_kept);
             fails.then(|| progress(candidate.size())).is_some()
         };
         let (timeline, _) = smallest(schedule, effort.runs, fails);

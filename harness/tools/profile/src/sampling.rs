@@ -264,7 +264,8 @@ mod tests {
     fn spin_for_the_profiler(cpu_ns: u64) -> u64 {
         let mut sum = 0_u64;
         while CpuTimes::now().is_some_and(|times| times.thread_ns < cpu_ns) {
-            sum = (0..1_000_u64).fold(sum, |sum, step| black_box(sum.wrapping_mul(31) ^ step));
+            // Reading the clock lets the scheduler switch threads between its ticks, and only ticks take samples.
+            sum = (0..4_000_000_u64).fold(sum, |sum, step| black_box(sum.wrapping_mul(31) ^ step));
         }
         sum
     }
@@ -283,23 +284,16 @@ mod tests {
             assert!(output.status.success() && reported.contains("1 passed"), "{reported}");
             return;
         }
-        let spin = || {
-            let sampling = Sampling::start().unwrap();
-            assert!(Sampling::start().is_err(), "two samplings at once");
-            let busy = std::thread::Builder::new().name("busy".into());
-            let busy = busy.spawn(|| spin_for_the_profiler(400_000_000)).unwrap();
-            black_box(busy.join().unwrap());
-            sampling.stop().unwrap()
-        };
-        let of_busy = |samples: &Samples| -> Vec<Stack> {
-            samples.stacks.iter().filter(|stack| stack.thread == "busy").cloned().collect()
-        };
+        let sampling = Sampling::start().unwrap();
+        assert!(Sampling::start().is_err(), "two samplings at once");
+        let busy = std::thread::Builder::new().name("busy".into());
+        black_box(busy.spawn(|| spin_for_the_profiler(400_000_000)).unwrap().join().unwrap());
+        let samples = sampling.stop().unwrap();
+        let of_busy = Vec::from_iter(samples.stacks.iter().filter(|stack| stack.thread == "busy").cloned());
         let count = |stacks: &[Stack]| stacks.iter().map(|stack| stack.samples).sum::<u64>();
-        // At least a tick of 100 Hz; a machine with far too few cores gives less, but not every time.
-        let is_enough = |samples: &Samples| count(&of_busy(samples)) >= 20;
-        let samples = (0..10).map(|_| spin()).find(is_enough).expect("20 samples");
-        let of_busy = of_busy(&samples);
         let all = count(&of_busy);
+        // The slowest tick, of 100 Hz, gives 40.
+        assert!(all >= 20, "{all} samples");
         let is_it = |frame: &Frame| {
             frame.function.ends_with("spin_for_the_profiler")
                 && frame.file.ends_with("profile/src/sampling.rs")
