@@ -15,6 +15,8 @@ use source::Source;
 use surface::Surface;
 
 const HARNESS: &str = "consensus_bench";
+/// The library among the protocols that programs reach only through another.
+const INNER: &str = "protocol_data_plane";
 
 /// The lines of all promised libraries, and the exports of whole modules of the harness.
 static PRESENT: LazyLock<(BTreeSet<String>, Vec<String>)> = LazyLock::new(|| {
@@ -25,7 +27,7 @@ static PRESENT: LazyLock<(BTreeSet<String>, Vec<String>)> = LazyLock::new(|| {
     for parent in ["harness", "harness/tools", "protocols"] {
         for (name, root) in libraries_in(&workspace.join(parent)) {
             source.add_library(&name, &root);
-            promised.extend((parent == "protocols").then_some(name));
+            promised.extend((parent == "protocols" && name != INNER).then_some(name));
         }
     }
     let surface = Surface::of(&source);

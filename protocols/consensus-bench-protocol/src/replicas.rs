@@ -59,13 +59,26 @@ impl Replicas {
         options: DriverOptions,
         make: impl Fn(Boot<R::Record>) -> Result<R, LaunchError> + Send + Sync + 'static,
     ) -> Self {
-        Replicas(Box::new(Made::<R> { options, make: Box::new(make), unchecked_logs: false, store: None }))
+        Replicas(Box::new(Made::<R> {
+            options,
+            make: Box::new(make),
+            is_fifo: R::FIFO,
+            unchecked_logs: false,
+            store: None,
+        }))
     }
 
     /// The same whose simulated logs have no checksums: half a record that a power failure left is taken for a whole one, to
     /// see whether that is noticed.
     pub fn with_unchecked_logs(mut self) -> Self {
         self.0.leave_logs_unchecked();
+        self
+    }
+
+    /// Overrides [`Replica::FIFO`], for replicas that know only at run time which links they need.
+    #[doc(hidden)]
+    pub fn with_fifo_links(mut self, is_fifo: bool) -> Self {
+        self.0.set_fifo(is_fifo);
         self
     }
 
@@ -95,6 +108,7 @@ impl Replicas {
 /// Hides the type of the replicas, so that [`Protocol`](crate::Protocol) stays object safe.
 #[async_trait]
 trait Start: Send {
+    fn set_fifo(&mut self, is_fifo: bool);
     fn leave_logs_unchecked(&mut self);
     fn keep_logs_in(&mut self, store: Arc<dyn Store>);
     /// Whether there was a seal to be made false.
@@ -106,12 +120,17 @@ trait Start: Send {
 struct Made<R: Replica> {
     options: DriverOptions,
     make: Box<Factory<R>>,
+    is_fifo: bool,
     unchecked_logs: bool,
     store: Option<Arc<dyn Store>>,
 }
 
 #[async_trait]
 impl<R: Replica> Start for Made<R> {
+    fn set_fifo(&mut self, is_fifo: bool) {
+        self.is_fifo = is_fifo;
+    }
+
     fn leave_logs_unchecked(&mut self) {
         self.unchecked_logs = true;
     }
@@ -126,11 +145,11 @@ impl<R: Replica> Start for Made<R> {
     }
 
     async fn launch(self: Box<Self>, spec: &LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
-        ReplicaCluster::launch_in(spec, self.options, self.make, self.store).await
+        ReplicaCluster::launch_in(spec, self.options, self.make, self.is_fifo, self.store).await
     }
 
     fn simulate(self: Box<Self>, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         let alter = if self.unchecked_logs { Disk::unchecked } else { |disk| disk };
-        SimulatedCluster::launch_on(spec, self.options, self.make, alter)
+        SimulatedCluster::launch_on(spec, self.options, self.make, self.is_fifo, alter)
     }
 }

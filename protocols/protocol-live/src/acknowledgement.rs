@@ -9,14 +9,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use protocol_core::{Cluster, Command, CommandId, DiskFault, Fault, Protocol, ReplicaId, submit_and_wait};
+use protocol_data_plane::durability::Worth;
+use protocol_data_plane::tunables::COUNT_FLUSHES;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::direct::{NODES, PAYLOAD, launch};
-use crate::durability::Worth;
 use crate::supervisor::family_of;
 use crate::synchronous::{Ways, open_files};
 use crate::traced_disks::TracedDisks;
-use crate::tunables::COUNT_FLUSHES;
 
 /// Longer than any of them takes for a command, and shorter than it takes to replace a leader.
 const PATIENCE_ALONE: Duration = Duration::from_secs(2);

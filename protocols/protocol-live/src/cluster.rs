@@ -11,19 +11,19 @@ use protocol_core::{
     HostsMeasured, MessageKind, Observation, Order, ProcessUse, ReplicaId, ReplicaStatus, Request, View,
     locked,
 };
+use protocol_data_plane::allowance::Allowance;
+use protocol_data_plane::error_messages::is_full;
+use protocol_data_plane::members::Members;
+use protocol_data_plane::node::Node;
+use protocol_data_plane::refusals::Refusals;
+use protocol_data_plane::running::Limit;
+use protocol_data_plane::service::{Failure, Kept, Service};
+use protocol_data_plane::serving::AGAIN_AFTER;
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::allowance::Allowance;
-use crate::error_messages::is_full;
 use crate::hosts::{Answer, Order as HostOrder};
-use crate::members::Members;
-use crate::node::Node;
 use crate::read_back::{answers, read_back};
-use crate::refusals::Refusals;
-use crate::running::Limit;
 use crate::servers::Seen;
-use crate::service::{Failure, Kept, Service};
-use crate::serving::AGAIN_AFTER;
 use crate::start::{Links, Machinery, Started};
 
 /// How long a server may take to end in order before it is killed: less than the ten seconds that a fault may take.

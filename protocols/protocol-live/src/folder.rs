@@ -4,9 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use protocol_core::StorageSpec;
+use protocol_data_plane::allowance::in_mb;
 use tempfile::TempDir;
-
-use crate::allowance::in_mb;
 
 /// In memory on every Linux; elsewhere folders for temporary files do.
 const IN_MEMORY: &str = "/dev/shm";

@@ -6,17 +6,16 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use protocol_core::{LaunchError, ReplicaId, locked, patient};
-use tokio::sync::mpsc::unbounded_channel;
+use protocol_data_plane::allowance::{Allowance, in_mb};
+use protocol_data_plane::members::Members;
+use protocol_data_plane::refusals::Refusals;
+use protocol_data_plane::running::Limit;
+use protocol_data_plane::service::{Failure, Service};
+use protocol_data_plane::serving::{AGAIN_AFTER, Serving};
+use protocol_data_plane::tunables::{LIMIT, LIMIT_MB};
 
-use crate::allowance::{Allowance, in_mb};
 use crate::cluster::{LiveCluster, Owner};
-use crate::members::Members;
-use crate::refusals::Refusals;
-use crate::running::Limit;
-use crate::service::{Failure, Service};
-use crate::serving::{AGAIN_AFTER, Serving};
 use crate::start::{Machinery, Origin, Plan, start};
-use crate::tunables::{LIMIT, LIMIT_MB};
 
 /// Products whose running clusters were announced to be written to.
 static ANNOUNCED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
@@ -31,7 +30,6 @@ impl LiveCluster {
         for id in ReplicaId::all(members.nodes().count()) {
             machinery.clients.handle().spawn(members.clone().watch(id));
         }
-        let (requests, submitted) = unbounded_channel();
         let resubmissions = Arc::default();
         let refusals: Arc<Refusals> = Arc::default();
         let owner = match plan.origin {
@@ -56,7 +54,7 @@ impl LiveCluster {
             settings: plan.spec.settings,
             resubmissions: Arc::clone(&resubmissions),
         };
-        machinery.clients.handle().spawn(serving.serve(submitted));
+        let requests = serving.spawn(machinery.clients.handle());
         let cluster = LiveCluster {
             members,
             service: plan.service,

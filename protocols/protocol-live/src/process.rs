@@ -11,6 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
+use protocol_data_plane::runtime::use_all_cores;
 use rustix::process::Signal;
 
 use crate::supervisor::{die_with_parent, end_group, signal_family};
@@ -116,18 +117,10 @@ impl Drop for Processes {
     }
 }
 
-/// Servers share all cores, whichever the thread that launches them keeps to.
-pub(crate) fn use_all_cores() {
-    #[cfg(target_os = "linux")]
-    if let Ok(all) = rustix::thread::sched_getaffinity(Some(rustix::process::getpid())) {
-        rustix::thread::sched_setaffinity(None, &all).ok();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error_messages::last_words;
+    use protocol_data_plane::error_messages::last_words;
 
     fn shell(script: &str) -> Command {
         let mut command = Command::new("sh");

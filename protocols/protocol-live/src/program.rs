@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::service::Product;
+use protocol_data_plane::service::Product;
 
 /// A program that this machine does not have.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,20 +12,22 @@ use protocol_core::{
     Cluster, Constraint, Descriptor, FaultModel, Floors, LaunchError, LaunchSpec, Operation, Order,
     Particulars, Protocol, Quorums, Settings, SizeRule, Timing, Tunable, check_size, patient,
 };
+use protocol_data_plane::durability::Worth;
+use protocol_data_plane::listener::Unknown;
+use protocol_data_plane::node::Node;
+use protocol_data_plane::running::Running;
+use protocol_data_plane::service::{DiskStall, Product, Service, Usual};
+use protocol_data_plane::traffic_recorder::{Overheard, overhear};
+use protocol_data_plane::tunables::{
+    CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, LIMIT, LIMIT_MB, PROXY, WHOLE_UNITS,
+};
+use protocol_data_plane::write_mode::MANNERS;
 
 use crate::cluster::LiveCluster;
-use crate::durability::Worth;
 use crate::hosts::{Agent, HostSpec, Hosts, serve_servers};
-use crate::listener::Unknown;
-use crate::node::Node;
 use crate::program::{find_program, version};
-use crate::running::Running;
 use crate::servers::Installed;
-use crate::service::{DiskStall, Product, Service, Usual};
 use crate::start::{Origin, Plan};
-use crate::traffic_recorder::{Overheard, overhear};
-use crate::tunables::{CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, LIMIT, LIMIT_MB, PROXY, WHOLE_UNITS};
-use crate::write_mode::MANNERS;
 
 /// A product whose program was found.
 #[derive(Clone)]
@@ -132,7 +134,7 @@ impl Server {
         ready: impl FnOnce(SocketAddr),
         is_over: impl Fn() -> bool,
     ) -> io::Result<(Overheard, Unknown)> {
-        overhear(&self.service, port, server, ready, is_over)
+        overhear(&self.service, port, server, Box::new(ready), &is_over)
     }
 
     /// The same servers as registers that clients read and write, judged by what reads see.

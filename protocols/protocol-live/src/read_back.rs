@@ -5,12 +5,11 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use protocol_core::{AppliedLog, Order, Slot, patient};
+use protocol_data_plane::members::connect;
+use protocol_data_plane::node::Node;
+use protocol_data_plane::service::{Failure, Service};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-
-use crate::members::connect;
-use crate::node::Node;
-use crate::service::{Failure, Service};
 
 /// How long it may take. A node that has just been through a fault may refuse for a while.
 const PATIENCE: Duration = Duration::from_secs(25);

@@ -6,15 +6,15 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId};
+use protocol_data_plane::node::Node;
+use protocol_data_plane::runtime::OwnRuntime;
+use protocol_data_plane::service::Service;
 use serde::{Deserialize, Serialize};
 
 use crate::flushes::{Flushes, check_tracer};
 use crate::folder::check_room;
-use crate::node::Node;
 use crate::process::Processes;
 use crate::proxy::Proxy;
-use crate::runtime::OwnRuntime;
-use crate::service::Service;
 use crate::wiring::Door;
 
 /// A product that this machine has.

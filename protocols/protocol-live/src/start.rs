@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use protocol_core::{CommandId, HostsMeasured, LaunchSpec, Operation, Order as Keeps, ReplicaId, Settings};
+use protocol_data_plane::node::{Node, OWN_SPACE, Peer};
+use protocol_data_plane::running::{Access, Running};
+use protocol_data_plane::runtime::OwnRuntime;
+use protocol_data_plane::service::{Service, Wiring};
 
 use crate::hosts::{Agent, Crew, Fleet, HostSpec, Order, Reached};
 use crate::netem::Ways;
-use crate::node::{Node, OWN_SPACE, Peer};
 use crate::ports::{self, Part};
-use crate::running::{Access, Running};
-use crate::runtime::OwnRuntime;
 use crate::servers::{Installed, Setup};
-use crate::service::{Service, Wiring};
 use crate::wiring::{Door, Listens, by_doors, directly, doors_of};
 
 /// Some ports may be in use on some host.

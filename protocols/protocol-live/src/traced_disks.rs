@@ -13,9 +13,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use protocol_core::{DiskFault, DiskSeen, ReplicaId, locked};
+use protocol_data_plane::error_messages::last_words;
 use rustix::process::Signal;
 
-use crate::error_messages::last_words;
 use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
 use crate::process::{Name, Processes};
 use crate::supervisor::{family_of, is_alive};

@@ -6,10 +6,9 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use protocol_core::ReplicaId;
+use protocol_data_plane::node::Peer;
+use protocol_data_plane::service::Wiring;
 use serde::{Deserialize, Serialize};
-
-use crate::node::Peer;
-use crate::service::Wiring;
 
 /// Where a node listens for its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]

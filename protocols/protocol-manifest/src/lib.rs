@@ -1,7 +1,6 @@
 //! Protocols that a TOML file describes: a replica program, or a server. `docs/guides/other-languages.md` explains the keys.
 
 mod format;
-mod lines;
 mod located;
 mod server;
 mod template;

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use protocol_core::{Order, Quorums, Role, Settings, Timing, Tunable};
+use protocol_data_plane::lines;
 use protocol_live::{Client, Failure, Kept, Node, Peer, Product, Service, Wiring, Worth, majorities};
 use protocol_program::{Edition, Invocation};
 
 use crate::format::{ClientName, Manifest, ServerTable, Slip, check_distinct, kept};
-use crate::lines;
 use crate::template::fill;
 
 /// The placeholders of a node, besides tunables.
@@ -153,7 +153,12 @@ impl Service for ManifestService {
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
         match &self.client {
             Some(client) => client.connect(node).await,
-            None => Ok(Box::new(lines::Connection::open(node).await?)),
+            None => {
+                let refused = |error: io::Error| Failure::Refused(error.to_string());
+                let stream = tokio::net::TcpStream::connect(node.address()).await.map_err(refused)?;
+                stream.set_nodelay(true).map_err(refused)?;
+                Ok(lines::client(stream, node.peers.len()))
+            }
         }
     }
 }

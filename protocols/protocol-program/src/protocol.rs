@@ -135,10 +135,8 @@ impl Program {
         let largest_proposal = spec.settings.get(&DriverOptions::LARGEST_PROPOSAL) as usize;
         let options = DriverOptions { largest_proposal, ..DriverOptions::of(&self.descriptor()) };
         let setup = Arc::new(Setup { link, spec, tunables, answers_reads: abilities.reads });
-        match abilities.ordered_links {
-            true => Replicas::new(options, move |boot| Ok(Remote::<true>::new(&setup, boot))),
-            false => Replicas::new(options, move |boot| Ok(Remote::<false>::new(&setup, boot))),
-        }
+        Replicas::new(options, move |boot| Ok(Remote::new(&setup, boot)))
+            .with_fifo_links(abilities.ordered_links)
     }
 }
 

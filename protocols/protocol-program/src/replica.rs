@@ -28,7 +28,7 @@ pub(crate) struct Setup {
 }
 
 /// A replica in the child process.
-pub(crate) struct Remote<const FIFO: bool> {
+pub(crate) struct Remote {
     setup: Arc<Setup>,
     handle: usize,
     has_started: bool,
@@ -40,7 +40,7 @@ pub(crate) struct Remote<const FIFO: bool> {
     application: Application,
 }
 
-impl<const FIFO: bool> Remote<FIFO> {
+impl Remote {
     pub(crate) fn new(setup: &Arc<Setup>, boot: Boot<Record>) -> Self {
         let ClusterSpec { timing, settings, durable, seed, .. } = &setup.spec;
         // Each life of each replica has its own seed.
@@ -79,10 +79,9 @@ impl<const FIFO: bool> Remote<FIFO> {
     }
 }
 
-impl<const FIFO: bool> Replica for Remote<FIFO> {
+impl Replica for Remote {
     type Message = Packet;
     type Record = Record;
-    const FIFO: bool = FIFO;
 
     fn step(&mut self, _: Time, what: Input<Packet>, _: &mut Effects<Self>) {
         let items = &mut self.items;
@@ -145,7 +144,7 @@ impl<const FIFO: bool> Replica for Remote<FIFO> {
     }
 }
 
-impl<const FIFO: bool> Drop for Remote<FIFO> {
+impl Drop for Remote {
     fn drop(&mut self) {
         self.setup.link.release(self.handle, self.has_started);
     }

@@ -45,7 +45,7 @@ impl Link {
 }
 
 /// All links of a network.
-pub(super) struct Links {
+pub(crate) struct Links {
     replicas: usize,
     /// The condition of every link without faults, and whether it is perfect.
     base: LinkSpec,
@@ -101,20 +101,20 @@ impl Links {
         }
     }
 
-    pub(super) fn cut(&self, from: ReplicaId, to: ReplicaId) {
+    pub(crate) fn cut(&self, from: ReplicaId, to: ReplicaId) {
         let mut faults = locked(&self.faults);
         *faults = true;
         self.cuts[self.index(from, to)].store(true, Relaxed);
         self.troubled.store(true, Release);
     }
 
-    pub(super) fn is_cut(&self, from: ReplicaId, to: ReplicaId) -> bool {
+    pub(crate) fn is_cut(&self, from: ReplicaId, to: ReplicaId) -> bool {
         self.cuts[self.index(from, to)].load(Relaxed)
     }
 
     /// Begins another connection between two replicas: what the last one still holds is void, and holds
     /// nothing up.
-    pub(super) fn reconnect(&self, one: ReplicaId, other: ReplicaId) {
+    pub(crate) fn reconnect(&self, one: ReplicaId, other: ReplicaId) {
         for (from, to) in [(one, other), (other, one)] {
             let mut link = self.link(from, to);
             link.connection += 1;
@@ -131,7 +131,7 @@ impl Links {
     }
 
     /// Ends all cuts and degradations, and returns the links that carried nothing.
-    pub(super) fn heal(&self) -> Vec<(ReplicaId, ReplicaId)> {
+    pub(crate) fn heal(&self) -> Vec<(ReplicaId, ReplicaId)> {
         let cut = {
             let mut faults = locked(&self.faults);
             *faults = false;

@@ -19,6 +19,7 @@ use std::time::Instant;
 
 pub(crate) use delay_line::DelayLine;
 pub use link::{Degradation, Fate, LinkSpec, LinkState};
+pub(crate) use links::Links;
 
 use serde::{Deserialize, Serialize};
 use slab::Slab;
@@ -31,7 +32,6 @@ use crate::seat::Seat;
 use crate::wire::Message;
 use apart::Peers;
 use codec::Senders;
-use links::Links;
 use tcp::TcpLinks;
 
 /// Bytes of the length in front of every message, counted on every kind of network.
@@ -259,6 +259,10 @@ impl<M: Message> Network<M> {
     /// Whether messages from one replica to another are lost by a cut.
     pub fn is_cut(&self, from: ReplicaId, to: ReplicaId) -> bool {
         self.shared.links.is_cut(from, to)
+    }
+
+    pub(crate) fn links(&self) -> &Links {
+        &self.shared.links
     }
 
     /// Calls this whenever the link to a replica in another process comes up or breaks; the first one that is given.

@@ -1,18 +1,16 @@
-//! The task that drives one replica in real time.
+//! Passes events to one replica in real time, and carries out its effects.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{OwnedMutexGuard, mpsc};
-use tokio::time::Sleep;
-
+use super::DriverOptions;
 use super::linger::Linger;
+use super::node::{Event, Node};
+use super::task::Rounds;
 use super::waiting::Waiting;
-use super::{DriverOptions, Event, Node};
 use crate::applied::Application;
 use crate::client::SharedClient;
-use crate::cluster::{Committed, Request, SubmitError};
+use crate::cluster::{Committed, Request};
 use crate::command::{Command, CommandId};
 use crate::held::Held;
 use crate::lock::locked;
@@ -24,11 +22,6 @@ use crate::replica::{
 };
 use crate::storage::Wal;
 
-/// Events handed over at one wake-up, at most.
-const WAKE_UP_EVENTS: usize = 1024;
-/// How often waiting requests are searched for passed deadlines.
-const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
-
 /// Everything one replica's task owns. Dropping it is the crash: what waits here goes back to the
 /// client, and the log finishes the writes it was given.
 pub(super) struct Driver<R: Replica> {
@@ -38,7 +31,7 @@ pub(super) struct Driver<R: Replica> {
     pub(super) epoch: Instant,
     pub(super) application: Application,
     pub(super) network: Network<R::Message>,
-    pub(super) node: Arc<Node<R>>,
+    pub(super) node: Arc<Node>,
     pub(super) client: Arc<SharedClient>,
     pub(super) wal: Option<Wal>,
     /// Which commands read, if any do.
@@ -59,45 +52,29 @@ pub(super) struct Driver<R: Replica> {
     pub(super) largest_proposal: usize,
 }
 
-impl<R: Replica> Driver<R> {
-    /// Runs until its task is aborted or the log fails.
-    pub(super) async fn run(mut self, mut inbox: OwnedMutexGuard<mpsc::UnboundedReceiver<Event<R>>>) {
+impl<R: Replica> Rounds for Driver<R> {
+    fn start(&mut self) -> Result<(), String> {
         self.replica.step(self.now(), Input::Start, &mut self.effects);
-        let mut failure = self.finish_round().err();
-        // Room for all at once would be most of what an idle replica takes.
-        let mut events = Vec::new();
-        let mut sleep = Box::pin(tokio::time::sleep(Duration::ZERO));
-        let mut expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
-        while failure.is_none() {
-            self.aim(&mut sleep);
-            tokio::select! {
-                biased;
-                _ = inbox.recv_many(&mut events, WAKE_UP_EVENTS) => {}
-                () = &mut sleep => {}
-            }
-            if self.node.pace.is_paused() {
-                self.node.pace.stand().await;
-            }
-            failure = self.round(&mut events).err();
-            if self.epoch.elapsed() > expire_at {
-                expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
-                self.expire();
-            }
-        }
-        if let Some(failure) = failure {
-            self.node.fail(failure);
-            refuse_all(self.id, &mut inbox, &self.client);
-        }
+        self.finish_round()
     }
 
-    /// Hands over all inputs at hand, and carries out what the replica wants done.
-    fn round(&mut self, events: &mut Vec<Event<R>>) -> Result<(), String> {
+    fn next_timer(&self) -> Option<Time> {
+        self.timers.iter().map(|&(due, _)| due).min()
+    }
+
+    fn waiting(&mut self) -> &mut Waiting {
+        &mut self.waiting
+    }
+
+    fn round(&mut self, events: &mut Vec<Event>) -> Result<(), String> {
         let now = self.now();
         let mut messages = 0;
         for event in events.drain(..) {
             match event {
-                Event::Message(sent) => {
-                    let (from, message) = *sent;
+                Event::Message(from, message) => {
+                    let Ok(message) = message.downcast().map(|message| *message) else {
+                        unreachable!("all replicas of a cluster have one type of message")
+                    };
                     messages += 1;
                     self.replica.step(now, Input::Message { from, message }, &mut self.effects);
                 }
@@ -139,7 +116,9 @@ impl<R: Replica> Driver<R> {
         }
         self.finish_round()
     }
+}
 
+impl<R: Replica> Driver<R> {
     fn finish_round(&mut self) -> Result<(), String> {
         loop {
             self.replica.flush(self.now(), &mut self.effects);
@@ -405,22 +384,6 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    fn expire(&mut self) {
-        for request in self.waiting.take_expired(Instant::now()) {
-            request.reply.answer(Err(SubmitError::TimedOut));
-        }
-    }
-
-    /// Points the sleep at the next timer, touching tokio's timer wheel only when that changed.
-    fn aim(&self, sleep: &mut Pin<Box<Sleep>>) {
-        let next = self.timers.iter().map(|&(due, _)| due).min();
-        let next = next
-            .map_or(self.epoch + Duration::from_secs(3600), |due| self.epoch + Duration::from_nanos(due.0));
-        if sleep.deadline() != next.into() {
-            sleep.as_mut().reset(next.into());
-        }
-    }
-
     fn now(&self) -> Time {
         Time(nanos(self.epoch.elapsed()))
     }
@@ -438,19 +401,6 @@ impl<R: Replica> Drop for Driver<R> {
             self.client.refused(self.id, request, None);
         }
         self.node.pace.end();
-    }
-}
-
-/// Gives clients' requests back that reached an inbox which nothing reads.
-pub(super) fn refuse_all<R: Replica>(
-    by: ReplicaId,
-    inbox: &mut mpsc::UnboundedReceiver<Event<R>>,
-    client: &SharedClient,
-) {
-    while let Ok(event) = inbox.try_recv() {
-        if let Event::Request(request) = event {
-            client.refused(by, request, None);
-        }
     }
 }
 

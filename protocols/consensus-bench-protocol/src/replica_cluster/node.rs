@@ -1,5 +1,6 @@
 //! What outsiders know of one replica, and how they reach it.
 
+use std::any::Any;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::Wake;
@@ -10,16 +11,16 @@ use super::pace::Pace;
 use crate::accusations::Accusations;
 use crate::applied::Application;
 use crate::behaviour::Behaviour;
+use crate::client::SharedClient;
 use crate::cluster::{ReplicaStatus, Request};
 use crate::counters::CounterCell;
 use crate::lock::locked;
-use crate::replica::{Change, Replica, ReplicaId, SyncToken, Time};
+use crate::replica::{Change, ReplicaId, SyncToken, Time};
 
 /// What happens to a replica, from outside its task.
-pub(super) enum Event<R: Replica> {
-    /// In a box, because a message may be several times larger than a request, and there are more of
-    /// those.
-    Message(Box<(ReplicaId, R::Message)>),
+pub(super) enum Event {
+    /// A message with its sender. The box hides the message's type, which may be several times larger than a request.
+    Message(ReplicaId, Box<dyn Any + Send>),
     Request(Request),
     /// Which life asked, what is durable, and since when.
     Synced(u64, SyncToken, Result<Time, String>),
@@ -33,11 +34,11 @@ pub(super) enum Event<R: Replica> {
 }
 
 /// What outsiders know of one replica.
-pub(super) struct Node<R: Replica> {
+pub(super) struct Node {
     /// One channel for all lives of the replica, so that posting takes no lock.
-    pub(super) inbox: mpsc::UnboundedSender<Event<R>>,
+    pub(super) inbox: mpsc::UnboundedSender<Event>,
     /// Held by the task of the current life.
-    pub(super) events: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Event<R>>>>,
+    pub(super) events: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Event>>>,
     pub(super) lives: AtomicU64,
     pub(super) application: Mutex<Application>,
     pub(super) counters: Arc<CounterCell>,
@@ -53,8 +54,12 @@ pub(super) struct Node<R: Replica> {
 
 pub(super) const NO_LEADER: u64 = u64::MAX;
 
-impl<R: Replica> Node<R> {
-    pub(super) fn new() -> Self {
+impl Node {
+    pub(super) fn all(replicas: usize) -> Vec<Arc<Node>> {
+        (0..replicas).map(|_| Arc::new(Node::new())).collect()
+    }
+
+    fn new() -> Self {
         let (inbox, events) = mpsc::unbounded_channel();
         Node {
             inbox,
@@ -72,7 +77,7 @@ impl<R: Replica> Node<R> {
         }
     }
 
-    pub(super) fn post(&self, event: Event<R>) -> Result<(), Event<R>> {
+    pub(super) fn post(&self, event: Event) -> Result<(), Event> {
         if !self.live.load(Relaxed) {
             return Err(event);
         }
@@ -103,8 +108,17 @@ impl<R: Replica> Node<R> {
     }
 }
 
-impl<R: Replica> Wake for Node<R> {
+impl Wake for Node {
     fn wake(self: Arc<Self>) {
         self.post(Event::Wake).ok();
+    }
+}
+
+/// Gives clients' requests back that reached an inbox which nothing reads.
+pub(super) fn refuse_all(by: ReplicaId, inbox: &mut mpsc::UnboundedReceiver<Event>, client: &SharedClient) {
+    while let Ok(event) = inbox.try_recv() {
+        if let Event::Request(request) = event {
+            client.refused(by, request, None);
+        }
     }
 }

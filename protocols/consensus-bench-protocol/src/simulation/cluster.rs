@@ -86,6 +86,8 @@ type Factory<R> = dyn Fn(Boot<<R as Replica>::Record>) -> Result<R, LaunchError>
 /// A cluster of sans-IO replicas in virtual time.
 pub struct SimulatedCluster<R: Replica> {
     pub(super) factory: Box<Factory<R>>,
+    /// Whether links are connections, which keep the order of messages.
+    pub(super) is_fifo: bool,
     pub(super) largest_proposal: usize,
     /// How long clients' commands wait for others, at the replica that orders them.
     pub(super) linger_ns: u64,
@@ -136,25 +138,26 @@ impl<R: Replica> SimulatedCluster<R> {
         options: DriverOptions,
         factory: impl Fn(Boot<R::Record>) -> Result<R, LaunchError> + Send + Sync + 'static,
     ) -> Result<Box<dyn Simulation>, LaunchError> {
-        SimulatedCluster::launch_on(spec, options, factory, |disk| disk)
+        SimulatedCluster::launch_on(spec, options, Box::new(factory), R::FIFO, |disk| disk)
     }
 
     /// The same on disks that are made into others first.
+    #[cold]
     pub(crate) fn launch_on(
         spec: &SimulationSpec,
         options: DriverOptions,
-        factory: impl Fn(Boot<R::Record>) -> Result<R, LaunchError> + Send + Sync + 'static,
+        factory: Box<Factory<R>>,
+        is_fifo: bool,
         alter: fn(Disk<R::Record>) -> Disk<R::Record>,
     ) -> Result<Box<dyn Simulation>, LaunchError> {
         spec.assert_tables();
         let DriverOptions { largest_proposal, clients, seal, order, tunables, behaviours, forgets_safely } =
             options;
-        let link = |spec: &LinkSpec| if R::FIFO { spec.connection() } else { *spec };
-        let links: Vec<Vec<LinkSpec>> = spec.links.iter().map(|row| row.iter().map(link).collect()).collect();
         let group = spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0;
         let disk = || spec.durable.then(|| alter(Disk::grouped(group)));
         let mut cluster = SimulatedCluster {
-            factory: Box::new(factory),
+            factory,
+            is_fifo,
             largest_proposal: largest_proposal.max(1),
             linger_ns: (spec.settings.get(&DriverOptions::LINGER) * 1e3) as u64,
             seal,
@@ -173,7 +176,7 @@ impl<R: Replica> SimulatedCluster<R> {
             most_events: u64::MAX,
             events: Events::default(),
             nodes: (0..spec.replicas).map(|index| Node::new(disk(), spec.skew_ppm(index))).collect(),
-            links: Links::new(&links, spec.seed),
+            links: links_of(spec, is_fifo),
             cards: None,
             sent: Sent::default(),
             clients: Clients::new(&spec.client_delays, clients),
@@ -191,6 +194,7 @@ impl<R: Replica> SimulatedCluster<R> {
         Ok(Box::new(cluster))
     }
 
+    #[cold]
     pub(super) fn boot(&mut self, id: ReplicaId) -> Result<(), LaunchError> {
         if let Some(witness) = &self.witness {
             witness.begin_round(Time(self.now), id);
@@ -308,6 +312,12 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 }
 
+fn links_of(spec: &SimulationSpec, is_fifo: bool) -> Links {
+    let link = |spec: &LinkSpec| if is_fifo { spec.connection() } else { *spec };
+    let links: Vec<Vec<LinkSpec>> = spec.links.iter().map(|row| row.iter().map(link).collect()).collect();
+    Links::new(&links, spec.seed)
+}
+
 impl<R: Replica> Simulation for SimulatedCluster<R> {
     fn now(&self) -> Time {
         Time(self.now)
@@ -360,7 +370,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
                 for (from, to) in self.links.heal() {
                     self.arrive(to, Item::Link(from, true));
                     // A connection carries both directions, and a new one has two ends.
-                    if R::FIFO {
+                    if self.is_fifo {
                         self.links.reconnect(from, to);
                         self.arrive(from, Item::Link(to, true));
                     }

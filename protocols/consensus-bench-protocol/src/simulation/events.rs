@@ -8,45 +8,58 @@ use std::collections::BinaryHeap;
 /// and down would cost more than finding them.
 #[derive(Debug)]
 pub struct Events<E> {
-    heap: BinaryHeap<Reverse<(u64, u64, u32)>>,
+    order: Order,
     places: Vec<Option<E>>,
+}
+
+/// The times and places of the events. It has no type parameter, so it is compiled once and not with every adapter.
+#[derive(Debug, Default)]
+struct Order {
+    heap: BinaryHeap<Reverse<(u64, u64, u32)>>,
     vacant: Vec<u32>,
     sequence: u64,
 }
 
+impl Order {
+    /// Returns the place of a new event: a vacant one, or the next after all others.
+    fn push(&mut self, at: u64) -> usize {
+        let place = self.vacant.pop().unwrap_or(self.heap.len() as u32);
+        self.heap.push(Reverse((at, self.sequence, place)));
+        self.sequence += 1;
+        place as usize
+    }
+
+    fn pop(&mut self) -> Option<(u64, usize)> {
+        let Reverse((at, _, place)) = self.heap.pop()?;
+        self.vacant.push(place);
+        Some((at, place as usize))
+    }
+}
+
 impl<E> Default for Events<E> {
     fn default() -> Self {
-        Events { heap: BinaryHeap::new(), places: Vec::new(), vacant: Vec::new(), sequence: 0 }
+        Events { order: Order::default(), places: Vec::new() }
     }
 }
 
 impl<E> Events<E> {
     /// Has an event happen at `at` nanoseconds.
     pub fn push(&mut self, at: u64, event: E) {
-        let place = match self.vacant.pop() {
-            Some(place) => {
-                self.places[place as usize] = Some(event);
-                place
-            }
-            None => {
-                self.places.push(Some(event));
-                self.places.len() as u32 - 1
-            }
-        };
-        self.heap.push(Reverse((at, self.sequence, place)));
-        self.sequence += 1;
+        match self.places.get_mut(self.order.push(at)) {
+            Some(place) => *place = Some(event),
+            None => self.places.push(Some(event)),
+        }
     }
 
     /// When the next event happens, if there is one.
     pub fn next_at(&self) -> Option<u64> {
-        self.heap.peek().map(|Reverse((at, ..))| *at)
+        self.order.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
     /// Takes the next event.
     pub fn pop(&mut self) -> Option<(u64, E)> {
-        let Reverse((at, _, place)) = self.heap.pop()?;
-        self.vacant.push(place);
-        self.places[place as usize].take().map(|event| (at, event))
+        let (at, place) = self.order.pop()?;
+        self.places[place].take().map(|event| (at, event))
     }
 }
 

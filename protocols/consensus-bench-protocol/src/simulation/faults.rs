@@ -18,6 +18,7 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 
     /// Ends a replica's life; its clients hear of it.
+    #[cold]
     pub(super) fn go_down(&mut self, id: ReplicaId) {
         let (queued, taken_up) = self.nodes[id.index()].end();
         queued.into_iter().for_each(|pending| self.send_back(id, self.now, pending, None));
@@ -32,6 +33,7 @@ impl<R: Replica> SimulatedCluster<R> {
         self.tell_peers(id, false);
     }
 
+    #[cold]
     pub(super) fn break_disk(&mut self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
         let refused = |why: String| DiskFaultError::new(fault, id, why);
         let node =
@@ -46,6 +48,7 @@ impl<R: Replica> SimulatedCluster<R> {
         Ok(())
     }
 
+    #[cold]
     pub(super) fn restart(&mut self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
         if !self.durable && !self.forgets_safely {
             return Err(FaultError::forgotten(fault));
@@ -53,7 +56,7 @@ impl<R: Replica> SimulatedCluster<R> {
         if self.nodes[id.index()].replica.is_some() {
             return Err(FaultError::is_running(fault, id));
         }
-        if R::FIFO {
+        if self.is_fifo {
             // A connection ends with either end. What the last life sent arrived up to now, what it was sent
             // no longer does.
             self.links.reconnect_all(id);
@@ -95,6 +98,7 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 
     /// Tells whom a replica's links went down with it, or came up.
+    #[cold]
     fn tell_peers(&mut self, id: ReplicaId, up: bool) {
         for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
             if !self.links.is_cut(id, peer) {
@@ -102,7 +106,7 @@ impl<R: Replica> SimulatedCluster<R> {
             }
             // A new connection has two ends.
             let connected = self.nodes[peer.index()].replica.is_some() && !self.links.is_cut(peer, id);
-            if R::FIFO && up && connected {
+            if self.is_fifo && up && connected {
                 self.arrive(id, Item::Link(peer, true));
             }
         }

@@ -16,14 +16,12 @@ use protocol_core::{
     Observation, ProcessUse, ReplicaId, ReplicaStatus, Request, SharedClient, Standing, StorageSpec, locked,
     patient,
 };
+use protocol_data_plane::replicas::{Connected, Connection, Invitation, Link, Report, Task, connect, leader};
+use protocol_data_plane::runtime::OwnRuntime;
 use tokio::sync::oneshot;
 
 use super::Assignment;
-use super::clients::{Connected, Invitation, connect, leader};
-use super::link::{Connection, Link};
-use super::wire::{Report, Task};
 use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, Order, Reached};
-use crate::runtime::OwnRuntime;
 
 /// How long a process may take until its replica runs.
 const START: Duration = Duration::from_secs(10);

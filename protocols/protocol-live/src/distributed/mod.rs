@@ -4,28 +4,34 @@
 //! [`Seat`](protocol_core::Seat) and serves the coordinator, which has the clients and gives the faults: a crash is a
 //! kill, a pause a stop signal. Replicas may be on other hosts, where the same program starts and stops them.
 
-mod clients;
 mod cluster;
-mod link;
-mod replica;
-mod wire;
 
 use std::io;
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use clients::{Guest, Invitation};
 use cluster::DistributedCluster;
 use protocol_core::{
-    Change, Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Settings, Simulation, SimulationSpec,
-    Timing,
+    Change, Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Seat, Settings, Simulation,
+    SimulationSpec, Timing,
 };
+use protocol_data_plane::replicas::{self, Guest, Invitation};
 
 use crate::assignment::{Assignment, Start};
 use crate::hosts::{Agent, Crew, Hosts};
 
-pub use replica::serve;
+/// Runs one replica until its coordinator is gone.
+pub fn serve(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> {
+    let Assignment { replica, addresses, control, password, spec } = assignment;
+    let bind = |address| {
+        TcpListener::bind(address)
+            .map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))
+    };
+    let seat = Seat::new(replica, bind(addresses[replica.index()])?, addresses);
+    replicas::serve(protocol, spec, (replica, seat), bind(control)?, password)
+}
 
 /// A protocol whose replicas have a process each.
 pub struct Distributed {

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use protocol_core::{ReplicaId, StorageSpec, locked};
+use protocol_data_plane::error_messages::last_words;
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
 use super::{Answer, Host, Order, Programs, clock, network};
 use crate::assignment::{Assignment, Start};
-use crate::error_messages::last_words;
 use crate::folder::{DataFolder, is_full};
 use crate::host_probe::{look, usable_cores};
 use crate::netem::Netem;

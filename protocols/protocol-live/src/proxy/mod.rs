@@ -3,8 +3,6 @@
 //! Nodes are told the proxy's ports instead of each other's. What a link loses arrives later, as TCP sends it again; a
 //! cut link holds everything back, and nobody can connect over it.
 
-mod link;
-mod pump;
 mod who;
 
 use std::io;
@@ -13,14 +11,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol_core::{Degradation, LinkSpec, ReplicaId};
+use protocol_data_plane::relay::{Link, relay};
+use protocol_data_plane::runtime::OwnRuntime;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
 use crate::process::Processes;
-use crate::runtime::OwnRuntime;
 use crate::wiring::Door;
-use link::Link;
-use pump::{Greeting, pump};
 use who::Diallers;
 
 /// The dialler is connected already, so a node that does not listen yet must look slow and not gone.
@@ -137,12 +134,7 @@ async fn connect(links: Arc<Links>, dialler: TcpStream, door: Door) {
         return;
     }
     let Some(target) = dial((address, port).into()).await else { return };
-    dialler.set_nodelay(true).ok();
-    target.set_nodelay(true).ok();
-    let (from_dialler, to_dialler) = dialler.into_split();
-    let (from_target, to_target) = target.into_split();
-    tokio::spawn(pump(from_target, to_dialler, back, None));
-    pump(from_dialler, to_target, there, greeting.map(Greeting::new)).await;
+    relay(dialler, target, [there, back], greeting);
 }
 
 async fn dial(address: SocketAddr) -> Option<TcpStream> {

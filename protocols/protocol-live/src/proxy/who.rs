@@ -7,9 +7,8 @@ use std::io;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
+use protocol_data_plane::runtime::use_all_cores;
 use tokio::sync::oneshot;
-
-use crate::process::use_all_cores;
 
 /// One end of a connection, as its own process has it.
 #[derive(Debug, PartialEq, Eq)]

@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use protocol_core::{Command, Operation, ReplicaId, Slot, locked};
-use protocol_live::{Client, Failure, Node, Status};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
+
+use crate::service::{Client, Failure, Status};
 
 /// The limit for a line of the server.
 const LONGEST_LINE_BYTES: u64 = 256 << 20;
@@ -26,7 +27,7 @@ struct Pending {
     closed: Option<String>,
 }
 
-pub(crate) struct Connection {
+struct Connection {
     nodes: usize,
     pending: Arc<Mutex<Pending>>,
     requests: UnboundedSender<String>,
@@ -40,15 +41,13 @@ struct Answers<'a> {
     pending: &'a Mutex<Pending>,
 }
 
-impl Connection {
-    pub(crate) async fn open(node: &Node) -> Result<Connection, Failure> {
-        let refused = |error: std::io::Error| Failure::Refused(error.to_string());
-        let stream = TcpStream::connect(node.address()).await.map_err(refused)?;
-        stream.set_nodelay(true).map_err(refused)?;
-        let (reader, writer) = stream.into_split();
-        Ok(Connection::over(reader, writer, node.peers.len()))
-    }
+/// Returns the client of a server with this many nodes, whose task runs on the current runtime.
+pub fn client(stream: TcpStream, nodes: usize) -> Box<dyn Client> {
+    let (reader, writer) = stream.into_split();
+    Box::new(Connection::over(reader, writer, nodes))
+}
 
+impl Connection {
     fn over(
         reader: impl AsyncRead + Unpin + Send + 'static,
         writer: impl AsyncWrite + Unpin + Send + 'static,

@@ -30,11 +30,21 @@ pub(super) enum Order {
 
 /// Each is answered by one report, in this order.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Task {
+pub enum Task {
+    /// See `Cluster::inject`.
     Inject(Fault),
+    /// See `Cluster::break_disk`.
     BreakDisk(ReplicaId, DiskFault),
-    SetLive { name: String, value: f64 },
+    /// See `Cluster::set_live`.
+    SetLive {
+        /// The tunable.
+        name: String,
+        /// Its new value.
+        value: f64,
+    },
+    /// See `Cluster::change`.
     Change(ReplicaId, Change),
+    /// See `Cluster::audit`.
     Audit,
 }
 
@@ -46,8 +56,9 @@ pub(super) enum Answer {
     Report(Report),
 }
 
+/// A message of a replica that is not the answer to a command.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Report {
+pub enum Report {
     /// Whenever it has changed.
     State(Box<State>),
     /// What became of a task.
@@ -58,13 +69,19 @@ pub(super) enum Report {
 
 /// What a replica says of itself and its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct State {
-    pub(super) leader: Option<ReplicaId>,
-    pub(super) view: u64,
-    pub(super) status: ReplicaStatus,
-    pub(super) disk: DiskSeen,
-    pub(super) standing: Standing,
-    pub(super) clients: ClientRule,
+pub struct State {
+    /// The leader that it knows.
+    pub leader: Option<ReplicaId>,
+    /// Its term or view.
+    pub view: u64,
+    /// Its own status; only the coordinator gets it.
+    pub status: ReplicaStatus,
+    /// The faults that its disk has met.
+    pub disk: DiskSeen,
+    /// Its membership and compactions.
+    pub standing: Standing,
+    /// Whom clients are to ask.
+    pub clients: ClientRule,
 }
 
 /// A message with its encoding.

@@ -18,7 +18,7 @@ type Done = Box<dyn FnOnce(Report) + Send>;
 
 /// A replica as its coordinator knows it.
 #[derive(Default)]
-pub(super) struct Link {
+pub struct Link {
     open: Mutex<Open>,
     state: Mutex<State>,
 }
@@ -33,11 +33,12 @@ struct Open {
 
 impl Link {
     /// What it said last.
-    pub(super) fn state(&self) -> State {
+    pub fn state(&self) -> State {
         locked(&self.state).clone()
     }
 
-    pub(super) fn is_up(&self) -> bool {
+    /// Returns whether its connection is open.
+    pub fn is_up(&self) -> bool {
         locked(&self.open).orders.is_some()
     }
 
@@ -56,7 +57,7 @@ impl Link {
     }
 
     /// Has the replica do something; false when it is down. `done` is dropped when it goes down before.
-    pub(super) fn ask(&self, task: Task, done: impl FnOnce(Report) + Send + 'static) -> bool {
+    pub fn ask(&self, task: Task, done: impl FnOnce(Report) + Send + 'static) -> bool {
         let mut open = locked(&self.open);
         let asked = open.orders.as_ref().is_some_and(|orders| orders.send(Order::Task(task)).is_ok());
         if asked {
@@ -75,7 +76,7 @@ impl Link {
     }
 
     /// Serves a connection in a task of its own until the replica is down.
-    pub(super) fn serve(self: &Arc<Self>, id: ReplicaId, connection: Connection, client: &Arc<SharedClient>) {
+    pub fn serve(self: &Arc<Self>, id: ReplicaId, connection: Connection, client: &Arc<SharedClient>) {
         let Connection { mut answers, writer, state } = connection;
         let (orders, outgoing) = unbounded_channel();
         *locked(&self.state) = state;
@@ -123,22 +124,23 @@ impl Link {
     }
 
     /// Gives back what waits for the replica.
-    pub(super) fn went_down(&self, id: ReplicaId, client: &SharedClient) {
+    pub fn went_down(&self, id: ReplicaId, client: &SharedClient) {
         let Open { requests, .. } = std::mem::take(&mut *locked(&self.open));
         requests.into_values().for_each(|request| client.lost(id, request));
     }
 }
 
 /// A new connection to a replica that runs.
-pub(super) struct Connection {
+pub struct Connection {
     answers: BufReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
     /// What the replica said first.
-    pub(super) state: State,
+    pub state: State,
 }
 
 impl Connection {
-    pub(super) async fn open(address: SocketAddr, password: u64) -> io::Result<Self> {
+    /// Connects, and waits for the replica's first state.
+    pub async fn open(address: SocketAddr, password: u64) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         stream.write_u64(password).await?;

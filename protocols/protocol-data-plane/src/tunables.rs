@@ -21,12 +21,12 @@ pub const ENDS_IN_ORDER: Tunable = Tunable::flag("orderly_end_flag", false)
     .trades("whether a crash models a failure or a graceful shutdown");
 
 /// What a cluster that others run may be asked.
-pub(crate) const LIMIT: Tunable = Tunable::logarithmic("limit_per_s", (1.0, 10_000_000.0), 1_000.0)
+pub const LIMIT: Tunable = Tunable::logarithmic("limit_per_s", (1.0, 10_000_000.0), 1_000.0)
     .about("maximum requests per second sent to an externally managed cluster; further ones fail without being sent")
     .trades("capacity that the cluster has left for other clients");
 
 /// How much it may have to keep.
-pub(crate) const LIMIT_MB: Tunable = Tunable::logarithmic("limit_mb", (1.0, 1e6), 256.0)
+pub const LIMIT_MB: Tunable = Tunable::logarithmic("limit_mb", (1.0, 1e6), 256.0)
     .about(
         "megabytes that a run may write to a running cluster, at most; never more than a quarter of its free space",
     )
@@ -43,7 +43,7 @@ pub fn set_by_name<'a>(
 }
 
 /// Files and arguments of servers have no fractions of milliseconds and kilobytes.
-pub(crate) const WHOLE_UNITS: Constraint = Constraint {
+pub const WHOLE_UNITS: Constraint = Constraint {
     says: "milliseconds and kilobytes are whole numbers",
     broken: |Situation { settings, .. }| {
         let is_whole = |name: &str| name.ends_with("_ms") || name.ends_with("_kb");

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol_core::{
-    Answers, Cluster, CommandId, Committed, Protocol, ReplicaId, Reply, Request, Seat, SubmitError, patient,
+    Answers, Cluster, CommandId, Committed, LaunchSpec, Protocol, ReplicaId, Reply, Request, Seat,
+    SubmitError, patient,
 };
 use tokio::io::{AsyncReadExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::Assignment;
 use super::wire::{Answer, Order, Report, State, Task, read, write};
 
 /// How long a replica waits for its coordinator.
@@ -20,25 +20,29 @@ const COORDINATOR: Duration = Duration::from_secs(30);
 /// Between two looks at the replica's state.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Runs one replica until its coordinator is gone.
-pub fn serve(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> {
+/// Runs one replica until its coordinator is gone. Clients connect to `control`, and have to send the password first.
+pub fn serve(
+    protocol: &dyn Protocol,
+    spec: LaunchSpec,
+    (replica, seat): (ReplicaId, Seat),
+    control: TcpListener,
+    password: u64,
+) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let served = runtime.block_on(run(protocol, assignment));
+    let served = runtime.block_on(run(protocol, spec, (replica, seat), control, password));
     runtime.shutdown_background();
     served
 }
 
-async fn run(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> {
-    let Assignment { replica, addresses, control, password, spec } = assignment;
-    let bind = |address| {
-        TcpListener::bind(address)
-            .map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))
-    };
-    let peers = bind(addresses[replica.index()])?;
-    let control = bind(control)?;
+async fn run(
+    protocol: &dyn Protocol,
+    spec: LaunchSpec,
+    (replica, seat): (ReplicaId, Seat),
+    control: TcpListener,
+    password: u64,
+) -> io::Result<()> {
     control.set_nonblocking(true)?;
     let control = tokio::net::TcpListener::from_std(control)?;
-    let seat = Seat::new(replica, peers, addresses);
     let cluster = seat.launch(protocol.launch(spec)).await.map_err(io::Error::other)?;
     // An adapter that does not know seats has launched all replicas, and here once more for each of them.
     let launched = cluster.observe().replicas;

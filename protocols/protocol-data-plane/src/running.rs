@@ -119,7 +119,7 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
 }
 
 /// How many requests a cluster may get.
-pub(crate) struct Limit {
+pub struct Limit {
     per_s: f64,
     /// The moment up to which the allowance is spent.
     spent: Mutex<Instant>,
@@ -127,7 +127,8 @@ pub(crate) struct Limit {
 }
 
 impl Limit {
-    pub(crate) fn new(per_s: f64) -> Self {
+    /// Returns a limit of this many requests per second.
+    pub fn new(per_s: f64) -> Self {
         Limit { per_s, spent: Mutex::new(Instant::now()), refused: AtomicU64::new(0) }
     }
 
@@ -149,7 +150,7 @@ impl Limit {
     }
 
     /// What was not sent, in words; nothing if all was.
-    pub(crate) fn refusals(&self) -> Option<String> {
+    pub fn refusals(&self) -> Option<String> {
         let refused = self.refused.load(Relaxed);
         let allowed = self.per_s;
         (refused > 0).then(|| {

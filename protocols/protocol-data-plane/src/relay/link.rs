@@ -11,12 +11,15 @@ use tokio::sync::watch;
 
 /// What faults make of a link. The default is none of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Condition {
-    pub(super) cut: bool,
-    pub(super) degradation: Degradation,
+pub struct Condition {
+    /// Whether nothing arrives.
+    pub cut: bool,
+    /// The delay and loss that are added.
+    pub degradation: Degradation,
 }
 
-pub(super) struct Link {
+/// One direction between two nodes, which all their connections share.
+pub struct Link {
     spec: LinkSpec,
     condition: watch::Sender<Condition>,
     state: Mutex<(LinkState, ChaCha8Rng)>,
@@ -25,7 +28,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(spec: LinkSpec, seed: u64, epoch: Instant) -> Self {
+    /// Returns a link without faults. The seed decides its jitter and losses.
+    pub fn new(spec: LinkSpec, seed: u64, epoch: Instant) -> Self {
         Link {
             spec: spec.connection(),
             condition: watch::Sender::default(),
@@ -35,7 +39,8 @@ impl Link {
         }
     }
 
-    pub(super) fn change(&self, change: impl FnOnce(&mut Condition)) {
+    /// Starts or ends faults.
+    pub fn change(&self, change: impl FnOnce(&mut Condition)) {
         self.condition.send_modify(change);
     }
 
@@ -44,7 +49,8 @@ impl Link {
         self.spec.degraded(self.condition.borrow().degradation)
     }
 
-    pub(super) fn is_cut(&self) -> bool {
+    /// Returns whether nothing arrives now.
+    pub fn is_cut(&self) -> bool {
         self.condition.borrow().cut || self.now().loss >= 1.0
     }
 
@@ -52,7 +58,8 @@ impl Link {
         !self.condition.borrow().cut && self.now().is_perfect()
     }
 
-    pub(super) async fn until_whole(&self) {
+    /// Waits until the link is not cut.
+    pub async fn until_whole(&self) {
         let mut changes = self.condition.subscribe();
         while self.is_cut() {
             if changes.changed().await.is_err() {
@@ -75,7 +82,8 @@ impl Link {
         self.bytes.fetch_add(bytes as u64, Relaxed);
     }
 
-    pub(super) fn bytes(&self) -> u64 {
+    /// Returns the bytes that were sent so far.
+    pub fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
     }
 }

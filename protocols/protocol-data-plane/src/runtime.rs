@@ -6,17 +6,16 @@ use std::thread::JoinHandle;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::process::use_all_cores;
-
 /// Runs tasks until it is dropped.
-pub(crate) struct OwnRuntime {
+pub struct OwnRuntime {
     handle: Handle,
     quit: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl OwnRuntime {
-    pub(crate) fn new(name: &str) -> io::Result<Self> {
+    /// Starts a runtime on a thread with this name.
+    pub fn new(name: &str) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (quit, quitting) = oneshot::channel::<()>();
@@ -28,7 +27,8 @@ impl OwnRuntime {
         Ok(OwnRuntime { handle, quit: Some(quit), thread: Some(thread) })
     }
 
-    pub(crate) fn handle(&self) -> &Handle {
+    /// Returns the handle that spawns tasks on it.
+    pub fn handle(&self) -> &Handle {
         &self.handle
     }
 }
@@ -39,5 +39,13 @@ impl Drop for OwnRuntime {
         if let Some(thread) = self.thread.take() {
             thread.join().ok();
         }
+    }
+}
+
+/// Servers share all cores, whichever the thread that launches them keeps to.
+pub fn use_all_cores() {
+    #[cfg(target_os = "linux")]
+    if let Ok(all) = rustix::thread::sched_getaffinity(Some(rustix::process::getpid())) {
+        rustix::thread::sched_setaffinity(None, &all).ok();
     }
 }

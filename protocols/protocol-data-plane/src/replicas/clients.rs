@@ -19,7 +19,7 @@ use crate::runtime::OwnRuntime;
 const EXPIRE_EVERY: Duration = Duration::from_millis(50);
 
 /// Connects a client to replicas, whose links are served from then on. Within the runtime of the clients.
-pub(super) fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>) -> Connected {
+pub fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>) -> Connected {
     // Whom clients ask is the adapter's choice, which only its replicas know.
     let rule = connections.first().map(|connection| connection.state.clients).unwrap_or_default();
     let offered = links.clone();
@@ -33,9 +33,11 @@ pub(super) fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>)
 }
 
 /// A client that knows its replicas.
-pub(super) struct Connected {
-    pub(super) client: Arc<SharedClient>,
-    pub(super) rule: ClientRule,
+pub struct Connected {
+    /// Takes the requests.
+    pub client: Arc<SharedClient>,
+    /// Whom the client asks.
+    pub rule: ClientRule,
 }
 
 async fn expire(links: Arc<Vec<Arc<Link>>>) {
@@ -46,7 +48,7 @@ async fn expire(links: Arc<Vec<Arc<Link>>>) {
 }
 
 /// Who leads, and since when, as the replicas say.
-pub(super) fn leader(links: &[Arc<Link>]) -> (Option<ReplicaId>, Option<View>) {
+pub fn leader(links: &[Arc<Link>]) -> (Option<ReplicaId>, Option<View>) {
     let live = links.iter().filter(|link| link.is_up());
     let newest = live.map(|link| link.state()).filter(|state| state.leader.is_some());
     let newest = newest.max_by_key(|state| state.view);
@@ -55,20 +57,23 @@ pub(super) fn leader(links: &[Arc<Link>]) -> (Option<ReplicaId>, Option<View>) {
 
 /// What another process needs to connect.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Invitation {
-    pub(super) replicas: Vec<SocketAddr>,
-    pub(super) password: u64,
+pub struct Invitation {
+    /// The control address of each replica.
+    pub replicas: Vec<SocketAddr>,
+    /// The number that a client has to send first.
+    pub password: u64,
 }
 
 /// The clients of replicas that another process launched. A replica that goes down is lost to them.
-pub(super) struct Guest {
+pub struct Guest {
     links: Arc<Vec<Arc<Link>>>,
     connected: Connected,
     clients: Mutex<Option<OwnRuntime>>,
 }
 
 impl Guest {
-    pub(super) async fn join(invitation: Invitation) -> io::Result<Arc<Self>> {
+    /// Connects to all replicas of the invitation.
+    pub async fn join(invitation: Invitation) -> io::Result<Arc<Self>> {
         let Invitation { replicas, password } = invitation;
         let clients = OwnRuntime::new("clients")?;
         let connecting = async move {

@@ -39,13 +39,13 @@ pub struct Product {
     pub commit_means: &'static str,
     /// What it is worth, where there is one order.
     pub worth: Worth,
-    /// How many nodes its steps take; [`majorities`](crate::majorities) for most.
+    /// How many nodes its steps take; `majorities` for most.
     pub quorums: fn(usize, &Settings) -> Result<Quorums, LaunchError>,
     /// What can be set for it, as its own documents name it.
     pub tunables: &'static [Tunable],
     /// What these have to keep to together.
     pub constraints: &'static [Constraint],
-    /// Whether its clients can [watch, register and lock](crate::Manner).
+    /// Whether its clients can [watch, register and lock](crate::write_mode::Manner).
     pub manners: bool,
     /// When nodes hear from a leader, and for how long it is silent before others replace it.
     pub timing: fn(&Settings) -> Timing,
@@ -128,7 +128,7 @@ pub struct Room {
 pub struct Usual {
     /// Time of all cores for a command, clients included, at the highest rate with p99 < 100 ms.
     pub core_ns_per_commit: f64,
-    /// What [`HostSurvey::work_ns`](crate::HostSurvey) was there.
+    /// What `HostSurvey::work_ns` was there.
     pub work_ns: f64,
     /// How long nobody was served after the leader was killed: the median.
     pub outage: Duration,

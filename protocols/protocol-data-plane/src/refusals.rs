@@ -15,7 +15,7 @@ const SHOWN: usize = 3;
 
 /// The requests of a cluster that failed.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals {
+pub struct Refusals {
     /// How many failed with which words.
     kinds: Mutex<BTreeMap<String, u64>>,
     /// Those that were served, and those that were not, since it was last asked.
@@ -52,20 +52,20 @@ impl Refusals {
     }
 
     /// Whether some requests were served since this was asked last, and none failed.
-    pub(crate) fn all_were_served(&self) -> bool {
+    pub fn all_were_served(&self) -> bool {
         let (served, failed) = (self.served.swap(0, Relaxed), self.failed.swap(0, Relaxed));
         served > 0 && failed == 0
     }
 
     /// No more requests are sent, for this reason unless there is one already.
-    pub(crate) fn end_with(&self, why: &str) {
+    pub fn end_with(&self, why: &str) {
         if !self.are_excused() {
             locked(&self.end).get_or_insert_with(|| why.into());
         }
     }
 
     /// From now on servers may say that they can't write, and will again.
-    pub(crate) fn excuse(&self) {
+    pub fn excuse(&self) {
         self.are_excused.store(true, Relaxed);
     }
 
@@ -74,12 +74,12 @@ impl Refusals {
     }
 
     /// Why no more requests are sent, if none are.
-    pub(crate) fn end(&self) -> Option<String> {
+    pub fn end(&self) -> Option<String> {
         locked(&self.end).clone()
     }
 
     /// The most frequent errors with their counts, a line each.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
         let mut kinds: Vec<(String, u64)> = locked(&self.kinds).clone().into_iter().collect();
         kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         kinds.truncate(SHOWN);

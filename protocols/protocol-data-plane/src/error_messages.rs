@@ -62,7 +62,7 @@ pub(crate) fn is_final(words: &str) -> bool {
 }
 
 /// Whether a server says that it has no room left.
-pub(crate) fn is_full(words: &str) -> bool {
+pub fn is_full(words: &str) -> bool {
     has_any(&FULL, words)
 }
 
@@ -72,7 +72,7 @@ fn has_any(signs: &[&str], words: &str) -> bool {
 }
 
 /// What a server wrote that names the cause of its end, or of its silence, on one line.
-pub(crate) fn last_words(log: &Path) -> String {
+pub fn last_words(log: &Path) -> String {
     let mut text = Vec::new();
     if let Ok(mut file) = File::open(log) {
         let length = file.metadata().map_or(0, |data| data.len());

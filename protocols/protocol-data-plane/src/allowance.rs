@@ -20,7 +20,7 @@ const ASIDE: u64 = 300;
 const MB: f64 = 1e6;
 
 /// The room that a run has.
-pub(crate) struct Allowance {
+pub struct Allowance {
     /// How full each node was before it.
     before: Vec<Option<Room>>,
     /// Bytes that it may take.
@@ -34,11 +34,7 @@ pub(crate) struct Allowance {
 
 impl Allowance {
     /// A run that may write so many megabytes. Nodes that take no writes, or have no room, are left alone.
-    pub(crate) fn new(
-        before: Vec<Option<Room>>,
-        limit_mb: f64,
-        refusals: Arc<Refusals>,
-    ) -> Result<Self, String> {
+    pub fn new(before: Vec<Option<Room>>, limit_mb: f64, refusals: Arc<Refusals>) -> Result<Self, String> {
         let known = || before.iter().flatten();
         if let Some(words) = known().find_map(|room| room.closed.as_deref()) {
             return Err(format!("it currently rejects writes: {words}"));
@@ -65,7 +61,7 @@ impl Allowance {
     }
 
     /// Bytes that the run may take.
-    pub(crate) fn most(&self) -> u64 {
+    pub fn most(&self) -> u64 {
         self.most
     }
 
@@ -91,7 +87,7 @@ impl Allowance {
     }
 
     /// Looks at the nodes as long as the run lasts.
-    pub(crate) async fn watch(self: Arc<Self>, members: Arc<Members>) {
+    pub async fn watch(self: Arc<Self>, members: Arc<Members>) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             self.look(&members.rooms().await);
@@ -118,7 +114,7 @@ impl Allowance {
     }
 
     /// What stays after everything was removed, in words; nothing where no node grew.
-    pub(crate) fn remains(&self, now: &[Option<Room>]) -> Option<String> {
+    pub fn remains(&self, now: &[Option<Room>]) -> Option<String> {
         let grown = self.grown(now).filter(|&grown| grown > 0)?;
         let fullest = now.iter().flatten().max_by_key(|room| room.used)?;
         let of = fullest.most.map_or_else(String::new, |most| format!(" of {}", in_mb(most)));
@@ -127,7 +123,7 @@ impl Allowance {
 }
 
 /// Bytes in megabytes, for people.
-pub(crate) fn in_mb(bytes: u64) -> String {
+pub fn in_mb(bytes: u64) -> String {
     match bytes as f64 / MB {
         mb @ ..100.0 => format!("{mb:.1} MB"),
         mb @ ..10_000.0 => format!("{mb:.0} MB"),

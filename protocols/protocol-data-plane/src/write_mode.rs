@@ -12,7 +12,7 @@ const LOCKED: Tunable =
     share("locked_percent", "percentage of writes made under one of 16 locks, each held with a lease");
 
 /// What decides how commands are written.
-pub(crate) const MANNERS: [Tunable; 3] = [WATCHED, LEASED, LOCKED];
+pub const MANNERS: [Tunable; 3] = [WATCHED, LEASED, LOCKED];
 
 /// The shares can't be more than all commands.
 pub const MANNERS_FIT: Constraint = Constraint {

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use protocol_core::{Command, CommandId, Committed, Operation, Phases, Request, Settings, Slot, SubmitError};
-use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::allowance::Allowance;
 use crate::error_messages::is_final;
@@ -15,24 +16,37 @@ use crate::running::Limit;
 use crate::service::Failure;
 
 /// Between two attempts at what failed.
-pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(5);
+pub const AGAIN_AFTER: Duration = Duration::from_millis(5);
 
 /// What carries out requests, on the clients' own thread.
-pub(crate) struct Serving {
-    pub(crate) members: Arc<Members>,
-    pub(crate) operation: fn(CommandId, &Settings) -> Operation,
-    pub(crate) settings: Settings,
-    pub(crate) resubmissions: Arc<AtomicU64>,
+pub struct Serving {
+    /// The nodes that are asked.
+    pub members: Arc<Members>,
+    /// Returns the operation of a command.
+    pub operation: fn(CommandId, &Settings) -> Operation,
+    /// The settings of the run.
+    pub settings: Settings,
+    /// Counts the commands that were sent again.
+    pub resubmissions: Arc<AtomicU64>,
     /// Where others use the cluster too.
-    pub(crate) limit: Option<Arc<Limit>>,
-    pub(crate) allowance: Option<Arc<Allowance>>,
-    pub(crate) refusals: Arc<Refusals>,
+    pub limit: Option<Arc<Limit>>,
+    /// The room that the run has in such a cluster.
+    pub allowance: Option<Arc<Allowance>>,
+    /// Collects why requests failed.
+    pub refusals: Arc<Refusals>,
 }
 
 impl Serving {
+    /// Starts serving on this runtime, and returns where requests are submitted.
+    pub fn spawn(self, runtime: &Handle) -> UnboundedSender<Request> {
+        let (requests, submitted) = unbounded_channel();
+        runtime.spawn(self.serve(submitted));
+        requests
+    }
+
     /// One task takes requests from other threads and starts the rest here: waking this thread costs more than a request,
     /// and is needed only while it sleeps.
-    pub(crate) async fn serve(self, mut submitted: UnboundedReceiver<Request>) {
+    async fn serve(self, mut submitted: UnboundedReceiver<Request>) {
         let serving = Arc::new(self);
         while let Some(request) = submitted.recv().await {
             if serving.limit.as_ref().is_some_and(|limit| !limit.admits()) {

@@ -11,7 +11,7 @@ use crate::tunables::LIMIT_MB;
 
 const LOOPBACK: &str = "127.0.0.1";
 /// What names of commands begin with in a cluster that holds nothing else.
-pub(crate) const OWN_SPACE: &str = "bench";
+pub const OWN_SPACE: &str = "bench";
 
 /// One node and where everything is.
 #[derive(Clone, Debug, Serialize, Deserialize)]

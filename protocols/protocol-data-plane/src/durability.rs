@@ -13,7 +13,7 @@ pub enum Worth {
 
 impl Worth {
     /// The most that counts allow: flushes of all nodes per command, one command at a time, and whether a node acknowledges commands
-    /// that no other node can have. Only [`observe`](crate::acknowledgement::observe) shows whether answers wait for the flushes.
+    /// that no other node can have. Only `acknowledgement::observe` shows whether answers wait for the flushes.
     pub fn seen(nodes: usize, flushes_per_command: f64, alone: bool) -> Worth {
         // A follower may flush two commands at once when it is late.
         const NEARLY_ALL: f64 = 0.9;

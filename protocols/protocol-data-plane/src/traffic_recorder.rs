@@ -66,12 +66,12 @@ impl Overheard {
 
 /// Passes connections to a port of this machine on to a server, until it is over, and listens. `ready` is called with the
 /// address that clients are to use.
-pub(crate) fn overhear(
+pub fn overhear(
     service: &Arc<dyn Service>,
     port: u16,
     server: &str,
-    ready: impl FnOnce(SocketAddr),
-    is_over: impl Fn() -> bool,
+    ready: Box<dyn FnOnce(SocketAddr) + '_>,
+    is_over: &dyn Fn() -> bool,
 ) -> io::Result<(Overheard, Unknown)> {
     if service.listener().is_none() {
         let why = format!("the client protocol of {} can't be recorded", service.product().name);

@@ -15,7 +15,8 @@ const FIRST_ANSWERS: Duration = Duration::from_secs(5);
 /// No node.
 const NOBODY: usize = usize::MAX;
 
-pub(crate) struct Members {
+/// The nodes of a cluster, with the connections to them and their latest states.
+pub struct Members {
     service: Arc<dyn Service>,
     members: Vec<Member>,
     /// Whom to ask; nobody while it is not known who leads.
@@ -32,20 +33,22 @@ struct Member {
 
 /// What is known of a node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Known {
+pub struct Known {
     /// Whether its process is meant to run.
-    pub(crate) is_up: bool,
-    pub(crate) is_paused: bool,
-    pub(crate) restarts: u64,
+    pub is_up: bool,
+    /// Whether its process is stopped by a signal.
+    pub is_paused: bool,
+    /// How often it was started again.
+    pub restarts: u64,
     /// The latest answer since its last start.
-    pub(crate) status: Option<Status>,
+    pub status: Option<Status>,
     /// Why it ended by itself.
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
 }
 
 impl Members {
     /// Nodes that are started, with this many connections to each.
-    pub(crate) fn new(service: Arc<dyn Service>, nodes: Vec<Node>, connections: usize) -> Self {
+    pub fn new(service: Arc<dyn Service>, nodes: Vec<Node>, connections: usize) -> Self {
         let member = |node| Member {
             node,
             clients: RwLock::new(vec![None; connections]),
@@ -59,22 +62,24 @@ impl Members {
         }
     }
 
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Node> {
+    /// Returns the nodes in the order of their ids.
+    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.members.iter().map(|member| &member.node)
     }
 
-    pub(crate) fn known(&self, id: ReplicaId) -> MutexGuard<'_, Known> {
+    /// Locks and returns what is known of a node.
+    pub fn known(&self, id: ReplicaId) -> MutexGuard<'_, Known> {
         locked(&self.members[id.index()].known)
     }
 
     /// The leader, as far as it is known.
-    pub(crate) fn leader(&self) -> Option<ReplicaId> {
+    pub fn leader(&self) -> Option<ReplicaId> {
         let leader = self.leader.load(Relaxed);
         (leader != NOBODY).then_some(ReplicaId(leader as u32))
     }
 
     /// The highest term that a node named.
-    pub(crate) fn term(&self) -> u64 {
+    pub fn term(&self) -> u64 {
         self.statuses().map(|status| status.term).max().unwrap_or(0)
     }
 
@@ -101,7 +106,7 @@ impl Members {
     }
 
     /// The process of a node is gone, and with it all that was known.
-    pub(crate) fn went_down(&self, id: ReplicaId) {
+    pub fn went_down(&self, id: ReplicaId) {
         let mut known = self.known(id);
         (known.is_up, known.is_paused, known.status) = (false, false, None);
         drop(known);
@@ -124,7 +129,7 @@ impl Members {
     }
 
     /// Keeps connections to a node and asks for its state, for ever.
-    pub(crate) async fn watch(self: Arc<Self>, id: ReplicaId) {
+    pub async fn watch(self: Arc<Self>, id: ReplicaId) {
         let member = &self.members[id.index()];
         let look_every = self.service.product().look_every;
         let mut own: Option<Box<dyn Client>> = None;
@@ -147,7 +152,7 @@ impl Members {
     }
 
     /// Whether every node answers and lets its clients write, and how full each is.
-    pub(crate) async fn try_all(&self) -> Result<Vec<Option<Room>>, Failure> {
+    pub async fn try_all(&self) -> Result<Vec<Option<Room>>, Failure> {
         let mut rooms = Vec::new();
         for node in self.nodes() {
             let tried = async {
@@ -167,7 +172,7 @@ impl Members {
     }
 
     /// How full the nodes are now; nothing of those that don't tell.
-    pub(crate) async fn rooms(&self) -> Vec<Option<Room>> {
+    pub async fn rooms(&self) -> Vec<Option<Room>> {
         let mut rooms = Vec::new();
         for member in &self.members {
             let client = member.clients().first().cloned().flatten();
@@ -180,7 +185,7 @@ impl Members {
     }
 
     /// Removes all commands, by whichever node does it.
-    pub(crate) async fn clean_up(&self) -> Result<(), Failure> {
+    pub async fn clean_up(&self) -> Result<(), Failure> {
         let mut cleaned = Err(Failure::Refused("no node can be reached".into()));
         for node in self.nodes() {
             cleaned = match connect(&*self.service, node).await {
@@ -196,7 +201,7 @@ impl Members {
 
     /// Makes every node ready for commands, one after the other. One that refuses is waited for; one that may become ready
     /// by itself may be waiting for the next.
-    pub(crate) async fn prepare(&self) -> Result<(), Failure> {
+    pub async fn prepare(&self) -> Result<(), Failure> {
         let mut prepared = Ok(());
         for member in &self.members {
             let client = member.clients().first().cloned().flatten();
@@ -241,7 +246,7 @@ impl Member {
 }
 
 /// Connects to a node, without waiting for long.
-pub(crate) async fn connect(service: &dyn Service, node: &Node) -> Result<Box<dyn Client>, Failure> {
+pub async fn connect(service: &dyn Service, node: &Node) -> Result<Box<dyn Client>, Failure> {
     let late = || Failure::Refused(format!("{} did not answer within {PATIENCE:?}", node.address()));
     timeout(PATIENCE, service.connect(node)).await.unwrap_or_else(|_| Err(late()))
 }

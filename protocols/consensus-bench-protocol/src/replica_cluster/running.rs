@@ -1,0 +1,376 @@
+//! A cluster in real time: its start, its faults, and what it shows of its replicas. Nothing here knows the type of a
+//! replica, so it is compiled once and not with every adapter.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use async_trait::async_trait;
+use tokio::task::JoinHandle;
+
+use super::DriverOptions;
+use super::linger::Linger;
+use super::node::{Event, NO_LEADER, Node, refuse_all};
+use super::task::{Rounds, Task};
+use crate::applied::{Application, AppliedLog, Order};
+use crate::behaviour::Behaviour;
+use crate::change::{ChangeError, Standing};
+use crate::client::SharedClient;
+use crate::client_rule::ClientRule;
+use crate::cluster::{Cluster, Fault, FaultError, Observation, Request};
+use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
+use crate::launch_error::LaunchError;
+use crate::launch_spec::LaunchSpec;
+use crate::lock::locked;
+use crate::network::{Degradation, Links};
+use crate::operation::Mix;
+use crate::replica::{Change, ReplicaId, Time, View};
+use crate::seat::Seat;
+use crate::settings::Tuned;
+use crate::storage::{FaultyDisk, StorageSpec, Store};
+use crate::tunable::LiveError;
+
+/// The parts of a cluster that depend on the type of its replicas.
+pub(super) trait Typed: Send + Sync {
+    /// Makes a replica from its log, and returns the driver and the application of that life.
+    fn boot(
+        &self,
+        cluster: &RunningCluster,
+        id: ReplicaId,
+    ) -> Result<(Box<dyn Rounds>, Application), LaunchError>;
+    fn links(&self) -> &Links;
+    fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) -> io::Result<()>;
+    fn close(&self);
+}
+
+pub(super) struct RunningCluster {
+    typed: Box<dyn Typed>,
+    pub(super) options: DriverOptions,
+    /// Whether links are connections, which keep the order of messages.
+    is_fifo: bool,
+    storage: StorageSpec,
+    /// What keeps the logs on disk; files if nothing else does.
+    pub(super) store: Option<Arc<dyn Store>>,
+    pub(super) epoch: Instant,
+    pub(super) nodes: Vec<Arc<Node>>,
+    disks: Vec<FaultyDisk>,
+    pub(super) client: Arc<SharedClient>,
+    client_task: JoinHandle<()>,
+    pub(super) linger: Arc<Linger>,
+    /// Whether logs are flushed in groups.
+    pub(super) group_commit: bool,
+    /// Which commands read, if any do.
+    pub(super) mix: Option<Mix>,
+    /// Whether the other replicas are in other processes, whose coordinator knows which of them run.
+    is_apart: bool,
+    /// Tunables that were changed since the launch.
+    live: Mutex<Tuned>,
+    tasks: tokio::sync::Mutex<Vec<Option<JoinHandle<()>>>>,
+}
+
+impl RunningCluster {
+    /// Starts the clients, and every replica of this process.
+    pub(super) fn launch(
+        spec: &LaunchSpec,
+        options: DriverOptions,
+        is_fifo: bool,
+        store: Option<Arc<dyn Store>>,
+        nodes: Vec<Arc<Node>>,
+        typed: Box<dyn Typed>,
+    ) -> Result<Arc<dyn Cluster>, LaunchError> {
+        let offer = offer_to(nodes.clone());
+        let (client, client_task) =
+            SharedClient::start(spec.replicas, options.clients, options.seal.clone(), offer);
+        let (epoch, order) = (Instant::now(), options.order);
+        let wakers = nodes.clone();
+        let wake = move |id: ReplicaId| drop(wakers[id.index()].post(Event::Wake));
+        let linger = Linger::start(spec.settings.get(&DriverOptions::LINGER), epoch, Arc::new(wake))
+            .map_err(|error| LaunchError::Library(format!("the linger timer thread: {error}")))?;
+        let mut cluster = RunningCluster {
+            typed,
+            options,
+            is_fifo,
+            storage: spec.storage.clone(),
+            store,
+            epoch,
+            nodes,
+            disks: (0..spec.replicas).map(|_| FaultyDisk::default()).collect(),
+            client,
+            client_task,
+            linger: Arc::new(linger),
+            group_commit: spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0,
+            mix: Mix::of_log(&spec.settings).filter(|_| order == Order::Total),
+            is_apart: Seat::current().is_some(),
+            live: Mutex::default(),
+            tasks: tokio::sync::Mutex::default(),
+        };
+        for id in ReplicaId::all(spec.replicas) {
+            let task = Seat::is_here(id).then(|| cluster.boot(id)).transpose()?;
+            cluster.tasks.get_mut().push(task);
+        }
+        Ok(Arc::new(cluster))
+    }
+
+    /// Returns the disk and the path of a replica's log, or `None` if logs are in memory.
+    pub(super) fn log_of(&self, id: ReplicaId) -> Option<(&FaultyDisk, PathBuf)> {
+        Some((&self.disks[id.index()], self.storage.log_of(id)?))
+    }
+
+    /// Returns the empty application of a replica that starts now.
+    pub(super) fn new_application(&self) -> Application {
+        let now = Time(self.epoch.elapsed().as_nanos() as u64);
+        Application::started(self.options.order, now).with_registers(self.mix, self.options.clients)
+    }
+
+    /// Starts one replica from its log.
+    fn boot(&self, id: ReplicaId) -> Result<JoinHandle<()>, LaunchError> {
+        let node = self.nodes[id.index()].clone();
+        let mut inbox = node.events.clone().try_lock_owned().map_err(|_| {
+            LaunchError::Library(format!("the previous instance of replica {id} has not stopped yet"))
+        })?;
+        let (driver, application) = self.typed.boot(self, id)?;
+        *locked(&node.application) = application;
+        *locked(&node.failure) = None;
+        locked(&node.accusations).forget_suspects();
+        // What came while the replica was down is lost, but clients' requests are not.
+        refuse_all(id, &mut inbox, &self.client);
+        node.lives.fetch_add(1, Relaxed);
+        node.live.store(true, Relaxed);
+        for &(name, value) in locked(&self.live).all() {
+            node.post(Event::Tune(name, value)).ok();
+        }
+        let (client, epoch) = (self.client.clone(), self.epoch);
+        Ok(tokio::spawn(Task { id, driver, inbox, node, client, epoch }.run()))
+    }
+
+    fn tell_links(&self, from: ReplicaId, to: ReplicaId, up: bool) {
+        self.nodes[to.index()].post(Event::Link(from, up)).ok();
+    }
+
+    /// Tells whom a replica's links went down with it, or came up.
+    fn tell_peers(&self, id: ReplicaId, up: bool) {
+        for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
+            if !self.typed.links().is_cut(id, peer) {
+                self.tell_links(id, peer, up);
+            }
+            // A new connection has two ends.
+            let connected =
+                self.nodes[peer.index()].live.load(Relaxed) && !self.typed.links().is_cut(peer, id);
+            if self.is_fifo && up && connected {
+                self.tell_links(peer, id, true);
+            }
+        }
+    }
+
+    async fn crash(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+        let Some(task) = self.tasks.lock().await[id.index()].take() else {
+            return Err(FaultError::is_down(fault, id));
+        };
+        let node = &self.nodes[id.index()];
+        node.live.store(false, Relaxed);
+        node.corrupted.store(false, Relaxed);
+        node.leader.store(NO_LEADER, Relaxed);
+        task.abort();
+        // Waits until the task is gone, and its log closed. Its error is the abort itself.
+        task.await.ok();
+        node.pace.resume();
+        refuse_all(id, &mut *node.events.lock().await, &self.client);
+        self.tell_peers(id, false);
+        Ok(())
+    }
+
+    async fn restart(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+        if self.storage == StorageSpec::Memory && !self.options.forgets_safely {
+            return Err(FaultError::forgotten(fault));
+        }
+        let mut tasks = self.tasks.lock().await;
+        if let Some(task) = &mut tasks[id.index()] {
+            if self.nodes[id.index()].live.load(Relaxed) {
+                return Err(FaultError::is_running(fault, id));
+            }
+            // It stopped by itself.
+            task.await.ok();
+        }
+        if self.is_fifo {
+            // A connection ends with either end. What the last life sent arrived up to now, what it was sent
+            // no longer does.
+            ReplicaId::all(self.nodes.len()).for_each(|peer| self.typed.links().reconnect(id, peer));
+        }
+        let task =
+            self.boot(id).map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
+        tasks[id.index()] = Some(task);
+        self.tell_peers(id, true);
+        Ok(())
+    }
+
+    /// The tasks are held meanwhile, so that no crash and no restart comes in between.
+    async fn pause(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+        let tasks = self.tasks.lock().await;
+        let node = &self.nodes[id.index()];
+        if tasks[id.index()].is_none() || !node.live.load(Relaxed) {
+            return Err(FaultError::is_down(fault, id));
+        }
+        if !node.pace.pause() {
+            return Err(FaultError::is_paused(fault, id));
+        }
+        if node.post(Event::Wake).is_err() {
+            node.pace.resume();
+            return Err(FaultError::is_down(fault, id));
+        }
+        node.pace.stands().await;
+        Ok(())
+    }
+
+    async fn resume(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+        let tasks = self.tasks.lock().await;
+        if tasks[id.index()].is_none() {
+            return Err(FaultError::is_down(fault, id));
+        }
+        if !self.nodes[id.index()].pace.resume() {
+            return Err(FaultError::is_running(fault, id));
+        }
+        Ok(())
+    }
+}
+
+fn offer_to(nodes: Vec<Arc<Node>>) -> Box<crate::client::Offer> {
+    Box::new(move |to, request| match nodes[to.index()].post(Event::Request(request)) {
+        Ok(()) => Ok(()),
+        Err(Event::Request(request)) => Err(request),
+        Err(_) => unreachable!("an inbox gives back what it was given"),
+    })
+}
+
+#[async_trait]
+impl Cluster for RunningCluster {
+    fn submit(&self, request: Request) {
+        self.client.submit(request);
+    }
+
+    async fn inject(&self, fault: Fault) -> Result<(), FaultError> {
+        fault.check(self.nodes.len())?;
+        match fault {
+            Fault::Crash(id) => self.crash(fault, id).await,
+            Fault::Restart(id) => self.restart(fault, id).await,
+            Fault::Cut { from, to } => {
+                self.typed.links().cut(from, to);
+                self.tell_links(from, to, false);
+                Ok(())
+            }
+            Fault::Degrade { from, to, extra_delay, loss } => self
+                .typed
+                .degrade(from, to, Degradation { extra_delay, loss })
+                .map_err(|error| FaultError::no_delay_line(fault, &error)),
+            Fault::Heal => {
+                for (from, to) in self.typed.links().heal() {
+                    // A connection carries both directions, and a new one has two ends.
+                    if self.is_fifo {
+                        self.typed.links().reconnect(from, to);
+                        self.tell_links(to, from, true);
+                    }
+                    self.tell_links(from, to, true);
+                }
+                Ok(())
+            }
+            Fault::Pause(id) => self.pause(fault, id).await,
+            Fault::Resume(id) => self.resume(fault, id).await,
+            Fault::Corrupt(id, behaviour) => {
+                FaultError::check_behaviour(fault, behaviour, self.options.behaviours)?;
+                let node = &self.nodes[id.index()];
+                node.post(Event::Corrupt(behaviour)).map_err(|_| FaultError::is_down(fault, id))?;
+                node.corrupted.store(behaviour != Behaviour::Honest, Relaxed);
+                Ok(())
+            }
+        }
+    }
+
+    async fn break_disk(&self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
+        self.storage.check_disk(fault, id, self.nodes.len())?;
+        if fault != DiskFault::PowerFailure {
+            self.disks[id.index()].give(fault);
+            return Ok(());
+        }
+        let crashed = self.crash(Fault::Crash(id), id).await;
+        crashed.map_err(|error| DiskFaultError::new(fault, id, error))?;
+        self.storage.cut_power(&self.disks[id.index()], id)
+    }
+
+    fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
+        self.disks.get(id.index()).map(FaultyDisk::seen).unwrap_or_default()
+    }
+
+    fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
+        change.check(
+            at,
+            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_apart)),
+        )?;
+        self.nodes[at.index()].post(Event::Change(change)).map_err(|_| ChangeError::Down(at))
+    }
+
+    fn standing(&self, id: ReplicaId) -> Standing {
+        self.nodes.get(id.index()).map(|node| locked(&node.application).standing()).unwrap_or_default()
+    }
+
+    fn set_live(&self, name: &str, value: f64) -> Result<(), LiveError> {
+        let tunable = LiveError::check(self.options.tunables, name, value)?;
+        if tunable.name == DriverOptions::LINGER.name {
+            let refused = |error: io::Error| LiveError::Refused {
+                name: name.into(),
+                value,
+                why: format!("the linger timer thread: {error}"),
+            };
+            return self.linger.set(value).map_err(refused);
+        }
+        locked(&self.live).insert(tunable.name, value);
+        // One that is down is notified after its restart.
+        self.nodes.iter().for_each(|node| drop(node.post(Event::Tune(tunable.name, value))));
+        Ok(())
+    }
+
+    fn observe(&self) -> Observation {
+        let newest = self
+            .nodes
+            .iter()
+            .filter(|node| node.leader.load(Relaxed) != NO_LEADER)
+            .max_by_key(|node| node.view.load(Relaxed));
+        Observation {
+            leader: newest.map(|node| ReplicaId(node.leader.load(Relaxed) as u32)),
+            view: newest.map(|node| View(node.view.load(Relaxed))),
+            replicas: self.nodes.iter().map(|node| node.status()).collect(),
+            resubmissions: self.client.resubmissions(),
+        }
+    }
+
+    fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
+        ReplicaId::all(self.nodes.len())
+            .zip(self.nodes.iter())
+            .filter(|(_, node)| node.live.load(Relaxed) && !node.corrupted.load(Relaxed))
+            .map(|(id, node)| (id, locked(&node.application).copy_of_log()))
+            .collect()
+    }
+
+    fn mix(&self) -> Option<Mix> {
+        self.mix
+    }
+
+    fn client_rule(&self) -> ClientRule {
+        self.options.clients
+    }
+
+    async fn stop(&self) {
+        self.client_task.abort();
+        let nodes = ReplicaId::all(self.nodes.len()).zip(self.nodes.iter());
+        for (task, (id, node)) in self.tasks.lock().await.iter_mut().zip(nodes) {
+            node.live.store(false, Relaxed);
+            if let Some(task) = task.take() {
+                task.abort();
+                task.await.ok();
+            }
+            // Requests may have waited here for long, when the replica was paused.
+            refuse_all(id, &mut *node.events.lock().await, &self.client);
+        }
+        self.typed.close();
+    }
+}

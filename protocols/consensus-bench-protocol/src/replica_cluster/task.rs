@@ -1,0 +1,76 @@
+//! The task of one replica, which waits for events and timers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::{OwnedMutexGuard, mpsc};
+
+use super::node::{Event, Node, refuse_all};
+use super::waiting::Waiting;
+use crate::client::SharedClient;
+use crate::cluster::SubmitError;
+use crate::replica::{ReplicaId, Time};
+
+/// Events handed over at one wake-up, at most.
+const WAKE_UP_EVENTS: usize = 1024;
+/// How often waiting requests are searched for passed deadlines.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a replica without timers sleeps.
+const IDLE: Duration = Duration::from_secs(3600);
+
+/// A replica with its driver. An error ends the replica, and says why.
+pub(super) trait Rounds: Send {
+    /// Runs the first round.
+    fn start(&mut self) -> Result<(), String>;
+    /// Hands over these events and the timers that are due, and carries out what the replica wants done.
+    fn round(&mut self, events: &mut Vec<Event>) -> Result<(), String>;
+    fn next_timer(&self) -> Option<Time>;
+    fn waiting(&mut self) -> &mut Waiting;
+}
+
+/// The task of one life of a replica.
+pub(super) struct Task {
+    pub(super) id: ReplicaId,
+    pub(super) driver: Box<dyn Rounds>,
+    pub(super) inbox: OwnedMutexGuard<mpsc::UnboundedReceiver<Event>>,
+    pub(super) node: Arc<Node>,
+    pub(super) client: Arc<SharedClient>,
+    pub(super) epoch: Instant,
+}
+
+impl Task {
+    /// Runs until the task is aborted or the log fails.
+    pub(super) async fn run(mut self) {
+        let mut failure = self.driver.start().err();
+        // Room for all at once would be most of what an idle replica takes.
+        let mut events = Vec::new();
+        let mut sleep = Box::pin(tokio::time::sleep(Duration::ZERO));
+        let mut expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
+        while failure.is_none() {
+            let next = self.epoch + self.driver.next_timer().map_or(IDLE, |due| Duration::from_nanos(due.0));
+            // A reset touches tokio's timer wheel.
+            if sleep.deadline() != next.into() {
+                sleep.as_mut().reset(next.into());
+            }
+            tokio::select! {
+                biased;
+                _ = self.inbox.recv_many(&mut events, WAKE_UP_EVENTS) => {}
+                () = &mut sleep => {}
+            }
+            if self.node.pace.is_paused() {
+                self.node.pace.stand().await;
+            }
+            failure = self.driver.round(&mut events).err();
+            if self.epoch.elapsed() > expire_at {
+                expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
+                for request in self.driver.waiting().take_expired(Instant::now()) {
+                    request.reply.answer(Err(SubmitError::TimedOut));
+                }
+            }
+        }
+        if let Some(failure) = failure {
+            self.node.fail(failure);
+            refuse_all(self.id, &mut self.inbox, &self.client);
+        }
+    }
+}
