@@ -6,6 +6,11 @@ use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind, ge
 
 const CARGO: &str = "cargo";
 
+/// Returns the value of an environment variable. An empty one counts as unset, because CI systems set those that have no value.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
 /// The cargo that started this process, with when it was started itself, in seconds since 1970; none when no cargo did.
 pub fn calling_cargo() -> Option<(u32, u64)> {
     let cargo = parent(ProcessRefreshKind::nothing())?;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::caller::folder_of_caller;
+use consensus_bench_data::caller::{folder_of_caller, variable};
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
 
@@ -19,16 +19,16 @@ pub const FILE_VARIABLE: &str = "CONSENSUS_BENCH_SCENARIOS";
 
 /// Returns the names of the protocols to measure in place of the `usual` ones. An empty list means all.
 pub(super) fn chosen_protocols(usual: &[&str], args: &BenchArgs) -> Vec<String> {
-    match std::env::var(PROTOCOLS_VARIABLE) {
-        Ok(asked) if asked == "all" => Vec::new(),
-        Ok(asked) => asked.split(',').map(str::to_string).collect(),
-        Err(_) if args.filter.is_some() || args.exact.is_some() => Vec::new(),
-        Err(_) => usual.iter().map(|name| name.to_string()).collect(),
+    match variable(PROTOCOLS_VARIABLE) {
+        Some(asked) if asked == "all" => Vec::new(),
+        Some(asked) => asked.split(',').map(str::to_string).collect(),
+        None if args.filter.is_some() || args.exact.is_some() => Vec::new(),
+        None => usual.iter().map(|name| name.to_string()).collect(),
     }
 }
 
 pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
-    match std::env::var_os(FILE_VARIABLE) {
+    match variable(FILE_VARIABLE) {
         Some(path) => Plans::read(&from_caller(path.into())),
         None => Plans::of_profile(&preset()),
     }
@@ -36,7 +36,7 @@ pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
 
 /// The preset that the environment names, if any.
 fn chosen_preset() -> Option<String> {
-    [PRESET_VARIABLE, PROFILE_VARIABLE].into_iter().find_map(|variable| std::env::var(variable).ok())
+    [PRESET_VARIABLE, PROFILE_VARIABLE].into_iter().find_map(variable)
 }
 
 fn preset() -> String {
@@ -45,7 +45,7 @@ fn preset() -> String {
 
 /// Whether the scenarios are those of the preset `quick`, whose loads are scaled to each protocol. Others run as written.
 pub(super) fn has_quick_loads() -> bool {
-    std::env::var_os(FILE_VARIABLE).is_none() && preset() == "quick"
+    variable(FILE_VARIABLE).is_none() && preset() == "quick"
 }
 
 /// A path as its writer meant it; one that is relative to the package is found as well.

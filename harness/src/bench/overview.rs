@@ -1,6 +1,7 @@
 //! The overview, which answers the main questions for one protocol of each family. It leaves out what another scenario or the
 //! gate's exact tier measures too.
 
+use consensus_bench_data::caller::variable;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::{FaultTarget, PhaseKind, StorageConfig};
 use consensus_bench_run::suite::{Registration, Suite};
@@ -39,7 +40,7 @@ const LOW_LOAD_S: f64 = 2.0;
 /// Returns the overview of the protocols that are chosen, or all scenarios where the filter chooses among those.
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<Target, Unusable> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
-    if args.list || std::env::var_os(FILE_VARIABLE).is_some() {
+    if args.list || variable(FILE_VARIABLE).is_some() {
         return Ok(Target::of(LABEL, everything(&suite)?));
     }
     let Some(named) = named_protocols(&pieces(&suite)?, &suite, args) else {

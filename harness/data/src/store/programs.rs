@@ -138,7 +138,7 @@ impl Store {
         if saved.saved.is_empty() || run.results.iter().all(is_virtual) {
             return Ok(());
         }
-        let age = age_limit(std::env::var(KEEP_PROGRAMS_VARIABLE).ok())?;
+        let age = age_limit(crate::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
         let folder = self.local_baselines().join(baseline);
         let mut record = Record::read(&folder)?;
         let (digest, size_bytes) = self.add_program(program)?;
@@ -271,6 +271,9 @@ fn check_once(path: &Path, digest: &str) -> Result<(), ProgramError> {
     if files::digest(&content) != digest {
         return Err(ProgramError::Changed { path: path.into() });
     }
+    // An archive, such as the artifact of a CI run, loses the modes of its files.
+    #[cfg(unix)]
+    fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).ok();
     // Its time counts from its last use. A store that can't be written is still of use.
     File::open(path).and_then(|file| file.set_modified(SystemTime::now())).ok();
     checked.extend(modified().map(|time| (path.into(), time)));

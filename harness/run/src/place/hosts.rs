@@ -29,7 +29,7 @@ fn chosen(planned: Option<&str>) -> Option<String> {
 
 pub(super) fn program_there() -> String {
     let here = || std::env::current_exe().map(|path| path.to_string_lossy().into_owned()).unwrap_or_default();
-    std::env::var(PROGRAM).unwrap_or_else(|_| here())
+    consensus_bench_data::caller::variable(PROGRAM).unwrap_or_else(here)
 }
 
 /// The hosts of a place, with those that a plan lists.

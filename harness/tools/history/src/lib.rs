@@ -86,7 +86,7 @@ impl Default for Retention {
 impl Retention {
     /// The default, but for what `CONSENSUS_BENCH_NAMESPACE` and `CONSENSUS_BENCH_KEEP_FOR` say.
     pub fn from_environment() -> Result<Self, HistoryError> {
-        Retention::of_variables(|name| std::env::var(name).ok())
+        Retention::of_variables(consensus_bench_data::caller::variable)
     }
 
     fn of_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, HistoryError> {
