@@ -10,14 +10,14 @@ description: Judges a pull request against its base; fails when it regresses.
 #   - uses: dtolnay/rust-toolchain@stable
 #   - uses: OWNER/consensus-bench/ci@main
 #     with: { package: my-suite }
-# in a workflow that runs on pull requests and on pushes to the main branch: builds that a pull request leaves in the
+# in a workflow that runs on pull requests, merge groups and pushes to the main branch: builds that a pull request leaves in the
 # cache serve itself alone, those of the main branch serve all. `consensus-bench new` writes a workflow that does the same
 # without this action. docs/guides/gate.md, "In another repository", says what a package needs that was not made by it.
 
 inputs:
   base:
-    description: The commit to compare with; by default the pull request's base, or what the branch had before this push
-    default: ${{ github.event.pull_request.base.sha || github.event.before }}
+    description: The commit to compare with; by default the base of the pull request or of the merge queue, or what the branch had before this push
+    default: ${{ github.event.pull_request.base.sha || github.event.merge_group.base_sha || github.event.before }}
   folder:
     description: Where the workspace is within the repository
     default: "."
@@ -30,6 +30,9 @@ inputs:
   strict:
     description: Whether what is inconclusive fails too, and a tier of `tiers` that judged nothing
     default: "false"
+  shard:
+    description: This job's part of the seeds, as in 2/4
+    default: ""
   valgrind:
     description: Whether valgrind is installed, for the instruction tier
     default: "true"
@@ -51,6 +54,10 @@ runs:
         BASE: ${{ inputs.base }}
       run: |
         zeros=0000000000000000000000000000000000000000
+        if [[ -z $BASE && $GITHUB_EVENT_NAME =~ ^(pull_request|merge_group) ]]; then
+          echo "::error::the event $GITHUB_EVENT_NAME has a base, but the input \`base\` is empty; leave it out, or give a commit"
+          exit 5
+        fi
         BASE=${BASE:-$zeros}
         # After a forced push no branch has the former commit, and it may be gone.
         [[ $BASE == "$zeros" ]] || git cat-file -e "$BASE^{commit}" 2>/dev/null ||
@@ -83,20 +90,26 @@ runs:
       working-directory: ${{ inputs.folder }}
       env:
         BASE: ${{ steps.base.outputs.commit }}
+        FOLDER: ${{ inputs.folder }}
         TIERS: ${{ inputs.tiers }}
+        SHARD: ${{ inputs.shard }}
         STRICT: ${{ inputs.strict }}
         CONSENSUS_BENCH_PACKAGE: ${{ inputs.package }}
         REPORT: ${{ runner.temp }}/consensus-bench
         NUMBER: ${{ github.event.pull_request.number }}
       run: |
-        mkdir -p "$REPORT"
+        rm -rf "$REPORT" && mkdir -p "$REPORT"
+        # Several suites and shards of one run need an artifact each.
+        echo "artifact=consensus-bench-$(tr -cs '[:alnum:]' - <<<"$CONSENSUS_BENCH_PACKAGE $FOLDER $TIERS $SHARD")report" >> "$GITHUB_OUTPUT"
         echo "$NUMBER" > "$REPORT/pull-request"
         options=(--write "markdown=$REPORT/comment.md" --write "junit=$REPORT/junit.xml" --write "json=$REPORT/gate.json")
         [[ -z $TIERS ]] || options+=(--tier "$TIERS")
+        [[ -z $SHARD ]] || options+=(--shard "$SHARD")
         [[ $STRICT != true ]] || options+=(--strict)
         code=0
         "$GITHUB_ACTION_PATH/gate" "$BASE" -- "${options[@]}" || code=$?
         echo "code=$code" >> "$GITHUB_OUTPUT"
+        if [[ -d target/consensus-bench/findings ]]; then cp -r target/consensus-bench/findings "$REPORT"; fi
         if [[ -f $REPORT/comment.md ]]; then cat "$REPORT/comment.md" >> "$GITHUB_STEP_SUMMARY"; fi
 
     # Whatever came of the gate: a regression, or a limit of time that was reached, makes the next build no shorter.
@@ -114,10 +127,10 @@ runs:
 
     # A pull request from a fork may not comment; a workflow of its own takes the comment from here.
     - name: Report
-      if: always()
+      if: always() && steps.gate.outputs.artifact
       uses: actions/upload-artifact@v7
       with:
-        name: consensus-bench
+        name: ${{ steps.gate.outputs.artifact }}
         path: ${{ runner.temp }}/consensus-bench
 
     - name: Verdict

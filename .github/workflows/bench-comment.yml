@@ -1,4 +1,4 @@
-# Puts what the gate says under the pull request, in one comment that is rewritten. Apart from `bench`, because
+# Puts what the gate says under the pull request, in one comment for each workflow, which is rewritten. Apart from `bench`, because
 # code of a fork must not run with the right to write: this one runs code of the main branch alone.
 name: bench-comment
 
@@ -20,7 +20,7 @@ jobs:
       - uses: actions/download-artifact@v8
         continue-on-error: true
         with:
-          name: consensus-bench
+          pattern: consensus-bench*
           path: report
           run-id: ${{ github.event.workflow_run.id }}
           github-token: ${{ github.token }}
@@ -29,9 +29,12 @@ jobs:
           script: |
             const fs = require('fs');
             const run = context.payload.workflow_run;
+            // A single artifact is unpacked into the folder itself, and each of several into a folder of its name.
+            const inner = fs.existsSync('report') ? fs.readdirSync('report').sort().map(name => `report/${name}`) : [];
+            const folders = ['report', ...inner].filter(folder => fs.existsSync(`${folder}/pull-request`));
             // Both files are a stranger's: the number must be one, and the text is only ever shown.
             const named = async () => {
-              const number = Number(fs.readFileSync('report/pull-request', 'utf8').trim());
+              const number = Number(fs.readFileSync(`${folders[0]}/pull-request`, 'utf8').trim());
               return Number.isInteger(number) && number > 0
                 ? [(await github.rest.pulls.get({ ...context.repo, pull_number: number })).data] : [];
             };
@@ -39,16 +42,17 @@ jobs:
               const head = `${run.head_repository.owner.login}:${run.head_branch}`;
               return (await github.rest.pulls.list({ ...context.repo, head })).data;
             };
-            const all = await (fs.existsSync('report/pull-request') ? named() : ofBranch());
+            const all = await (folders.length ? named() : ofBranch());
             const pulls = all.filter(pull => pull.head.sha === run.head_sha);
             if (!pulls.length) core.notice('no comment: the report is not of the pull request that it names');
-            const marker = '<!-- consensus-bench gate -->';
+            // The pass of one suite must not replace the regression of another.
+            const marker = `<!-- consensus-bench gate of workflow ${run.workflow_id} -->`;
             // Of an earlier commit's verdict nothing may be left standing.
-            const report = fs.existsSync('report/comment.md')
-              ? fs.readFileSync('report/comment.md', 'utf8').slice(0, 65000)
-              : `**The gate came to no report on ${run.head_sha}.** Its log says why.`;
-            // Without the marker the next run would not find this comment.
-            const body = report.startsWith(marker) ? report : `${marker}\n${report}`;
+            const none = `**The gate came to no report on ${run.head_sha}.** Its log says why.`;
+            const reportIn = folder => fs.existsSync(`${folder}/comment.md`)
+              ? fs.readFileSync(`${folder}/comment.md`, 'utf8').slice(0, 64000 / folders.length - 10) : none;
+            const failed = run.conclusion === 'success' ? [] : [`**The workflow did not pass (${run.conclusion}).**`];
+            const body = [marker, ...failed, ...(folders.length ? folders.map(reportIn) : [none])].join('\n\n');
             for (const pull of pulls) {
               const comments = await github.paginate(github.rest.issues.listComments,
                 { ...context.repo, issue_number: pull.number });

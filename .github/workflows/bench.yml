@@ -2,6 +2,7 @@ name: bench
 
 on:
   pull_request:
+  merge_group:
   # What the main branch builds is in the cache for every pull request; what one of them builds, only for itself.
   push:
     branches: [main]

@@ -3,6 +3,7 @@ name: bench
 
 on:
   pull_request:
+  merge_group:
   # What the main branch builds is in the cache for every pull request.
   push:
     branches: [main, master]
@@ -43,15 +44,15 @@ jobs:
       - name: Gate
         working-directory: PLACE
         env:
-          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          BASE: ${{ github.event.pull_request.base.sha || github.event.merge_group.base_sha || github.event.before }}
           NUMBER: ${{ github.event.pull_request.number }}
           REPORT: ${{ runner.temp }}/report
         run: |
           mkdir -p "$REPORT"
           echo "$NUMBER" > "$REPORT/pull-request"
-          # After a forced push no branch has the former commit. Without it the gate judges what needs no base.
+          # After a forced push no branch has the former commit, and the gate judges what needs no base. Any other event needs its base.
           git cat-file -e "$BASE^{commit}" 2>/dev/null || git fetch --no-tags origin "$BASE" ||
-            BASE=0000000000000000000000000000000000000000
+            [[ $GITHUB_EVENT_NAME != push ]] || BASE=0000000000000000000000000000000000000000
           consensus-bench gate --protocol ./protocol.toml --base "$BASE" \
             --write "markdown=$REPORT/comment.md" --write "markdown=$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v7
