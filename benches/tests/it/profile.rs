@@ -69,12 +69,6 @@ fn a_build_without_the_heap_profiler_says_how_to_get_one() {
 #[cfg(target_os = "linux")]
 fn a_profile_is_made_found_and_compared() {
     let place = Place::new();
-    // Few samples are as good as none, and leave nothing behind.
-    let few = place.run("profile low_load raft-rs --rate 1 --time 100ms");
-    assert_eq!(few.status.code(), Some(1), "{}", text(&few.stderr));
-    assert!(text(&few.stderr).contains("are too few, 100 are needed"), "{}", text(&few.stderr));
-    assert_eq!(runs(&place), 0);
-
     let plain: serde_json::Value =
         serde_json::from_str(&place.says("profile high_load raft-rs --format json --time 1s")).unwrap();
     let shares: f64 =

@@ -46,7 +46,7 @@ pub(super) struct Report {
 enum ReportFormat {
     /// A self-contained page
     Html,
-    /// A summary in 80 columns
+    /// A summary in at most 120 columns
     Text,
     /// The data of every chart
     Json,

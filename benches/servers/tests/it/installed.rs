@@ -56,12 +56,16 @@ fn what_redis_loses_behind_a_cut_is_documented_and_keeps_its_numbers() {
         eprintln!("not tested: Redis is not installed");
         return;
     };
-    let pairs = suite.pairs(&scenario::parse("test", CUT).unwrap(), Limits::default()).unwrap();
+    // The sentinels have to replace the master during the cut.
+    let cut = CUT.replace(
+        "for_s = 8",
+        &format!("for_s = {}", protocol_core::patient(Duration::from_secs(8)).as_secs()),
+    );
+    let pairs = suite.pairs(&scenario::parse("test", &cut).unwrap(), Limits::default()).unwrap();
     let result = pairs[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
     assert!(result.metric("cut_leader_unavailability_ns").is_some());
-    // On a busy machine the sentinels may not get to replace it, and then nothing is lost.
-    assert_eq!(verdict_of(&result).is_documented_loss(), result.safety.lost > 0, "{:?}", result.safety);
+    assert!(result.safety.lost > 0 && verdict_of(&result).is_documented_loss(), "{:?}", result.safety);
 }
 
 #[test]
