@@ -308,7 +308,7 @@ fn run_command(
         Subcommands::Recommend(recommend) => recommend.run(suite),
         Subcommands::Explain(explain) => explain.run(),
         Subcommands::Report(report) => report.run(),
-        Subcommands::Explore(explore) => explore.run(suite),
+        Subcommands::Explore(explore) => explore.run(suite, consensus_bench_profile::stack_of_thread),
         Subcommands::Conformance(conformance) => conformance.run(suite),
         Subcommands::Calibrate(calibrate) => calibrate.run(suite),
         Subcommands::Tune(tune) => tune.run(suite),

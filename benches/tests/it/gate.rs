@@ -1,5 +1,7 @@
 //! The gate as a pull request meets it: verdicts, exit codes, one-line errors, and what is left behind.
 
+mod pull_requests;
+
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -458,7 +460,7 @@ fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
         .unwrap();
     let (code, reported) = reported(&output);
     assert_eq!(code, Some(3), "{reported}");
-    assert_eq!(reported.trim_end(), r#"["gate", "--base", "HEAD", "--tier", "exact"]"#);
+    assert_eq!(text(&output.stdout).trim_end(), r#"["gate", "--base", "HEAD", "--tier", "exact"]"#);
     // What the gate builds next finds its dependencies there.
     let target = repository.path().join("target");
     assert!(target.join("consensus-bench/gate/head-target/release/consensus-bench").is_file());
@@ -507,27 +509,4 @@ fn an_interrupted_comparison_of_protocols_does_not_pass() {
     let place = Place::with("policy.toml", "[paired]\nscreen_pairs = 500\n");
     let ended = place.interrupted("compare raft-rs abd --policy policy.toml", 100);
     assert_eq!(ended.status.code(), Some(130));
-}
-
-#[test]
-fn a_committed_schedule_is_a_regression_test_whose_story_is_in_the_comment() {
-    let repository = Repository::new();
-    let panics = include_str!("../../../protocols/protocol-raft-rs/batch-append.schedule");
-    std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
-    let gate = |schedule: &str, code| {
-        repository.write("ci/schedules/a.schedule", schedule);
-        let output =
-            repository.run("gate --tier safety --protocol raft-rs --write markdown=target/comment.md");
-        assert_eq!(output.status.code(), Some(code), "{}{}", text(&output.stdout), text(&output.stderr));
-        text(&output.stdout)
-    };
-    let said = gate(panics, 6);
-    assert!(said.starts_with("crash or stall") && said.contains("raft-rs crashed"), "{said}");
-    let comment = repository.read("target/comment.md");
-    assert!(
-        comment.contains("```text\nhealth: panicked") && comment.contains("MsgAppend of term"),
-        "{comment}"
-    );
-    gate(&panics.replace("batch_append_flag=1", "batch_append_flag=0"), 0);
-    assert!(gate("format 1\nprotocol raft-rs\nreplicas three", 1).contains("a.schedule: line 3"));
 }

@@ -254,6 +254,20 @@ fn a_program_that_hangs_is_killed_with_what_it_started() {
 }
 
 #[test]
+fn a_timer_that_is_always_due_is_a_failure_and_no_endless_run() {
+    if !has_python() {
+        return;
+    }
+    let place = example("python");
+    let again = "        host = self.host\n        if event.tag == Tag.TIMER or host.replicas == 5:\n            host.set_timer(1, 0)\n";
+    edit(&place, "main.py", "        host = self.host\n", again);
+    let output =
+        place.run(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost --replicas 5"));
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("as with a timer that is always due"), "{said}");
+}
+
+#[test]
 fn a_program_that_fails_later_is_a_failure_in_both_clocks_and_no_violation() {
     if !has_python() {
         return;

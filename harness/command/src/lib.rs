@@ -72,6 +72,23 @@ pub fn step_line() -> ProgressBar {
     line
 }
 
+/// Returns a [`step_line`] that a log shows too: without a terminal, the current step is printed once a minute.
+pub fn logged_step_line() -> ProgressBar {
+    const EVERY: Duration = Duration::from_secs(60);
+    let line = step_line();
+    let shown = line.downgrade();
+    if line.is_hidden() {
+        std::thread::spawn(move || {
+            for minutes in 1.. {
+                std::thread::sleep(EVERY);
+                let Some(line) = shown.upgrade().filter(|line| !line.is_finished()) else { return };
+                eprintln!("after {minutes} min: {}", line.message());
+            }
+        });
+    }
+    line
+}
+
 /// The value of `--budget`.
 pub fn budget(text: &str, least: Duration) -> Result<Duration, Failure> {
     let budget = humantime::parse_duration(text).ok().filter(|budget| *budget >= least);

@@ -2,6 +2,7 @@
 
 mod bare_majority;
 mod first_adapter;
+mod hang;
 mod planted;
 mod search;
 

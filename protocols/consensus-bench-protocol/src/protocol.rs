@@ -58,6 +58,12 @@ pub trait Protocol: Send + Sync {
         Duration::from_secs(10)
     }
 
+    /// Returns the path of the implementing type, by which the gate finds the adapter's package.
+    #[doc(hidden)]
+    fn adapter_type(&self) -> &'static str {
+        std::any::type_name::<Self>()
+    }
+
     /// How its sans-IO replicas are made and driven, in a cluster of a size that the descriptor allows. Only
     /// [`launch`](Protocol::launch) and [`simulate`](Protocol::simulate) ask, and only where they are not written out.
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 use std::sync::Arc;
-use std::time::Duration;
 
 use consensus_bench::explore::{Plan, Schedule, Sweep, run, shrink, survey_varied, sweep};
 use consensus_bench::suite::Suite;
@@ -90,7 +89,7 @@ fn a_vote_that_was_forgotten_is_told_as_two_votes_in_one_term() {
     let search = Search { name, protocol, settings: &settings, plan: plan(746), series: Series::Plain };
     let mut survey = search.run(1, &|| ()).unwrap();
     let case =
-        search.shrink((&mut survey, 0), Effort { runs: 60, time: Duration::MAX }, |_| ()).unwrap().unwrap();
+        search.shrink((&mut survey, 0), Effort { runs: 60, events: u64::MAX }, |_| ()).unwrap().unwrap();
     let explained = case.run(registration).unwrap();
     let story = explained.story();
     assert!(explained.violations[0].what.contains(" both lead term "), "{:?}", explained.violations);

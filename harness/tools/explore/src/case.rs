@@ -14,6 +14,7 @@ use super::memory::GROWS;
 use super::outcome::{ExploreError, Violation};
 use super::page::page;
 use super::run::run_watched;
+use super::running::Named;
 use super::story::Story;
 use super::timeline::Timeline;
 use super::watch::{MOST_ENTRIES, Watch};
@@ -60,6 +61,10 @@ impl Case {
         Case { protocol: name.into(), settings, timeline }
     }
 
+    pub(super) fn into_parts(self) -> Named {
+        (self.protocol, self.settings, self.timeline)
+    }
+
     /// Reads a file. An error is one line that names it.
     pub fn read(path: &Path) -> Result<Case, String> {
         let read = || match path.metadata().is_ok_and(|file| file.len() > LARGEST_BYTES) {
@@ -72,12 +77,17 @@ impl Case {
     /// Where its file is written, given the folder of findings.
     pub fn path_in(&self, folder: &Path) -> PathBuf {
         let name = self.protocol.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        let kind = match &self.timeline.variation {
-            Some(variation) if variation.is_wide => "wide-seed",
-            Some(_) => "varied-seed",
-            None => "seed",
+        folder.join(format!("{name}-{}.{EXTENSION}", self.seed_in_words().replace(['_', '='], "-")))
+    }
+
+    /// Returns its series and its seed, as in `wide_seed=7`.
+    pub fn seed_in_words(&self) -> String {
+        let series = match &self.timeline.variation {
+            Some(variation) if variation.is_wide => "wide_",
+            Some(_) => "varied_",
+            None => "",
         };
-        folder.join(format!("{name}-{kind}-{}.{EXTENSION}", self.timeline.seed))
+        format!("{series}seed={}", self.timeline.seed)
     }
 
     /// Writes its file, under a comment that says what it breaks.
@@ -108,7 +118,8 @@ impl Case {
         } else {
             0
         })?;
-        let mut watch = Watch::with_history();
+        let mut watch = Watch::with_history()
+            .of_schedule(|| (on.name.clone(), settings.values().clone(), self.timeline.clone()));
         let ran = run_watched(&*on.protocol, &settings, &self.timeline, None, &mut watch)?;
         let history = linked(watch.history.unwrap_or_default());
         // A long run is not watched.
@@ -134,7 +145,7 @@ impl Case {
 impl Explained {
     /// The steps that led to the first violation, a line each; none after a pass.
     pub fn story(&self) -> Vec<String> {
-        self.story.as_ref().map(|story| story.lines(&self.history)).unwrap_or_default()
+        self.story.iter().flat_map(|story| story.lines(&self.history)).map(|(_, line)| line).collect()
     }
 
     /// Writes the diagram and the trace of the first violation, under this name with their own extensions. None after a pass.

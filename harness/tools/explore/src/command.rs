@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use crate::memory::GROWS;
 use crate::{ExploreError, Plan, Promise, Search, Series, Survey, SweepReport, Violation};
+use crate::{StackOf, with_watchdog};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE};
@@ -110,7 +111,12 @@ struct Explored {
 
 impl Explore {
     /// Runs the command, and gives its exit code.
-    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    pub fn run(&self, suite: &Suite, stack_of: StackOf) -> Result<u8, Failure> {
+        let report = |hang| findings::report_hang(&hang, self.replay.as_deref(), self.format);
+        with_watchdog(stack_of, report, || self.run_schedules(suite))
+    }
+
+    fn run_schedules(&self, suite: &Suite) -> Result<u8, Failure> {
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose the findings: {error}");
         }

@@ -42,17 +42,17 @@ pub(super) fn page(
         h2 { "What happened" }
         p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }
         pre.story tabindex="0" {
-            @for (index, line) in story.told.iter().zip(story.lines(history)) {
+            @for (index, line) in story.lines(history) {
                 a href={ "#s" (index) } { (line) } "\n"
             }
         }
         h2 { "Diagram" }
         p {
-            "Time runs downwards, a row for each step. A thick line is a leader, a dashed one a replica that is down, \
+            "Time runs downwards, a row for each step, and the diagram opens at its end. A thick line is a leader, a dashed one a replica that is down, \
              and a dotted one a paused replica. × is a message that was not received, and red is the causal path. "
             (diagram.rows.len()) " of " (history.len()) " steps are drawn; the file of the trace has all."
         }
-        div.diagram tabindex="0" { (diagram.picture()) }
+        div.diagram.from-end tabindex="0" { (diagram.picture()) }
         @for &index in &diagram.rows { (diagram.details(index)) }
         h2 { "Schedule" }
         pre tabindex="0" { (schedule) }
@@ -108,13 +108,14 @@ impl<'a> Diagram<'a> {
     }
 
     fn picture(&self) -> Markup {
-        let (width, height) = (self.words_x() + WORDS_WIDTH, TOP + ROW * (self.rows.len() + 1));
+        let (width, height) = (self.words_x() + WORDS_WIDTH, TOP + ROW * (self.rows.len() + 2));
         html! {
             svg width=(width) height=(height) role="group" aria-label="Space-time diagram" {
                 @for &index in &self.rows { (self.row(index, width)) }
                 @for replica in ReplicaId::all(self.replicas) {
                     text x=(x(replica)) y=(TOP - 14) text-anchor="middle" { (replica) }
-                    (self.lane(replica, height))
+                    text x=(x(replica)) y=(height - 4) text-anchor="middle" { (replica) }
+                    (self.lane(replica, height - ROW))
                 }
                 text x="0" y=(TOP - 14) { "ms" }
                 @for &index in &self.rows { (self.marks(index)) }

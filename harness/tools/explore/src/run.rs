@@ -93,6 +93,8 @@ pub(super) fn run_watched(
         let is_overloaded =
             schedule.ending() == Ending::BareMajority && !run.keep_bare_majority(schedule, tolerates)?;
         let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
+        // Checks of the history and the long run take long without a step.
+        run.watch.running = None;
         Ok(Ran { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
     // What a witness keeps would count as the cluster's memory.

@@ -79,17 +79,27 @@ impl Story {
         Story { culprits, path, told }
     }
 
-    /// A line for each step. `>` marks those that show the violation, and `·` their causes.
-    pub(super) fn lines(&self, history: &[Linked]) -> Vec<String> {
-        let line = |index: &usize| {
-            let mark = match (self.culprits.contains(index), self.path.contains(index)) {
+    /// Returns the lines with their steps. `>` marks those that show the violation, and `·` their causes. Other answers that
+    /// follow each other and differ only in their numbers are folded into their last one.
+    pub(super) fn lines(&self, history: &[Linked]) -> Vec<(usize, String)> {
+        let shape = |index: &usize| {
+            let words = history[*index].words();
+            let can_fold = !self.path.contains(index) && is_answer(&history[*index]);
+            can_fold.then(|| words.replace(|letter: char| letter.is_ascii_digit(), ""))
+        };
+        let told = Vec::from_iter(self.told.iter().map(|index| (*index, shape(index))));
+        let line = |alike: &[(usize, Option<String>)]| {
+            let index = alike[alike.len() - 1].0;
+            let mark = match (self.culprits.contains(&index), self.path.contains(&index)) {
                 (true, _) => '>',
                 (false, true) => '·',
                 (false, false) => ' ',
             };
-            format!("{mark} {} {}", history[*index].head(), short_words(&history[*index]))
+            let folded =
+                if alike.len() > 1 { format!(" (after {} like it)", alike.len() - 1) } else { String::new() };
+            (index, format!("{mark} {} {}{folded}", history[index].head(), short_words(&history[index])))
         };
-        self.told.iter().map(line).collect()
+        told.chunk_by(|(_, one), (_, next)| one.is_some() && one == next).map(line).collect()
     }
 }
 

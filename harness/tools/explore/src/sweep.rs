@@ -7,21 +7,27 @@ use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::{stoppable, time_limit};
-use protocol_core::{Protocol, Settings, check_size, locked, patient};
+use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
 use super::legacy::Schedule;
-use super::outcome::{ExploreError, Promise, Violation};
+use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::repeat::{VARIES, first_difference};
-use super::run::{MOST_EVENTS, Ran, no_end, run_timeline};
+use super::run::{MOST_EVENTS, Ran, no_end, run_watched};
 use super::shrink::{are_alike, smallest};
 use super::timeline::{Plan, Timeline};
+use super::watch::Watch;
 
 /// A program that hangs is ended only after seconds, so a sweep stops after a few seeds that took this long to crash.
 const HANG: Duration = Duration::from_secs(7);
 const MOST_HANGS: usize = 6;
+/// An event of a replica program takes about this many times as long as one of a library.
+const SLOWER_THROUGH_PIPE: u64 = 30;
+/// A run of shrinking counts as at least this many events, because one that crashes reports none.
+const FEWEST_EVENTS: u64 = 2_000;
 
 /// Which seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,13 +197,13 @@ pub enum Series {
     Wide(Option<usize>),
 }
 
-/// How much shrinking one schedule may take.
+/// How much shrinking one schedule may take. No time is among the limits, so the result is the same on every machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Effort {
     /// Runs.
     pub runs: usize,
-    /// The time after which no run begins, on an idle machine.
-    pub time: Duration,
+    /// Events of all runs, after which no run begins.
+    pub events: u64,
 }
 
 impl Search<'_> {
@@ -226,7 +232,13 @@ impl Search<'_> {
         };
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
         std::thread::scope(|scope| {
-            (1..threads).for_each(|_| drop(scope.spawn(work)));
+            for number in 1..threads {
+                // The stack of a replica that hangs is found by its thread's name. This thread does the work that others leave.
+                std::thread::Builder::new()
+                    .name(format!("schedules-{number}"))
+                    .spawn_scoped(scope, work)
+                    .ok();
+            }
             work();
         });
         tally.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
@@ -251,20 +263,23 @@ impl Search<'_> {
         progress: impl Fn(usize),
     ) -> Result<Option<Case>, ExploreError> {
         let finding = &mut survey.report.findings[index];
-        let (schedule, started) = (self.draw(finding.seed), Instant::now());
+        let schedule = self.draw(finding.seed);
         // Each attempt would fail or pass by chance.
         if let Some(what) = first_difference(self.protocol, self.settings, &schedule)? {
             finding.violations.push(Violation { promise: Promise::Health, what });
             return Ok(None);
         }
-        let limit = patient(effort.time);
-        let is_kept = |ran: Ran| {
+        let is_kept = |ran: &Ran| {
             let firsts = ran.outcome.violations.first().zip(finding.violations.first());
             firsts.is_some_and(|(now, found)| are_alike(now, found))
         };
+        let mut events_left = effort.events / if is_program(self.protocol) { SLOWER_THROUGH_PIPE } else { 1 };
         let fails = |candidate: &Timeline| {
-            let fails = started.elapsed() < limit && self.run_one(candidate).is_ok_and(is_kept);
-            fails.then(|| progress(candidate.size())).is_some()
+            let started = Instant::now();
+            let Some(Ok(ran)) = (events_left > 0).then(|| self.run_one(candidate)) else { return false };
+            let spent = if has_hung(&ran.outcome, started.elapsed()) { u64::MAX } else { ran.outcome.events };
+            events_left = events_left.saturating_sub(spent.max(FEWEST_EVENTS));
+            is_kept(&ran).then(|| progress(candidate.size())).is_some()
         };
         let (timeline, _) = smallest(schedule, effort.runs, fails);
         let violations = self.run_one(&timeline)?.outcome.violations;
@@ -278,7 +293,7 @@ impl Search<'_> {
     /// Runs the sweep's seeds, and shrinks the first finding of each kind.
     pub fn survey(&self, sweep: &Sweep, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
         let mut survey = self.run(sweep.seeds, progress)?;
-        let effort = Effort { runs: sweep.shrink_budget, time: Duration::MAX };
+        let effort = Effort { runs: sweep.shrink_budget, events: u64::MAX };
         let shrink_all = || {
             let firsts = survey.first_of_each_kind();
             firsts
@@ -301,12 +316,18 @@ impl Search<'_> {
     }
 
     fn run_one(&self, schedule: &Timeline) -> Result<Ran, ExploreError> {
-        run_timeline(self.protocol, self.settings, schedule, None)
+        let mut watch = Watch::for_violations().of_schedule(|| self.case_of(schedule.clone()).into_parts());
+        run_watched(self.protocol, self.settings, schedule, None, &mut watch)
     }
 
     fn case_of(&self, timeline: Timeline) -> Case {
         Case::of(self.name, &self.protocol.descriptor(), self.settings, timeline)
     }
+}
+
+/// Returns whether a replica's program was ended because it did not answer.
+fn has_hung(outcome: &Outcome, took: Duration) -> bool {
+    outcome.breaks(Promise::Health) && outcome.events == 0 && took > HANG
 }
 
 impl Tally {
@@ -325,7 +346,7 @@ impl Tally {
         self.seeds += 1;
         self.events += outcome.events;
         self.acknowledged += outcome.acknowledged;
-        self.hangs += usize::from(outcome.breaks(Promise::Health) && outcome.events == 0 && took > HANG);
+        self.hangs += usize::from(has_hung(&outcome, took));
         if !outcome.violations.is_empty() {
             self.findings.push(Finding { seed, violations: outcome.violations, shrunk: None });
         } else if is_cut_off {

@@ -1,6 +1,8 @@
 //! What is known of a run while it goes on: its violations, and on request all that led to the first one. It outlasts a panic of
 //! the protocol.
 
+use std::sync::Arc;
+
 use protocol_core::simulation::{Seen, Witness};
 use protocol_core::{ReplicaId, Time};
 
@@ -8,6 +10,7 @@ use super::event::Event;
 use super::history::{Entry, Happened};
 use super::invariants::{Broken, Invariants};
 use super::outcome::{Promise, Violation};
+use super::running::{Named, Running};
 
 /// A history ends after this many entries, which take some tens of megabytes.
 pub(super) const MOST_ENTRIES: usize = 300_000;
@@ -34,20 +37,28 @@ pub(super) struct Watch {
     pub(super) blame: Blame,
     /// Everything up to the first violation; none where nobody asked for it.
     pub(super) history: Option<Vec<Entry>>,
+    /// The schedule as a watchdog sees it, while replicas run.
+    pub(super) running: Option<Arc<Running>>,
 }
 
 impl Watch {
     pub(super) fn for_violations() -> Watch {
         let (witness, blame) = (Witness::of_decisions(), Blame::Nobody);
-        Watch { witness, invariants: None, violations: Vec::new(), blame, history: None }
+        Watch { witness, invariants: None, violations: Vec::new(), blame, history: None, running: None }
     }
 
     pub(super) fn with_history() -> Watch {
         Watch { witness: Witness::of_all(), history: Some(Vec::new()), ..Watch::for_violations() }
     }
 
+    /// Lets a watchdog see whether the replicas hang under this schedule.
+    pub(super) fn of_schedule(self, schedule: impl FnOnce() -> Named) -> Watch {
+        Watch { running: Running::begin(schedule, &self.witness), ..self }
+    }
+
     /// Checks the steps that replicas took since the last call.
     pub(super) fn catch_up(&mut self) {
+        self.running.iter().for_each(|running| running.has_returned());
         for seen in self.witness.take() {
             let broken = self.invariants.as_mut().and_then(|invariants| invariants.check(&seen).err());
             self.note(seen.at, || Happened::Step(seen.replica, seen.step));

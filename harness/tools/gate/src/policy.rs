@@ -53,6 +53,16 @@ pub struct Policy {
     /// Whether the rules are the file's own: those that ship may name what another workspace does not run.
     #[serde(skip)]
     own_rules: bool,
+    /// The part of the seeds that this run has, as the command line says.
+    #[serde(skip)]
+    pub(crate) shard: Option<Shard>,
+}
+
+/// One of several equal parts of the seeds, counted from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Shard {
+    pub(crate) number: u64,
+    pub(crate) of: u64,
 }
 
 /// What is built of a commit.
@@ -69,7 +79,7 @@ pub struct BuildPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BudgetPolicy {
-    /// Minutes of all tiers together, without builds.
+    /// Minutes of the tiers that measure, without builds.
     pub(crate) minutes: f64,
 }
 
@@ -396,6 +406,12 @@ impl Policy {
     pub(crate) fn has_target(&self, row: &str) -> bool {
         let is_target = |rule: &&Rule| rule.at_most.is_some() || rule.at_least.is_some();
         self.rules.iter().filter(is_target).any(|rule| rule.fits_row(row))
+    }
+
+    /// Returns whether any metric of a row can block a change.
+    pub(crate) fn may_block(&self, tier: Tier, row: &str) -> bool {
+        let named = self.rules.iter().map(|rule| rule.metric.as_str());
+        named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == Effect::Block)
     }
 
     /// Whether a tier is to run at all: its section says so, or a rule for some of it. A broken promise is not a metric, so

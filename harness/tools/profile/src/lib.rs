@@ -28,6 +28,7 @@ mod rules;
 mod sampling;
 mod sensitivity;
 mod stacks;
+mod stuck;
 mod take;
 mod text;
 mod waits;
@@ -55,6 +56,7 @@ pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, S
 pub use sensitivity::Sensitivity;
 pub use stacks::{Folded, FoldedError, Frame, Stack};
 #[doc(hidden)]
+pub use stuck::stack_of_thread;
 pub use take::{TakenProfile, stacks_of, take_profile};
 pub use text::{allocations_text, attribution_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};

@@ -131,6 +131,12 @@ impl Witness {
         }
     }
 
+    /// Returns when the latest round began, and whose it is.
+    #[doc(hidden)]
+    pub fn latest_round(&self) -> (Time, ReplicaId) {
+        locked(&self.record).round
+    }
+
     /// The steps since the last call, in their order.
     pub fn take(&self) -> Vec<Seen> {
         std::mem::take(&mut locked(&self.record).steps)

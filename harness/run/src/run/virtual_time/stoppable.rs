@@ -20,6 +20,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Events before the first look: an event may be the verification of a thousand signatures.
 const FIRST_EVENTS: u64 = 16;
 
+/// A replica is stuck if twice this many events of one instant deliver nothing. Larger clusters and loads get more.
+const STANDSTILL_EVENTS: u64 = 25_000;
+const EVENTS_PER_COMMAND: u64 = 4;
+
 thread_local! {
     /// When simulations of this thread have to end.
     static LIMIT: Cell<Option<Instant>> = const { Cell::new(None) };
@@ -59,7 +63,11 @@ pub fn time_limit() -> Option<Instant> {
 /// A cluster of a protocol in virtual time that can be stopped.
 pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
     let simulation = protocol.simulate(spec)?;
-    Ok(Box::new(Stoppable { simulation, most_events: u64::MAX, events: FIRST_EVENTS }))
+    let standstill = Standstill {
+        allowed: STANDSTILL_EVENTS + 10 * (spec.replicas as u64).pow(2),
+        ..Standstill::default()
+    };
+    Ok(Box::new(Stoppable { simulation, most_events: u64::MAX, events: FIRST_EVENTS, standstill }))
 }
 
 struct Stoppable {
@@ -67,6 +75,42 @@ struct Stoppable {
     most_events: u64,
     /// Events from one look to the next.
     events: u64,
+    standstill: Standstill,
+}
+
+/// Notices when virtual time stands still, as it does while a timer is always due.
+#[derive(Default)]
+struct Standstill {
+    /// The events after which the cluster is looked at.
+    allowed: u64,
+    at: Time,
+    since_events: u64,
+    seen: Option<Observation>,
+}
+
+impl Standstill {
+    /// Returns an error that names the replica, once the cluster is stuck.
+    fn check(&mut self, simulation: &dyn Simulation) -> Result<(), String> {
+        let (now, events) = (simulation.now(), simulation.events());
+        if now != self.at {
+            (self.at, self.since_events, self.seen) = (now, events, None);
+        } else if events - self.since_events >= self.allowed {
+            let delivered = |seen: &Observation| seen.replicas.iter().map(|one| one.delivered).sum::<u64>();
+            let after = simulation.observe();
+            if let Some(before) = self.seen.take().filter(|before| delivered(before) == delivered(&after)) {
+                let both = before.replicas.iter().zip(&after.replicas);
+                let wake_ups = both.map(|(before, after)| after.counters.wake_ups - before.counters.wake_ups);
+                let replica = wake_ups.enumerate().max_by_key(|(_, count)| *count).map_or(0, |(id, _)| id);
+                return Err(format!(
+                    "replica {replica} hangs at {:.3} ms: it wakes up again and again while no time passes, as with a timer \
+                     that is always due",
+                    now.0 as f64 / 1e6
+                ));
+            }
+            (self.since_events, self.seen) = (events, Some(after));
+        }
+        Ok(())
+    }
 }
 
 impl Stoppable {
@@ -80,17 +124,25 @@ impl Stoppable {
             if LIMIT.get().is_some_and(|limit| started >= limit) {
                 resume_unwind(Box::new(Stopped::OutOfTime));
             }
-            let until = self.simulation.events().saturating_add(self.events).min(self.most_events);
+            let piece = self.events.min(self.standstill.allowed);
+            let until = self.simulation.events().saturating_add(piece).min(self.most_events);
             self.simulation.limit_events(until);
             let done = run(&mut *self.simulation);
+            if done {
+                // Where links take no time, answers are the only progress.
+                self.standstill.at = Time(u64::MAX);
+            }
             if done || until == self.most_events || self.simulation.events() < until {
                 return done;
             }
+            if let Err(stuck) = self.standstill.check(&*self.simulation) {
+                resume_unwind(Box::new(LaunchError::Library(stuck)));
+            }
             let took = started.elapsed();
             if took < LOOK_EVERY / 2 {
-                self.events = self.events.saturating_mul(2);
+                self.events = piece.saturating_mul(2);
             } else if took > LOOK_EVERY * 2 {
-                self.events = (self.events / 2).max(1);
+                self.events = (piece / 2).max(1);
             }
         }
     }
@@ -102,6 +154,7 @@ impl Simulation for Stoppable {
     }
 
     fn submit(&mut self, at: Time, command: Command, deadline: Time) {
+        self.standstill.allowed += EVENTS_PER_COMMAND;
         self.simulation.submit(at, command, deadline);
     }
 
@@ -110,6 +163,7 @@ impl Simulation for Stoppable {
     }
 
     fn submit_to(&mut self, to: ReplicaId, at: Time, command: Command, deadline: Time) -> bool {
+        self.standstill.allowed += EVENTS_PER_COMMAND;
         self.simulation.submit_to(to, at, command, deadline)
     }
 

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{Format, step_line, store};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED};
 use consensus_bench_data::output::{as_typed, printable, say, with_own_command};
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_run::run::stoppable;
@@ -15,9 +14,9 @@ use consensus_bench_table::quantity::counted;
 use serde::Serialize;
 
 use super::exit_code_of;
-use crate::{Case, EXTENSION, Effort, Explained, FINDINGS, Search, Survey, Violation};
+use crate::{Case, EXTENSION, Effort, Explained, FINDINGS, Hang, Search, Survey, Violation};
 
-const EFFORT: Effort = Effort { runs: 1_500, time: Duration::from_secs(30) };
+const EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
 
 /// What explains a finding.
 #[derive(Serialize)]
@@ -97,6 +96,26 @@ pub(super) fn explain(
         )));
     }
     Ok(all)
+}
+
+/// Prints a hang with the file that repeats it, and returns the exit code. `replayed` is the file that it came from.
+pub(super) fn report_hang(hang: &Hang, replayed: Option<&Path>, format: Format) -> u8 {
+    let (name, violation) = (&hang.case.protocol, &hang.violation);
+    let path = replayed.map_or_else(|| hang.write(&store().home.join(FINDINGS)), |path| Ok(path.into()));
+    let replay = match path {
+        Ok(path) => with_own_command(format!(
+            "replay: cargo consensus-bench explore --protocol {name} --replay {}",
+            as_typed(&path.to_string_lossy())
+        )),
+        Err(error) => format!("its schedule, {}, was not written: {error}", hang.case.seed_in_words()),
+    };
+    let text = format!("{name}: {violation}\nNo further schedules were run.\n{replay}");
+    if format == Format::Json {
+        eprintln!("{text}")
+    } else {
+        say!("{text}")
+    }
+    EXIT_TOOL
 }
 
 /// Runs a file once on its own protocol, or on those that are named.

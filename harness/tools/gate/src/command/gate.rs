@@ -17,12 +17,15 @@ use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
-use crate::gate::run_programs_on;
-use crate::policy::workspace_policy;
+use crate::gate::{report_of_hang, run_programs_on};
+use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{help, step_line};
+use consensus_bench_command::{help, logged_step_line};
+use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_explore::with_watchdog;
+use consensus_bench_profile::stack_of_thread;
 use consensus_bench_run::place::{is_program, typed_arguments};
 
 /// Whose cluster and clients two protocols are compared on.
@@ -43,9 +46,20 @@ pub struct Gate {
     /// Recomputes the exact counts on the base commit instead of using the committed counts
     #[arg(long, requires = "base", help_heading = help::BASE)]
     counts_of_base: bool,
+    /// Runs only this part of the seeds of `safety`, as in 2/4, so that the jobs of a CI matrix can share them
+    #[arg(long, value_name = "K/N", value_parser = shard, conflicts_with = "head", help_heading = help::SELECTION)]
+    shard: Option<Shard>,
     /// How the sides are judged.
     #[command(flatten)]
     pub judging: Judging,
+}
+
+fn shard(text: &str) -> Result<Shard, String> {
+    let numbers =
+        text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
+    let shard =
+        numbers.filter(|(number, of)| (1..=*of).contains(number)).map(|(number, of)| Shard { number, of });
+    shard.ok_or_else(|| "write the shard's number from 1 on and the number of shards, as in 2/4".into())
 }
 
 /// The arguments of `pair`.
@@ -141,7 +155,8 @@ impl Gate {
             return self.judging.of_named([suite.get(base)?, suite.get(head)?], ChosenCluster::default());
         }
         let store = Store::from_environment(&machine::describe().fingerprint);
-        let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
+        let (mut policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
+        policy.shard = self.shard;
         let tiers = if self.tier.is_empty() { Tier::ALL.to_vec() } else { self.tier.clone() };
         let options = GateOptions {
             tiers,
@@ -153,8 +168,15 @@ impl Gate {
             policy_path,
             reproduce: command(),
         };
+        let report_hang = |hang| {
+            let shown = self.judging.show(&report_of_hang(&hang, &store, &options));
+            shown
+                .inspect_err(|_| eprintln!("the report was not written; {}", hang.violation))
+                .unwrap_or(EXIT_UNSAFE)
+        };
         self.judging.report(|progress| {
-            let report = run_gate(suite, &store, &options, progress)?;
+            let report =
+                with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))?;
             let relies_on_all = self.judging.strict && options.tiers_named;
             Ok(if relies_on_all { report.relied_on() } else { report })
         })
@@ -252,18 +274,23 @@ impl Judging {
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will leave worktrees behind: {error}");
         }
-        let line = step_line();
+        let line = logged_step_line();
         let report = judge(&|what| line.set_message(what.to_string()));
         line.finish_and_clear();
         // Ctrl-C also ends the block that is running, which is no failure of its program.
         let report = if interrupt::requested() { Err(GateError::Interrupted) } else { report }?;
+        self.show(&report)
+    }
+
+    /// Writes and prints a report, and returns its exit code.
+    fn show(&self, report: &GateReport) -> Result<u8, Failure> {
         for output in &self.write {
-            write(&report, output.format, &output.path)?;
+            write(report, output.format, &output.path)?;
         }
         // Who asks for pairs alone wants their values.
         let is_whole = self.details || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
         let is_detailed = is_whole && self.format == OutputFormat::Text;
-        let text = if is_detailed { render_details(&report) } else { render(&report, self.format)? };
+        let text = if is_detailed { render_details(report) } else { render(report, self.format)? };
         say!("{}", text.trim_end());
         Ok(report.verdict.exit_code(self.strict))
     }

@@ -15,7 +15,7 @@ use super::gate::{Output, make_room};
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{step_line, store};
+use consensus_bench_command::{logged_step_line, store};
 
 /// The arguments of `prove`.
 #[derive(Args)]
@@ -65,7 +65,7 @@ impl Prove {
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will leave worktrees behind: {error}");
         }
-        let line = step_line();
+        let line = logged_step_line();
         let proof = prove(suite, &store, &options, |what| line.set_message(what.to_string()));
         line.finish_and_clear();
         let proof = proof?;

@@ -4,7 +4,6 @@ use std::num::NonZero;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::plan::{Plan, Plans};
@@ -22,13 +21,10 @@ use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
-use super::time::TimeBudget;
 use crate::policy::{ExactPolicy, Policy};
-use crate::report::Tier;
 
-/// Why a row has no counts where the time of the gate was over before.
-pub(super) const NO_TIME: &str =
-    "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
+/// The reason why a row has no counts where its caller's time limit was over before.
+const NO_TIME: &str = "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
 
 /// What was counted.
 #[derive(Clone, Debug, Default)]
@@ -47,24 +43,19 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// What is counted under a policy, with every row of the suite: what `baselines/exact.json` is made of. It takes no
-    /// longer than a gate will, which has to count it again.
+    /// What is counted under a policy, with every row of the suite: what `baselines/exact.json` is made of.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
         let (plans, _) = that_can_run(suite, counted_plans(policy)?);
-        let limit = TimeBudget::of(policy.budget.minutes, &Tier::ALL).end_of(Tier::Exact);
-        Counts::until(limit, suite, &plans, policy, progress)
+        Counts::of(suite, &plans, policy, progress)
     }
 
-    pub(super) fn until(
-        limit: Instant,
+    pub(super) fn of(
         suite: &Suite,
         plans: &[Plan],
         policy: &Policy,
         progress: impl Fn(&str) + Sync,
     ) -> Result<Counts, GateError> {
-        // Each row is cut off by itself, so nothing is left to be stopped here.
-        let rows = stoppable(Some(limit), || count_rows(suite, plans, progress))
-            .unwrap_or_else(|_| Ok(Vec::new()))?;
+        let rows = count_rows(suite, plans, progress)?;
         let mut tasks = Vec::new();
         for of_scenario in rows.chunk_by(|a, b| a.scenario.name == b.scenario.name) {
             if policy.file_of(&of_scenario[0].scenario.name)?.is_some() {
@@ -82,8 +73,7 @@ impl Counts {
 }
 
 impl Counted {
-    /// What is counted under a policy, with every row of the suite. It takes no longer than a gate will, which has to
-    /// count it again.
+    /// What is counted under a policy, with every row of the suite.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counted, GateError> {
         Ok(Counts::all(suite, policy, progress)?.counted)
     }

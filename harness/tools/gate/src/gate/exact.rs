@@ -9,7 +9,7 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
 use consensus_bench_data::store::StoreError;
 
-use super::counting::{Counted, Counts, NO_TIME, counted_plans, that_can_run, why_not_simulated};
+use super::counting::{Counted, Counts, counted_plans, that_can_run, why_not_simulated};
 use super::error::GateError;
 use super::tiers::{Gate, not_run, ran};
 use super::values::{Known, Reference, has_other_task, judge_values};
@@ -53,19 +53,15 @@ impl Gate<'_> {
             },
         };
         let committed = !self.options.counts_of_base;
-        let counts = Counts::until(self.time.end_of(Tier::Exact), self.suite, &plans, policy, progress)?;
+        let counts = Counts::of(self.suite, &plans, policy, progress)?;
         let counted = &counts.counted;
         // A rule may be for what only this change has.
         self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()))?;
         let reference = self.of_what_was_asked_for(reference, counted);
         let base_committed = self.base_committed().filter(|_| committed);
         let base_committed = base_committed.map(|values| self.of_what_was_asked_for(values, counted));
-        let not_compared = |row: &&str| counted.had_no_time_for(row);
-        let not_compared: Vec<Finding> = reference.rows().filter(not_compared).map(without_verdict).collect();
-        let reference = reference.only(|row| !counted.had_no_time_for(row));
-        let (judged, mut findings) =
+        let (judged, findings) =
             judge(counted, counts.values(), &reference, committed, base_committed.as_ref(), policy);
-        findings.extend(not_compared);
         notes.extend(counted.not_simulated());
         Ok(TierReport { judged, findings, notes, ..ran(Tier::Exact) })
     }
@@ -83,12 +79,6 @@ impl Gate<'_> {
         // An older base had another shape of the file; then nothing can have been declared beside it.
         ExactValues::parse(&path, &text).ok()
     }
-}
-
-/// A row with committed counts that there was no time to compare: it has not passed.
-fn without_verdict(row: &str) -> Finding {
-    let about = Finding::about(row, Effect::Block);
-    Finding { verdict: FindingVerdict::Inconclusive, reason: Some(NO_TIME.into()), ..about }
 }
 
 /// Rows that broke a promise, and those that did not come to their end; virtual time does not fail by chance.

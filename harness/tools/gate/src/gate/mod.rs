@@ -12,6 +12,7 @@
 //!
 //! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
 
+mod accepted;
 mod counting;
 mod coverage;
 mod error;
@@ -25,6 +26,7 @@ pub mod output;
 mod paired;
 mod program_counts;
 mod prove;
+mod reach;
 mod run;
 mod safety;
 mod schedule_files;
@@ -52,6 +54,7 @@ pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,
 };
+pub(crate) use run::report_of_hang;
 pub use run::{Programs, run_gate, run_pair};
 pub(crate) use safety::explore_part;
 pub use safety::judge_safety;

@@ -20,7 +20,7 @@ pub(super) use self::judging::finding_of;
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
 use super::sides::Built;
-use super::tiers::{Gate, broken_promise, ran};
+use super::tiers::{Gate, broken_promise, ran, status_without};
 pub use crate::pair::row;
 use crate::pair::{
     Arm, Arms, Block, BlockSpec, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
@@ -79,6 +79,8 @@ pub struct Outcome {
     pub notes: Vec<String>,
     /// The largest shift of CPU time between the base and its copy.
     noise_of_cpu_time: f64,
+    /// The rows that there was no time to measure.
+    left_out: Vec<String>,
 }
 
 impl Gate<'_> {
@@ -88,7 +90,7 @@ impl Gate<'_> {
             Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
                 let protocols = protocols_of(&built.head, HEAD)?;
                 let judged =
-                    protocols.iter().filter(|name| self.asks_for(name)).count() * PAIRED_METRICS.len();
+                    protocols.iter().filter(|name| self.is_reached(name)).count() * PAIRED_METRICS.len();
                 let notes =
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..ran(Tier::Paired) })
@@ -108,7 +110,7 @@ impl Gate<'_> {
     ) -> Result<TierReport, GateError> {
         let (policy, until) = (&self.options.policy, self.time.end_of(Tier::Paired));
         let of_base = listed_by(&built.base, BASE)?;
-        let mut protocols = Vec::from_iter(self.suite.all().iter().filter(|one| self.asks_for(&one.name)));
+        let mut protocols = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
         let of_head = listed_by(&built.head, HEAD)?;
         protocols.retain(|one| {
             [&of_base, &of_head].iter().all(|side| side.iter().any(|(name, _)| *name == one.name))
@@ -137,7 +139,7 @@ impl Gate<'_> {
         let rows: Vec<String> = of_base.iter().chain(&of_head).map(|name| row(name)).collect();
         let names = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
         self.remember(Tier::Paired, names);
-        let measured = |name: &&String| self.asks_for(name);
+        let measured = |name: &&String| self.is_reached(name);
         let both: Vec<String> =
             of_head.iter().filter(|name| of_base.contains(name)).filter(measured).cloned().collect();
         let contest = Contest {
@@ -174,7 +176,11 @@ impl Gate<'_> {
         // What the base does not have was not compared with anything.
         let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
         let (control, notes) = (Some(found.control), found.notes);
-        Ok((TierReport { judged, findings, control, notes, ..ran(Tier::Paired) }, found.noise_of_cpu_time))
+        let status = status_without(Tier::Paired, &found.left_out, policy);
+        Ok((
+            TierReport { status, judged, findings, control, notes, ..ran(Tier::Paired) },
+            found.noise_of_cpu_time,
+        ))
     }
 }
 
@@ -271,6 +277,7 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
         return Err(PairError::Interrupted);
     }
     let mut outcome = builds.benches.outcome();
+    outcome.left_out = course.left_out.iter().map(|(index, _)| row(&builds.specs[*index].protocol)).collect();
     outcome.notes.extend(course.left_out.iter().map(|(index, took)| {
         let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
         format!("{row}: not measured: a round takes {seconds:.0} s: {NO_TIME}")

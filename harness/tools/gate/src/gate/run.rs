@@ -8,20 +8,25 @@ use consensus_bench_data::machine;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::store::Store;
+use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
+use super::accepted::{self, Accepted};
 use super::counting::counted_plans;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::{aged_and_durable, row};
+use super::schedule_files::finding_of_hang;
 use super::sides::{Built, io};
 use super::tiers::{Gate, not_run, or_not_run, ran};
 use crate::pair::PAIRED_METRICS;
-use crate::policy::PolicyError;
-use crate::report::{GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus};
+use crate::policy::{PolicyError, project_folder};
+use crate::report::{
+    Effect, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus,
+};
 
 /// Runs the tiers on a suite's protocols, or on those that were asked for, and says what follows. A tier that fails
 /// beside others takes nothing from what these found. `progress` is called with what runs.
@@ -32,8 +37,13 @@ pub fn run_gate(
     progress: impl Fn(&str) + Sync,
 ) -> Result<GateReport, GateError> {
     check_policy(suite, store, options)?;
+    let names = Vec::from_iter(suite.all().iter().map(|registration| registration.name.as_str()));
     let suite = &suite.select(&options.protocols)?;
     let mut gate = Gate::new(suite, store, options)?;
+    let of_base = gate.sides.file_before(accepted::FILE);
+    gate.accepted = Accepted::read(&project_folder(store), of_base.as_deref(), &names)?;
+    gate.sides.notes.append(&mut gate.accepted.notes);
+    gate.aim_at_change();
     gate.sides.notes.extend(options.policy.placements_left_out());
     let mut tiers = Vec::new();
     let is_same_code = !options.tiers_named && gate.sides.differ_in_comments_alone();
@@ -70,6 +80,17 @@ pub fn run_gate(
         Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() },
         gate.sides.notes,
     ))
+}
+
+/// Returns the report of a gate that ends because a replica hangs. It blocks whatever the policy says, for nothing else is judged.
+pub(crate) fn report_of_hang(hang: &Hang, store: &Store, options: &GateOptions) -> GateReport {
+    let findings = Vec::from_iter(finding_of_hang(hang, &store.home.join(FINDINGS), Effect::Block));
+    let base = options.base.clone().map(|name| Side { name, commit: None });
+    let head = Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
+    let notes = vec![
+        "a step that does not end cannot be stopped, so the gate ended there and reports nothing else".into(),
+    ];
+    report_of(options, vec![TierReport { judged: 1, findings, ..ran(Tier::Safety) }], base, head, notes)
 }
 
 /// Why a tier can't change the verdict any more; none when it can.

@@ -2,25 +2,25 @@
 //! same seeds every time, so a change that violates a guarantee under one of them is always reported.
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use consensus_bench_data::child::{PartError, ask_within};
 use consensus_bench_explore::{
     self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, out_of_reach,
 };
-use consensus_bench_run::run::{stoppable, time_limit};
+use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
+use super::accepted::Accepted;
 use super::error::GateError;
 use super::schedule_files::{explained, finding_of, replay_committed};
-use super::tiers::{Gate, not_run, ran};
+use super::tiers::{Gate, UNREACHED, not_run, ran};
 use crate::part::{Part, Schedules};
-use crate::policy::SafetyPolicy;
+use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
 /// Only the first finding of a protocol is shrunk, when it is explained.
@@ -53,7 +53,6 @@ impl Gate<'_> {
             let reason = "the policy requests no fault schedules: `[safety]` has `schedules = 0`";
             return Ok(not_run(Tier::Safety, reason.into(), false));
         }
-        let limit = self.time.end_of(Tier::Safety);
         let folder = self.store.home.join(FINDINGS);
         let judge = || {
             let is_asked_for = |name: &str| self.asks_for(name);
@@ -64,24 +63,36 @@ impl Gate<'_> {
                     return Ok(TierReport { status, ..ran(Tier::Safety) });
                 }
             };
-            let (judged, findings, notes) = judge_seeds(self.suite, policy, Some(&folder), progress)?;
+            let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
+            if reached.is_empty() && replayed.judged == 0 {
+                return Ok(TierReport {
+                    notes: replayed.notes,
+                    ..not_run(Tier::Safety, UNREACHED.into(), false)
+                });
+            }
+            let shard = self.options.policy.shard;
+            let seeds = Seeds { policy, shard, accepted: &self.accepted, folder: Some(&folder) };
+            let (judged, findings, mut notes) = seeds.judge(&reached, progress)?;
+            notes.extend(shard.map(|Shard { number, of }| {
+                format!("this is shard {number} of {of}, and covers only its part of the seeds")
+            }));
             let findings = [replayed.findings, findings].concat();
-            let gaps = findings.is_empty().then(|| not_covered(self.suite)).flatten();
+            let gaps = findings.is_empty().then(|| not_covered(&reached)).flatten();
             Ok(report_of(
                 replayed.judged + judged,
                 findings,
                 [replayed.notes, notes, Vec::from_iter(gaps)].concat(),
             ))
         };
-        // Schedules that were cut off are counted in the report, and Ctrl-C is seen where the tiers are run.
-        stoppable(Some(limit), judge).unwrap_or_else(|_| Ok(ran(Tier::Safety)))
+        // Ctrl-C is seen where the tiers are run.
+        stoppable(None, judge).unwrap_or_else(|_| Ok(ran(Tier::Safety)))
     }
 }
 
 /// What the adapters give no schedule a way to try, in one line.
-fn not_covered(suite: &Suite) -> Option<String> {
+fn not_covered(protocols: &[&Registration]) -> Option<String> {
     let mut gaps = BTreeMap::<String, Vec<&str>>::new();
-    for registration in suite.all().iter().filter(|one| one.simulates().is_ok()) {
+    for registration in protocols.iter().filter(|one| one.simulates().is_ok()) {
         for gap in out_of_reach(&*registration.protocol) {
             gaps.entry(gap).or_default().push(&registration.name);
         }
@@ -103,12 +114,13 @@ fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierR
     TierReport { status, judged, findings, notes, ..ran(Tier::Safety) }
 }
 
-/// A number of schedules of one kind, from seed 0 on.
+/// A number of schedules of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) series: Series,
     /// Byzantine replicas of plain schedules.
     pub(super) byzantine: usize,
+    pub(super) first_seed: u64,
     pub(super) count: u64,
 }
 
@@ -128,10 +140,13 @@ impl Batch {
         let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
             series: Series::Plain,
             byzantine,
+            first_seed: 0,
             count: plain,
         });
         let drawn = [(Series::Varied(None), varied), (Series::Wide(None), wide)];
-        Ok(plain.chain(drawn.map(|(series, count)| Batch { series, byzantine: 0, count })).collect())
+        Ok(plain
+            .chain(drawn.map(|(series, count)| Batch { series, byzantine: 0, first_seed: 0, count }))
+            .collect())
     }
 
     /// Those of the safety tier.
@@ -140,6 +155,13 @@ impl Batch {
         policy: &SafetyPolicy,
     ) -> Result<Vec<Batch>, LaunchError> {
         Batch::all(registration, policy.schedules, policy.schedules.saturating_mul(VARIED_PER_PLAIN))
+    }
+
+    /// Returns a shard's part of the seeds.
+    fn part(self, Shard { number, of }: Shard) -> Batch {
+        let [first, end] = [number - 1, number]
+            .map(|shards| (u128::from(self.count) * u128::from(shards) / u128::from(of)) as u64);
+        Batch { first_seed: self.first_seed + first, count: end - first, ..self }
     }
 
     fn name(self) -> &'static str {
@@ -156,22 +178,21 @@ impl Batch {
         self,
         protocol: &str,
         progress: impl Fn(&str),
-        explore: impl Fn(Schedules) -> Result<Explored, E>,
+        mut explore: impl FnMut(Schedules) -> Result<Explored, E>,
     ) -> Result<Explored, E> {
-        let (mut all, mut first_seed) = (Explored::default(), 0);
+        let (mut all, mut tried) = (Explored::default(), 0);
         while all.schedules < self.count && all.findings.is_empty() {
             progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
             let count = AT_ONCE.min(self.count - all.schedules);
             let Explored { schedules, findings, undecided } = explore(Schedules {
                 protocol: protocol.into(),
                 byzantine: self.byzantine,
-                first_seed,
+                first_seed: self.first_seed + tried,
                 count,
             })?;
-            (first_seed, all.schedules, all.findings) =
-                (first_seed + count, all.schedules + schedules, findings);
-            let is_rare = self.series != Series::Plain
-                && first_seed - all.schedules <= first_seed.div_ceil(ONE_CUT_OFF_IN);
+            (tried, all.schedules, all.findings) = (tried + count, all.schedules + schedules, findings);
+            let is_rare =
+                self.series != Series::Plain && tried - all.schedules <= tried.div_ceil(ONE_CUT_OFF_IN);
             let was_stopped = schedules + (undecided.len() as u64) < count;
             if was_stopped || !(undecided.is_empty() || is_rare) {
                 all.undecided = if is_rare { Vec::new() } else { undecided };
@@ -207,27 +228,33 @@ impl Batch {
         self.run(protocol, progress, |asked| ask_within(command(), &program, &part(asked), HANGS))
     }
 
-    /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
-    pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
+    /// Returns the row of a seed, and the command that repeats it.
+    fn row_and_command(self, protocol: &str, seed: u64) -> (String, String) {
         let (kind, flag) = match (self.series, self.byzantine) {
             (Series::Wide(_), _) => ("wide_", " --wide".into()),
             (Series::Varied(_), _) => ("varied_", " --varied".into()),
             (Series::Plain, 0) => ("", String::new()),
             (Series::Plain, byzantine) => ("", format!(" --byzantine {byzantine}")),
         };
-        let row = |seed| format!("safety/{protocol}/{kind}seed={seed}");
-        let command = |seed| format!("explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}");
-        let broken = explored.findings.iter().filter_map(|found| {
-            Some(finding_of(&row(found.seed), found.violations.first()?, &command(found.seed), effect))
-        });
-        let open = |&seed: &u64| Finding {
-            verdict: FindingVerdict::Inconclusive,
-            reason: Some(format!(
-                "no verdict: {}; `cargo consensus-bench {}`",
-                Survey::why_undecided(),
-                command(seed)
-            )),
-            ..Finding::about(&row(seed), effect)
+        (
+            format!("safety/{protocol}/{kind}seed={seed}"),
+            format!("explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}"),
+        )
+    }
+
+    fn finding(self, protocol: &str, found: &explore::Finding, effect: Effect) -> Option<Finding> {
+        let (row, command) = self.row_and_command(protocol, found.seed);
+        finding_of(&row, &found.violations, &command, effect)
+    }
+
+    /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
+    pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
+        let broken = explored.findings.iter().filter_map(|found| self.finding(protocol, found, effect));
+        let open = |&seed: &u64| {
+            let (row, command) = self.row_and_command(protocol, seed);
+            let reason =
+                Some(format!("no verdict: {}; `cargo consensus-bench {command}`", Survey::why_undecided()));
+            Finding { verdict: FindingVerdict::Inconclusive, reason, ..Finding::about(&row, effect) }
         };
         broken.chain(explored.undecided.iter().map(open)).collect()
     }
@@ -254,58 +281,94 @@ pub fn judge_safety(
     policy: &SafetyPolicy,
     progress: impl Fn(&str),
 ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
-    judge_seeds(suite, policy, None, progress)
+    let seeds = Seeds { policy, shard: None, accepted: &Accepted::default(), folder: None };
+    seeds.judge(&Vec::from_iter(suite.all()), &progress)
 }
 
-/// The same, and the first finding of each protocol is explained if there is a folder for its files.
-fn judge_seeds(
-    suite: &Suite,
-    policy: &SafetyPolicy,
-    folder: Option<&Path>,
-    progress: impl Fn(&str),
-) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
-    let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
-    let mut batches = Vec::new();
-    for registration in suite.all() {
-        // A panic at the launch is a finding of the first schedule.
-        let simulates = catch_unwind(AssertUnwindSafe(|| registration.simulates()));
-        if let Ok(Err(error @ LaunchError::NotSimulated { .. })) = simulates {
-            notes.push(format!("{}: not explored: {error}", registration.name));
-            continue;
+/// The seeds of one run of the tier.
+struct Seeds<'a> {
+    policy: &'a SafetyPolicy,
+    shard: Option<Shard>,
+    /// A known finding does not end the seeds of its protocol.
+    accepted: &'a Accepted,
+    /// The first new finding of each protocol is explained if there is a folder for its files.
+    folder: Option<&'a Path>,
+}
+
+impl Seeds<'_> {
+    fn judge(
+        &self,
+        protocols: &[&Registration],
+        progress: &impl Fn(&str),
+    ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
+        let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
+        for registration in protocols {
+            // The first launch is that of a schedule, so that a panic or a hang in it is a finding.
+            match self.run_all(registration, &mut findings, progress) {
+                Ok(schedules) => judged += schedules as usize,
+                Err(error) => match registration.simulates() {
+                    Err(why @ LaunchError::NotSimulated { .. }) => {
+                        notes.push(format!("{}: not explored: {why}", registration.name))
+                    }
+                    _ => return Err(error),
+                },
+            }
         }
-        let all = Batch::of_policy(registration, policy)?;
-        batches.extend(all.into_iter().map(|batch| (registration, batch)));
+        Ok((judged, findings, notes))
     }
-    // Short ones first: what they leave of their time goes to the long ones.
-    batches.sort_by_key(|(_, batch)| batch.series != Series::Plain);
-    let mut broken = Vec::new();
-    for (index, (registration, batch)) in batches.iter().enumerate() {
-        let name = &registration.name;
-        if broken.contains(&name) {
-            continue;
+
+    /// Runs the batches of a protocol up to the first new finding, and returns how many schedules had a verdict.
+    fn run_all(
+        &self,
+        registration: &Registration,
+        findings: &mut Vec<Finding>,
+        progress: &impl Fn(&str),
+    ) -> Result<u64, ExploreError> {
+        let mut schedules = 0;
+        for batch in Batch::of_policy(registration, self.policy)? {
+            let batch = self.shard.map_or(batch, |shard| batch.part(shard));
+            let explored = self.run(batch, registration, findings, progress)?;
+            schedules += explored.schedules;
+            if !explored.findings.is_empty() {
+                break;
+            }
         }
-        let run = || batch.run(name, &progress, |asked| explore_part(registration, &asked, batch.series));
-        let explored =
-            stoppable(share_of_time(batches.len() - index), run).unwrap_or(Ok(Explored::default()))?;
-        judged += explored.schedules as usize;
-        let mut found = batch.findings(name, &explored, policy.effect).into_iter();
-        if let Some((first, folder)) = explored.findings.first().zip(folder) {
+        Ok(schedules)
+    }
+
+    /// Runs a batch, and adds its findings. Those that it returns are without the known ones.
+    fn run(
+        &self,
+        batch: Batch,
+        registration: &Registration,
+        findings: &mut Vec<Finding>,
+        progress: &impl Fn(&str),
+    ) -> Result<Explored, ExploreError> {
+        let (name, effect) = (&registration.name, self.policy.effect);
+        let explore = |asked| {
+            let mut explored = explore_part(registration, &asked, batch.series)?;
+            explored.findings.retain(|found| {
+                let finding = batch.finding(name, found, effect);
+                let known = finding.filter(|one| self.accepted.excuse_for(Tier::Safety, one).is_some());
+                known.map(|known| findings.push(known)).is_none()
+            });
+            Ok::<_, ExploreError>(explored)
+        };
+        let explored = batch.run(name, progress, explore)?;
+        let mut found = batch.findings(name, &explored, effect).into_iter();
+        if let Some((first, folder)) = explored.findings.first().zip(self.folder) {
             progress(&format!("safety/{name}: shrinking seed {}", first.seed));
             findings.extend(found.next().map(|one| batch.explained(one, registration, first.seed, folder)));
         }
         findings.extend(found);
-        if !explored.findings.is_empty() {
-            broken.push(name);
-        } else if explored.undecided.is_empty() && explored.schedules < batch.count {
-            notes.push(format!(
-                "{name}: {} of {} {}: the time budget ran out (`minutes` in [budget] of the policy)",
-                explored.schedules,
-                batch.count,
-                batch.name()
-            ));
+        if explored.findings.is_empty() && explored.undecided.is_empty() && explored.schedules < batch.count {
+            let reason =
+                format!("incomplete: {} of {} {} were run", explored.schedules, batch.count, batch.name());
+            let about = Finding::about(&format!("safety/{name}"), effect);
+            findings.push(Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about });
         }
+        Ok(explored)
     }
-    Ok((judged, findings, notes))
 }
 
 fn plan_of(registration: &Registration) -> Plan {
@@ -329,13 +392,6 @@ pub(crate) fn explore_part(
     Ok(Explored { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 
-/// When the next of so many sweeps has to end, for each to have as much of the time that is left; never where time
-/// is not limited.
-fn share_of_time(sweeps: usize) -> Option<Instant> {
-    let now = Instant::now();
-    time_limit().map(|limit| now + limit.saturating_duration_since(now) / sweeps.max(1) as u32)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -353,11 +409,27 @@ mod tests {
                     undecided,
                 })
             };
-            let explored = Batch { series, byzantine: 0, count: 1_000 }.run("a", |_| {}, explore).unwrap();
+            let explored = Batch { series, byzantine: 0, first_seed: 0, count: 1_000 }
+                .run("a", |_| {}, explore)
+                .unwrap();
             (explored.schedules, explored.undecided.len())
         };
         let (plain, varied) = (Series::Plain, Series::Varied(None));
         assert_eq!([run(varied, 100), run(varied, 10), run(plain, 100)], [(1_000, 0), (90, 10), (99, 1)]);
+    }
+
+    #[test]
+    fn shards_have_every_seed_once() {
+        let all = Batch { series: Series::Plain, byzantine: 0, first_seed: 0, count: 250 };
+        let mut seeds = Vec::new();
+        for number in 1..=3 {
+            let explore = |Schedules { first_seed, count, .. }| {
+                seeds.extend(first_seed..first_seed + count);
+                Ok::<_, ()>(Explored { schedules: count, ..Explored::default() })
+            };
+            all.part(Shard { number, of: 3 }).run("a", |_| {}, explore).unwrap();
+        }
+        assert_eq!(seeds, Vec::from_iter(0..250));
     }
 
     #[test]

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use consensus_bench_data::caller::folder_of_caller;
 use consensus_bench_data::output::{as_typed, printable};
 use consensus_bench_data::store::Store;
-use consensus_bench_explore::{Case, EXTENSION, Effort, Explained, Search, Survey, Violation};
+use consensus_bench_explore::{Case, EXTENSION, Effort, Explained, Hang, Search, Survey, Violation};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 
@@ -18,7 +17,7 @@ use crate::report::{Effect, Finding, FindingVerdict, STORY};
 /// Where a project keeps its schedules.
 const FOLDER: &str = "ci/schedules";
 /// The command that replays a finding shrinks it further.
-const EFFORT: Effort = Effort { runs: 600, time: Duration::from_secs(15) };
+const EFFORT: Effort = Effort { runs: 600, events: 10_000_000 };
 
 /// What the committed schedules came to.
 #[derive(Default)]
@@ -57,8 +56,8 @@ pub(super) fn replay_committed(
         replayed.judged += 1;
         let row = format!("safety/{name}/{}", path.file_name().unwrap_or_default().to_string_lossy());
         let command = format!("explore --protocol {name} --replay {}", as_typed(&shown));
-        let found = explained.violations.first().map(|first| finding_of(&row, first, &command, effect));
-        replayed.findings.extend(found.map(|found| with_story(found, &explained)));
+        let found = finding_of(&row, &explained.violations, &command, effect);
+        replayed.findings.extend(found.map(|found| with_lines(found, story_of(&explained))));
     }
     if !others.is_empty() {
         let others = Vec::from_iter(others).join(", ");
@@ -85,17 +84,26 @@ fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// The finding of a violation, with the command that repeats it. Its metric is the promise, where that is not about safety.
-pub(super) fn finding_of(row: &str, violation: &Violation, command: &str, effect: Effect) -> Finding {
+/// Returns the finding of a schedule's violations, with the command that repeats it; `None` without any. Its metric is the
+/// first one's promise, where that is not about safety.
+pub(super) fn finding_of(
+    row: &str,
+    violations: &[Violation],
+    command: &str,
+    effect: Effect,
+) -> Option<Finding> {
+    let (violation, later) = violations.split_first()?;
     // The rest follows from the first clause, and the command prints it all.
     let what = violation.what.split("; ").next().unwrap_or_default();
+    // They are part of the text that accepts a known finding, which so hides no new kind of violation.
+    let later = String::from_iter(later.iter().map(|later| format!(", then {}", later.promise.name())));
     let promise = violation.promise.name();
-    Finding {
+    Some(Finding {
         verdict: FindingVerdict::Unsafe,
         metric: if violation.promise.is_safety() { String::new() } else { promise.into() },
-        reason: Some(format!("{promise}: {what}; `cargo consensus-bench {command}`")),
+        reason: Some(format!("{promise}: {what}{later}; `cargo consensus-bench {command}`")),
         ..Finding::about(row, effect)
-    }
+    })
 }
 
 /// Shrinks the schedule of the search's first seed, writes its files into a folder, and adds its story to the finding. A finding
@@ -106,21 +114,57 @@ pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration
         let case = search.shrink((&mut survey, 0), EFFORT, |_| ()).ok()??;
         let (explained, path) =
             (case.run(on).ok().filter(|ran| !ran.violations.is_empty())?, case.path_in(folder));
-        if let Err(error) =
-            case.write(&path, &explained.violations).and_then(|()| explained.write(&case, &path))
+        let files = match case
+            .write(&path, &explained.violations)
+            .and_then(|()| explained.write(&case, &path))
         {
-            eprintln!("the files of a finding were not written: {error}");
-        }
-        Some(explained)
+            Ok(written) => files_in_words(&path, written.as_ref().map(|written| written.diagram.as_path())),
+            Err(error) => vec![format!("its files were not written: {error}")],
+        };
+        Some((explained, files))
     };
     match stoppable(None, explain) {
-        Ok(Some(explained)) => with_story(finding, &explained),
+        Ok(Some((explained, files))) => with_lines(finding, [story_of(&explained), files].concat()),
         _ => finding,
     }
 }
 
-fn with_story(mut finding: Finding, explained: &Explained) -> Finding {
-    let lines = explained.violations.iter().take(1).map(Violation::to_string).chain(explained.story());
-    finding.reason.get_or_insert_default().extend([STORY, &Vec::from_iter(lines).join("\n")]);
+/// Returns the finding of a replica that hangs, and writes its schedule into a folder.
+pub(super) fn finding_of_hang(hang: &Hang, folder: &Path, effect: Effect) -> Option<Finding> {
+    let name = &hang.case.protocol;
+    let command = format!("explore --protocol {name} --replay {}", from_here(&hang.case.path_in(folder)));
+    let files = match hang.write(folder) {
+        Ok(path) => files_in_words(&path, None),
+        Err(error) => vec![format!("its schedule was not written: {error}")],
+    };
+    let finding = finding_of(
+        &format!("safety/{name}/{}", hang.case.seed_in_words()),
+        std::slice::from_ref(&hang.violation),
+        &command,
+        effect,
+    )?;
+    Some(with_lines(finding, [vec![hang.violation.to_string()], files].concat()))
+}
+
+/// Returns the lines that name the files of a finding, and the command that keeps it.
+fn files_in_words(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
+    let (kept, schedule) =
+        (from_here(&project_folder(&consensus_bench_command::store()).join(FOLDER)), from_here(schedule));
+    let diagram = diagram.map(|diagram| format!("diagram: {}", from_here(diagram)));
+    let keep = format!("to keep it as a regression test: mkdir -p {kept} && cp {schedule} {kept}");
+    [String::new(), format!("schedule: {schedule}")].into_iter().chain(diagram).chain([keep]).collect()
+}
+
+/// Returns a path as it is typed in the caller's folder.
+fn from_here(path: &Path) -> String {
+    as_typed(&path.strip_prefix(folder_of_caller()).unwrap_or(path).to_string_lossy())
+}
+
+fn story_of(explained: &Explained) -> Vec<String> {
+    explained.violations.iter().take(1).map(Violation::to_string).chain(explained.story()).collect()
+}
+
+fn with_lines(mut finding: Finding, lines: Vec<String>) -> Finding {
+    finding.reason.get_or_insert_default().extend([STORY, &lines.join("\n")]);
     finding
 }

@@ -12,6 +12,8 @@ use consensus_bench_data::store::Store;
 use super::error::GateError;
 use super::manifests;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_of};
+use super::reach::Change;
+use super::source::metadata::Metadata;
 use super::source::{self, Repository, Worktree, comments, dependencies};
 use crate::report::{Side, Tier};
 
@@ -94,6 +96,21 @@ impl<'a> Sides<'a> {
                 short(&into)
             ));
         }
+        let manifest = place.join("Cargo.toml").display().to_string();
+        let is_moved = || {
+            let files = repository.changed_files(&commit, &head).unwrap_or_default();
+            files.iter().any(|file| file.ends_with("Cargo.toml") && repository.file_at(&head, file).is_none())
+        };
+        if repository.file_at(&head, &manifest).is_some()
+            && repository.file_at(&commit, &manifest).is_none()
+            && !is_moved()
+        {
+            sides.is_first = true;
+            sides
+                .notes
+                .push(format!("this change adds {manifest}, so `{name}` has no program to compare with"));
+            return Ok(sides);
+        }
         sides.base = Some(Base { repository, place, name: name.clone(), commit, head });
         Ok(sides)
     }
@@ -148,6 +165,43 @@ impl<'a> Sides<'a> {
         !files.is_empty() && repository.check_clean().is_ok() && files.iter().all(is_same)
     }
 
+    /// Returns what the change does to the code, or `None` without a base or with changes that are not committed.
+    pub(super) fn change(&mut self) -> Option<Change> {
+        let Base { repository, commit, head, place, .. } = self.base.as_ref()?;
+        repository.check_clean().ok()?;
+        let versions = |file: &str| [commit, head].map(|side| repository.file_at(side, file));
+        let all = repository.changed_files(commit, head).ok().filter(|files| !files.is_empty())?;
+        let of_code = all.iter().filter(|file| !comments::is_same_code(file, || versions(file)));
+        let files = Vec::from_iter(of_code.map(PathBuf::from));
+        let manifests = versions(&place.join("Cargo.toml").display().to_string());
+        let (place, has_code) = (place.clone(), !files.is_empty());
+        let mut change = Change { files, place, manifests, graphs: None };
+        if has_code && let Ok(Some(folders)) = self.check_out() {
+            let graph = |(folder, side): (&PathBuf, &str)| {
+                let top = self.store.home.join(FOLDER).join(side).canonicalize().ok()?;
+                let mut graph = Metadata::of_host(folder).ok()?.graph();
+                for unit in graph.values_mut() {
+                    let within =
+                        |folder: PathBuf| Some(folder.canonicalize().ok()?.strip_prefix(&top).ok()?.into());
+                    unit.folder = unit.folder.take().and_then(within);
+                }
+                Some(graph)
+            };
+            change.graphs = graph((&folders[0], BASE)).zip(graph((&folders[1], HEAD)));
+        }
+        Some(change)
+    }
+
+    /// Returns a file of the workspace as it was before the change: in the base, or without one in the latest commit.
+    pub(super) fn file_before(&self, path: &str) -> Option<Vec<u8>> {
+        if self.base.is_some() {
+            return self.file_of_base(path).map(|(_, text)| text);
+        }
+        let workspace = source::workspace(self.store);
+        let repository = Repository::of(&workspace).ok()?;
+        repository.file_at("HEAD", &repository.place_of(&workspace).join(path).display().to_string())
+    }
+
     /// A file of the workspace as the base has committed it, with a name for errors; none without a base, or when it has none.
     pub(super) fn file_of_base(&self, path: &str) -> Option<(PathBuf, Vec<u8>)> {
         let base = self.base.as_ref()?;
@@ -185,10 +239,11 @@ impl<'a> Sides<'a> {
         if let Some([base, head]) = &self.trees {
             let (tree, other) = if side == BASE { (base, HEAD) } else { (head, BASE) };
             dependencies::lend(&target_of(self.store, other), &target, &tree.folder);
-            if let Some(usual) = self.store.home.parent().filter(|_| !target.exists())
+            if !target.exists()
                 && source::cargo::builds_alike(&tree.folder)
+                && let Ok(usual) = Metadata::of(&source::workspace(self.store), &["--no-deps"])
             {
-                dependencies::lend(usual, &target, &tree.folder);
+                dependencies::lend(usual.build_folder(), &target, &tree.folder);
             }
         }
         target
@@ -205,7 +260,7 @@ impl<'a> Sides<'a> {
         std::fs::create_dir_all(&programs).map_err(|source| io(&programs, source))?;
         let names = [format!("{BASE} {}", base.name), HEAD.to_string()];
         let build = &self.options.policy.build;
-        let (mut built, mut manifests) = (Vec::new(), Vec::new());
+        let (mut built, mut manifests, mut made) = (Vec::new(), Vec::new(), Vec::new());
         for ((tree, name), side) in trees.iter().zip(&names).zip([BASE, HEAD]) {
             progress(&format!("building {name}"));
             let top = self.store.home.join(FOLDER).join(side);
@@ -221,9 +276,19 @@ impl<'a> Sides<'a> {
                     &built_one,
                 )?,
             };
+            made.push(program.clone());
             let copy = programs.join(side);
             std::fs::copy(&program, &copy).map_err(|source| io(&copy, source))?;
             built.push(copy);
+        }
+        if !manifests::are_all(&self.options.protocols) && is_one_file(&made[0], &made[1]) {
+            let output = format!(
+                "its program is the same file as the base's, {}, so the two were built in a shared folder; remove the links \
+                 to that folder from {}",
+                made[0].display(),
+                self.store.home.join(FOLDER).display()
+            );
+            return Err(source::SourceError::Build { name: HEAD.into(), output }.into());
         }
         let is_new = |head: &&NamedManifest| manifests[0].iter().all(|base| base.name != head.name);
         self.notes.extend(manifests[1].iter().filter(is_new).map(|new| {
@@ -241,6 +306,13 @@ impl<'a> Sides<'a> {
         self.built = Some(Built { base, copy, head });
         Ok(self.built.clone())
     }
+}
+
+/// Returns whether two paths lead to one file. Cargo links a program to its file in the build folder.
+fn is_one_file(one: &Path, other: &Path) -> bool {
+    use std::os::unix::fs::MetadataExt;
+    let identity = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
+    identity(one).is_some() && identity(one) == identity(other)
 }
 
 /// What git, and with it GitHub, calls the commit before the first.

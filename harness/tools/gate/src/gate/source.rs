@@ -199,7 +199,7 @@ impl Worktree {
     /// Gives the commit a lock file when it has none, so that both sides have the same dependencies.
     pub fn lend_lock_file(&self, other: &Worktree) -> Result<(), SourceError> {
         let (own, theirs) = (self.folder.join("Cargo.lock"), other.folder.join("Cargo.lock"));
-        if own.exists() || !theirs.exists() {
+        if own.exists() || !theirs.exists() || !self.folder.exists() {
             return Ok(());
         }
         std::fs::copy(&theirs, &own).map(|_| ()).map_err(|source| SourceError::Io { path: own, source })

@@ -15,7 +15,7 @@ use consensus_bench_table::quantity::of_metric;
 use super::counting::that_can_run;
 use super::error::GateError;
 use super::sides::io;
-use super::tiers::{Gate, not_run, ran};
+use super::tiers::{Gate, not_run, ran, status_without};
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
 
@@ -28,11 +28,13 @@ impl Gate<'_> {
             return nothing("the policy names no scenario: `[targets]` has an empty `scenarios`".into());
         }
         let named = &policy.targets.protocols;
-        let protocols: Vec<String> = named.iter().filter(|name| self.asks_for(name)).cloned().collect();
+        let protocols: Vec<String> = named.iter().filter(|name| self.is_reached(name)).cloned().collect();
         if protocols.is_empty() && !named.is_empty() {
-            return nothing(format!("none of {} was selected", named.join(", ")));
+            let how = if self.reached.is_some() { "is reached by the change" } else { "was selected" };
+            return nothing(format!("none of {} {how}", named.join(", ")));
         }
-        let suite = self.suite.select(&protocols)?;
+        let suite =
+            self.suite.select(self.reached.as_ref().filter(|_| named.is_empty()).unwrap_or(&protocols))?;
         let (plans, mut notes) = that_can_run(&suite, plans);
         let mut jobs = jobs_of(&suite, &plans, Limits::default())?;
         // As in `run`, a protocol that can't run a scenario has no row, unless the policy asks for it by name.
@@ -48,7 +50,7 @@ impl Gate<'_> {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = tempfile::tempdir().map_err(|source| io("folder for logs", source))?;
-        let mut results = Vec::new();
+        let (mut results, mut left_out) = (Vec::new(), Vec::new());
         let limit = self.time.end_of(Tier::Targets);
         for job in jobs {
             if Instant::now() > limit {
@@ -56,13 +58,14 @@ impl Gate<'_> {
                     "{}: the time budget ran out before it started (`minutes` in [budget] of the policy)",
                     job.pair.id()
                 ));
+                left_out.push(job.pair.id());
                 continue;
             }
             progress(&format!("targets/{}", job.pair.id()));
             results.push(job.run_sleeping(folder.path(), &Progress::default()).result);
         }
         let whole = notes.is_empty() && results.iter().all(|result| reason_not_to_compare(result).is_none());
-        if whole && self.options.protocols.is_empty() {
+        if whole && self.options.protocols.is_empty() && self.reached.is_none() {
             let of_result = |result: &ScenarioResult| {
                 let row = row_of(result);
                 result.metrics.iter().map(|metric| (row.clone(), metric.name.clone())).collect::<Vec<_>>()
@@ -74,7 +77,13 @@ impl Gate<'_> {
             )?;
         }
         let (judged, findings) = judge_targets(&results, policy);
-        Ok(TierReport { judged, findings, notes, ..ran(Tier::Targets) })
+        Ok(TierReport {
+            status: status_without(Tier::Targets, &left_out, policy),
+            judged,
+            findings,
+            notes,
+            ..ran(Tier::Targets)
+        })
     }
 }
 

@@ -8,6 +8,7 @@ use consensus_bench_compare::ExactValues;
 use consensus_bench_data::store::Store;
 use consensus_bench_run::suite::Suite;
 
+use super::accepted::Accepted;
 use super::error::GateError;
 use super::options::GateOptions;
 use super::sides::{Built, Sides};
@@ -15,12 +16,18 @@ use super::time::TimeBudget;
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
+/// The reason why a tier has no protocol to judge.
+pub(super) const UNREACHED: &str = "the change reaches no protocol";
+
 pub(super) struct Gate<'a> {
     pub(super) suite: &'a Suite,
     pub(super) store: &'a Store,
     pub(super) options: &'a GateOptions,
     pub(super) sides: Sides<'a>,
     pub(super) time: TimeBudget,
+    /// The protocols that the change can reach; `None` stands for all.
+    pub(super) reached: Option<Vec<String>>,
+    pub(super) accepted: Accepted,
     /// Rows and metrics that each tier knew.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
@@ -31,8 +38,7 @@ impl<'a> Gate<'a> {
         store: &'a Store,
         options: &'a GateOptions,
     ) -> Result<Self, GateError> {
-        let sides = Sides::find(store, options)?;
-        Ok(Gate { suite, store, options, sides, time: time_of(options), known: BTreeMap::new() })
+        Ok(Gate::of_sides(suite, store, options, Sides::find(store, options)?))
     }
 
     /// For programs that someone else built.
@@ -42,8 +48,42 @@ impl<'a> Gate<'a> {
         options: &'a GateOptions,
         built: Built,
     ) -> Self {
-        let sides = Sides::of_programs(store, options, built);
-        Gate { suite, store, options, sides, time: time_of(options), known: BTreeMap::new() }
+        Gate::of_sides(suite, store, options, Sides::of_programs(store, options, built))
+    }
+
+    fn of_sides(suite: &'a Suite, store: &'a Store, options: &'a GateOptions, sides: Sides<'a>) -> Self {
+        let time = TimeBudget::of(options.policy.budget.minutes, &options.tiers);
+        Gate {
+            suite,
+            store,
+            options,
+            sides,
+            time,
+            reached: None,
+            accepted: Accepted::default(),
+            known: BTreeMap::new(),
+        }
+    }
+
+    /// Leaves out the protocols that the change cannot reach, unless they are named. Named tiers always have some to judge.
+    pub(super) fn aim_at_change(&mut self) {
+        let is_aimed = |tier: &Tier| matches!(tier, Tier::Safety | Tier::Paired | Tier::Targets);
+        if !self.options.protocols.is_empty() || !self.options.tiers.iter().any(is_aimed) {
+            return;
+        }
+        let Some(change) = self.sides.change() else { return };
+        let (reached, note) = change.reached(self.suite, &self.options.policy.build.program);
+        // A gate that judged nothing does not pass.
+        if !reached.is_empty() || !self.options.tiers_named && self.options.policy.runs(Tier::Exact) {
+            self.sides.notes.push(note);
+            self.reached = Some(reached).filter(|reached| reached.len() < self.suite.all().len());
+        }
+    }
+
+    /// Returns whether a protocol gets seeds and timings.
+    pub(super) fn is_reached(&self, protocol: &str) -> bool {
+        self.asks_for(protocol)
+            && self.reached.as_ref().is_none_or(|reached| reached.iter().any(|name| name == protocol))
     }
 
     pub(super) fn tier(
@@ -54,6 +94,10 @@ impl<'a> Gate<'a> {
         if !self.options.policy.runs(tier) {
             return Ok(not_run(tier, "the policy ignores all of it".into(), false));
         }
+        if self.reached.as_ref().is_some_and(Vec::is_empty) && matches!(tier, Tier::Paired | Tier::Targets) {
+            return Ok(not_run(tier, UNREACHED.into(), false));
+        }
+        let (started, left_out) = (Instant::now(), self.time.left_out);
         let report = match tier {
             Tier::Safety => self.safety(progress),
             Tier::Exact => self.exact(progress),
@@ -61,14 +105,20 @@ impl<'a> Gate<'a> {
             Tier::Paired => self.paired(progress),
             Tier::Targets => self.targets(progress),
         };
-        report.map(or_not_run)
+        if matches!(tier, Tier::Safety | Tier::Exact) {
+            self.time.left_out = left_out + started.elapsed();
+        }
+        let mut report = or_not_run(report?);
+        let is_whole = tier != Tier::Safety || self.options.policy.shard.is_none();
+        self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));
+        Ok(report)
     }
 
     /// The programs of both commits; none without a base. Building them takes nothing from the time for judging.
     pub(super) fn built(&mut self, progress: &impl Fn(&str)) -> Result<Option<Built>, GateError> {
         let started = Instant::now();
         let built = self.sides.build(progress);
-        self.time.add_build(started.elapsed());
+        self.time.left_out += started.elapsed();
         built
     }
 
@@ -76,7 +126,7 @@ impl<'a> Gate<'a> {
     pub(super) fn note_rules_without_effect(&mut self, tiers: &[TierReport]) {
         let whole =
             |tier: &Tier| tiers.iter().any(|report| report.tier == *tier && report.status == TierStatus::Ran);
-        if !self.options.protocols.is_empty() || !Tier::ALL.iter().all(whole) {
+        if !self.options.protocols.is_empty() || self.reached.is_some() || !Tier::ALL.iter().all(whole) {
             return;
         }
         let known: Vec<(Tier, &str, &str)> = self
@@ -134,10 +184,6 @@ impl<'a> Gate<'a> {
     }
 }
 
-fn time_of(options: &GateOptions) -> TimeBudget {
-    TimeBudget::of(options.policy.budget.minutes, &options.tiers)
-}
-
 /// A tier that came to its end and had nothing to judge counts as one that did not run: the reason is what matters.
 pub(super) fn or_not_run(report: TierReport) -> TierReport {
     if report.status != TierStatus::Ran || report.judged > 0 || !report.findings.is_empty() {
@@ -169,6 +215,21 @@ pub(super) fn ran(tier: Tier) -> TierReport {
         findings: Vec::new(),
         control: None,
         notes: Vec::new(),
+    }
+}
+
+/// Returns the status of a tier that had no time for these rows. It is no pass, unless nothing of them could block.
+pub(super) fn status_without(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
+    let rows = Vec::from_iter(rows.iter().filter(|row| policy.may_block(tier, row)).map(String::as_str));
+    match rows.is_empty() {
+        true => TierStatus::Ran,
+        false => TierStatus::Failed {
+            reason: format!(
+                "incomplete: there was no time for {}; raise `minutes` in [budget] of the policy",
+                rows.join(", ")
+            ),
+            of_baseline: false,
+        },
     }
 }
 

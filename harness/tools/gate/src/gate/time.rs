@@ -1,19 +1,25 @@
-//! How tiers share the time that a gate may take. Builds are not part of it: how long they take is up to what is judged.
+//! Shares the policy's minutes among the tiers that measure. Builds, schedules and exact counts take none of them, so their
+//! verdicts are the same on every machine.
 
 use std::time::{Duration, Instant};
 
 use crate::report::Tier;
 
-/// A tier's share of what is left for it and those after it: schedules and the comparison of programs take the most.
+/// Returns a tier's share of what is left for it and those after it.
 fn weight(tier: Tier) -> f64 {
-    if matches!(tier, Tier::Safety | Tier::Paired) { 2.0 } else { 1.0 }
+    match tier {
+        Tier::Safety | Tier::Exact => 0.0,
+        Tier::Paired => 3.0,
+        Tier::Instructions | Tier::Targets => 1.0,
+    }
 }
 
 /// The time of one gate.
 pub(super) struct TimeBudget {
     whole: Duration,
     started: Instant,
-    built_for: Duration,
+    /// The time since the start that does not count.
+    pub(super) left_out: Duration,
     tiers: Vec<Tier>,
 }
 
@@ -21,17 +27,12 @@ impl TimeBudget {
     /// Counts from now on.
     pub(super) fn of(minutes: f64, tiers: &[Tier]) -> TimeBudget {
         let whole = Duration::from_secs_f64(60.0 * minutes);
-        TimeBudget { whole, started: Instant::now(), built_for: Duration::ZERO, tiers: tiers.to_vec() }
-    }
-
-    /// Leaves out time that went into building.
-    pub(super) fn add_build(&mut self, took: Duration) {
-        self.built_for += took;
+        TimeBudget { whole, started: Instant::now(), left_out: Duration::ZERO, tiers: tiers.to_vec() }
     }
 
     /// When a tier that begins now has to end, so that those after it have their shares.
     pub(super) fn end_of(&self, tier: Tier) -> Instant {
-        let spent = self.started.elapsed().saturating_sub(self.built_for);
+        let spent = self.started.elapsed().saturating_sub(self.left_out);
         let from_here = self.tiers.iter().skip_while(|&&other| other != tier);
         let all: f64 = from_here.map(|&tier| weight(tier)).sum();
         let share = if all > 0.0 { weight(tier) / all } else { 1.0 };
@@ -49,9 +50,9 @@ mod tests {
         budget.started = Instant::now().checked_sub(Duration::from_secs(300)).unwrap();
         let minutes = |budget: &TimeBudget, tier| (budget.end_of(tier) - Instant::now()).as_secs_f64() / 60.0;
         // Five are left, of which this tier and the two after it may have their shares.
-        assert!((minutes(&budget, Tier::Instructions) - 1.25).abs() < 0.1);
+        assert!((minutes(&budget, Tier::Instructions) - 1.0).abs() < 0.1);
         assert!((minutes(&budget, Tier::Targets) - 5.0).abs() < 0.1);
-        budget.add_build(Duration::from_secs(180));
+        budget.left_out += Duration::from_secs(180);
         assert!((minutes(&budget, Tier::Targets) - 8.0).abs() < 0.1);
     }
 }

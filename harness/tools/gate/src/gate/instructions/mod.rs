@@ -30,7 +30,7 @@ pub use super::instructions_error::{InstructionsError, NO_VALGRIND};
 use super::options::{BASE, HEAD};
 use super::sides::io;
 use super::source::{SAME_LAYOUT, workspace};
-use super::tiers::{Gate, broken_promise, not_run as tier_not_run, ran};
+use super::tiers::{Gate, broken_promise, not_run as tier_not_run, ran, status_without};
 use super::values::{Known, Reference, judge_values};
 use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
@@ -55,7 +55,13 @@ impl Gate<'_> {
         }
         let workspace = workspace(self.store);
         match workspace.join(MANIFEST).is_file() {
-            true => self.instructions_of_package(&workspace, progress),
+            true => {
+                // Nearly all of its time goes into builds.
+                let started = Instant::now();
+                let report = self.instructions_of_package(&workspace, progress);
+                self.time.left_out += started.elapsed();
+                report
+            }
             false => self.instructions_of_programs(progress),
         }
     }
@@ -101,7 +107,7 @@ impl Gate<'_> {
         let protocols = names_of(self.suite);
         let left = self.time.end_of(Tier::Instructions).saturating_duration_since(Instant::now());
         // Each is counted on both sides.
-        let each = USUAL_TIME.min(left / (2 * protocols.len().max(1) as u32));
+        let each = left / (2 * protocols.len().max(1) as u32);
         let asked = match Asked::of(head, &protocols, each) {
             Err(PartError::Interrupted) => return Err(GateError::Interrupted),
             Err(PartError::Unsafe { reason }) => {
@@ -130,7 +136,11 @@ impl Gate<'_> {
             },
         };
         let new = count(&asked, head, HEAD);
-        self.judge_instructions(old, new, reference, asked.left_out)
+        let report = self.judge_instructions(old, new, reference, asked.left_out)?;
+        Ok(TierReport {
+            status: status_without(Tier::Instructions, &asked.without_time, &self.options.policy),
+            ..report
+        })
     }
 
     fn nothing_committed(&self) -> Result<TierReport, GateError> {
@@ -239,6 +249,7 @@ fn run(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<Str
     // Being set it also hides what a user's own configuration of cargo says, such as another target CPU.
     command.env("RUSTFLAGS", SAME_LAYOUT).env_remove("CARGO_ENCODED_RUSTFLAGS");
     command.env("CARGO_TARGET_DIR", &target).env("GUNGRAUN_HOME", target.join("gungraun"));
+    command.env("CARGO_BUILD_BUILD_DIR", &target).env("CARGO_TERM_COLOR", "never");
     command.envs(layout::variable());
     let output = command.stdin(Stdio::null()).output().map_err(not_started)?;
     if output.status.success() {

@@ -55,14 +55,22 @@ pub(super) struct Asked {
     work: Vec<CountedWork>,
     /// Protocols that can't be counted, a sentence each.
     pub(super) left_out: Vec<String>,
+    /// The rows among those that more time would have counted.
+    pub(super) without_time: Vec<String>,
 }
 
 impl Asked {
-    /// Finds out how many commits of each protocol callgrind counts in about this time.
+    /// Finds out how many commits of each protocol callgrind counts in its usual time, and at most in this time.
     pub(super) fn of(program: &Path, protocols: &[String], time: Duration) -> Result<Asked, PartError> {
         let mut asked = Asked::default();
         for protocol in protocols {
             match commits_within(program, protocol, time)? {
+                Ok(0..FEWEST_COMMITS) => {
+                    asked
+                        .left_out
+                        .push(format!("{protocol}: not counted: its commits take too long under callgrind"));
+                    asked.without_time.push(format!("{ROW_PREFIX}{protocol}"));
+                }
                 Ok(commits) => asked.work.push(CountedWork { protocol: protocol.clone(), commits }),
                 Err(why) => asked.left_out.push(format!("{protocol}: not counted: {why}")),
             }
@@ -78,7 +86,7 @@ impl Asked {
         if let Some(first) = work.first() {
             ask::<Answer>(program, &Part::Count(CountedWork { commits: 1, ..first.clone() }), LIMIT)?;
         }
-        Ok(Asked { work, left_out: Vec::new() })
+        Ok(Asked { work, ..Asked::default() })
     }
 
     /// Counts all of it with a program. Rows and metrics are those of [`measure`](super::measure).
@@ -116,11 +124,8 @@ fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Resu
         Answer::NotSimulated(why) => return Ok(Err(why)),
     };
     let of_all = SLOWER * Duration::from_nanos(counted.real_ns.max(1)).as_secs_f64();
-    let affordable = (FEWEST_COMMITS as f64 * time.as_secs_f64() / of_all) as u64;
-    Ok(match affordable {
-        0..FEWEST_COMMITS => Err("its commits take too long under callgrind".into()),
-        affordable => Ok(affordable.min(COMMITS)),
-    })
+    let within = |time: Duration| (FEWEST_COMMITS as f64 * time.as_secs_f64() / of_all) as u64;
+    Ok(Ok(within(USUAL_TIME).clamp(FEWEST_COMMITS, COMMITS).min(within(time))))
 }
 
 fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {

@@ -94,7 +94,7 @@ impl<'a> Benches<'a> {
             finding
         };
         let findings = decide_all(&self.rounds, &self.plan, NEW).iter().map(admitted).collect();
-        Outcome { findings, control, notes: self.notes(), noise_of_cpu_time }
+        Outcome { findings, control, notes: self.notes(), noise_of_cpu_time, left_out: Vec::new() }
     }
 
     fn notes(&self) -> Vec<String> {

@@ -29,7 +29,8 @@ pub(in crate::gate) fn checkout_of(folder: &Path) -> Option<&Path> {
 /// commit's folder is within the working tree. So cargo runs outside of the working tree, and is told the commit's own files.
 pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
     let mut command = Command::new("cargo");
-    command.stdin(Stdio::null());
+    // Its errors go into reports.
+    command.stdin(Stdio::null()).env("CARGO_TERM_COLOR", "never");
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
     let top = checkout_of(&folder);
     let Some((top, outside)) = top.zip(top.and_then(|top| checkout_of(top.parent()?)?.parent())) else {
@@ -45,6 +46,15 @@ pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
     command
 }
 
+/// The same, with all intermediate files in `target`. In a `build.build-dir` that both sides share, cargo would take the
+/// base's files for the head's.
+fn building_in(folder: &Path, target: &Path) -> Command {
+    let mut command = configured_as(folder);
+    let target = toml::Value::from(target.to_string_lossy().as_ref());
+    command.arg("--config").arg(format!("build.build-dir={target}"));
+    command
+}
+
 /// The toolchain that rustup chooses in a folder; none without rustup.
 fn toolchain_of(folder: &Path) -> Option<String> {
     let mut command = Command::new("rustup");
@@ -56,7 +66,7 @@ fn toolchain_of(folder: &Path) -> Option<String> {
 /// A subcommand that builds the workspace in a folder, optimised, with its lock file as it is.
 pub(in crate::gate) fn optimised(subcommand: &str, folder: &Path, target: &Path) -> Command {
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
-    let mut command = configured_as(folder);
+    let mut command = building_in(folder, &absolute(target));
     command
         .args([subcommand, "--release", "--locked", "--manifest-path"])
         .arg(absolute(folder).join("Cargo.toml"));
@@ -110,7 +120,7 @@ fn usual_flags(folder: &Path) -> Option<String> {
         "build.rs",
         r#"fn main() { std::fs::write("flags", std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap()).unwrap() }"#,
     )?;
-    let mut command = configured_as(folder);
+    let mut command = building_in(folder, &package.path().join("target"));
     command.args(["check", "--quiet", "--manifest-path"]);
     command.arg(package.path().join("Cargo.toml")).arg("--target-dir").arg(package.path().join("target"));
     command.output().ok()?;

@@ -1,17 +1,37 @@
 //! What cargo knows of a workspace: its packages, where they are from, and what depends on what.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
 use super::cargo::configured_as;
 
+/// The packages of a workspace and their dependencies, by name, version and source.
+pub(in crate::gate) type Graph = BTreeMap<String, Unit>;
+
+/// A package as it is built.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::gate) struct Unit {
+    /// The name of its library, as paths in code spell it.
+    pub(in crate::gate) library: Option<String>,
+    pub(in crate::gate) programs: Vec<String>,
+    /// `None` for a package from a registry or from git.
+    pub(in crate::gate) folder: Option<PathBuf>,
+    pub(in crate::gate) features: Vec<String>,
+    /// Without those of its tests.
+    pub(in crate::gate) dependencies: BTreeSet<String>,
+}
+
 /// A workspace with all that its packages depend on.
 #[derive(Clone, Debug, Deserialize)]
 pub(in crate::gate) struct Metadata {
     pub(in crate::gate) packages: Vec<Package>,
     pub(in crate::gate) workspace_root: PathBuf,
+    #[serde(default)]
+    target_directory: PathBuf,
+    /// Older versions of cargo build in the target folder.
+    build_directory: Option<PathBuf>,
     workspace_members: Vec<String>,
     /// None where only the workspace itself was asked for.
     resolve: Option<Resolve>,
@@ -26,6 +46,14 @@ pub(in crate::gate) struct Package {
     pub(in crate::gate) source: Option<String>,
     manifest_path: PathBuf,
     pub(in crate::gate) dependencies: Vec<Dependency>,
+    #[serde(default)]
+    targets: Vec<Target>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Target {
+    name: String,
+    kind: Vec<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -44,6 +72,21 @@ struct Resolve {
 struct Node {
     id: String,
     dependencies: Vec<String>,
+    #[serde(default)]
+    deps: Vec<Edge>,
+    #[serde(default)]
+    features: Vec<String>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Edge {
+    pkg: String,
+    dep_kinds: Vec<EdgeKind>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct EdgeKind {
+    kind: Option<String>,
 }
 
 impl Metadata {
@@ -76,6 +119,36 @@ impl Metadata {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());
         }
         serde_json::from_slice(&output.stdout).map_err(|error| format!("cargo metadata: {error}"))
+    }
+
+    /// Returns the folder in which cargo keeps the libraries that it builds.
+    pub(in crate::gate) fn build_folder(&self) -> &Path {
+        self.build_directory.as_ref().unwrap_or(&self.target_directory)
+    }
+
+    /// Returns the packages as programs are built from them, by names that two checkouts share.
+    pub(in crate::gate) fn graph(&self) -> Graph {
+        let by_id = BTreeMap::from_iter(self.packages.iter().map(|package| (package.id.as_str(), package)));
+        let key =
+            |id: &str| by_id.get(id).map(|one| format!("{} {} {:?}", one.name, one.version, one.source));
+        let is_built = |edge: &&Edge| edge.dep_kinds.iter().any(|one| one.kind.as_deref() != Some("dev"));
+        let unit = |node: &Node| {
+            let package = by_id.get(node.id.as_str())?;
+            let named = |kinds: &'static [&str]| {
+                let is_of_kind =
+                    move |target: &&Target| target.kind.iter().any(|kind| kinds.contains(&kind.as_str()));
+                package.targets.iter().filter(is_of_kind).map(|target| target.name.clone())
+            };
+            let unit = Unit {
+                library: named(&["lib", "rlib"]).next().map(|name| name.replace('-', "_")),
+                programs: named(&["bin"]).collect(),
+                folder: package.source.is_none().then(|| package.folder().into()),
+                features: node.features.clone(),
+                dependencies: node.deps.iter().filter(is_built).filter_map(|edge| key(&edge.pkg)).collect(),
+            };
+            Some((key(&node.id)?, unit))
+        };
+        self.resolve.iter().flat_map(|resolve| &resolve.nodes).filter_map(unit).collect()
     }
 
     /// Packages of the workspace itself.

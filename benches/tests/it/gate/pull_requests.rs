@@ -1,0 +1,113 @@
+//! The gate on what a pull request brings along: schedules, acceptances, changed packages and a new suite.
+
+use super::{Repository, reported};
+use crate::place::text;
+
+#[test]
+fn a_committed_schedule_is_a_regression_test_whose_story_is_in_the_comment() {
+    let repository = Repository::new();
+    let panics = include_str!("../../../../protocols/protocol-raft-rs/batch-append.schedule");
+    std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
+    let gate = |schedule: &str, code| {
+        repository.write("ci/schedules/a.schedule", schedule);
+        let output =
+            repository.run("gate --tier safety --protocol raft-rs --write markdown=target/comment.md");
+        assert_eq!(output.status.code(), Some(code), "{}{}", text(&output.stdout), text(&output.stderr));
+        text(&output.stdout)
+    };
+    let said = gate(panics, 6);
+    assert!(said.starts_with("crash or stall") && said.contains("raft-rs crashed"), "{said}");
+    let comment = repository.read("target/comment.md");
+    assert!(
+        comment.contains("```text\nhealth: panicked") && comment.contains("MsgAppend of term"),
+        "{comment}"
+    );
+    gate(&panics.replace("batch_append_flag=1", "batch_append_flag=0"), 0);
+    assert!(gate("format 1\nprotocol raft-rs\nreplicas three", 1).contains("a.schedule: line 3"));
+}
+
+#[test]
+fn a_known_finding_is_shown_and_excuses_nothing_else() {
+    let repository = Repository::new();
+    let panics = include_str!("../../../../protocols/protocol-raft-rs/batch-append.schedule");
+    std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
+    repository.write("ci/schedules/a.schedule", panics);
+    let gate = |code| {
+        let (found, said) = repository.gate("--tier safety --write json=target/gate.json");
+        assert_eq!(found, Some(code), "{said}");
+        said.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    gate(6);
+    let report: serde_json::Value = serde_json::from_str(&repository.read("target/gate.json")).unwrap();
+    let violation = report["tiers"][0]["findings"][0]["reason"].as_str().unwrap().split("; ").next().unwrap();
+    let known = format!(
+        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'a.schedule'\nviolation = {violation:?}\nreason = 'reported to @everyone'"
+    );
+    repository.write("ci/accepted.toml", &known);
+    assert!(gate(0).contains("accepted in ci/accepted.toml, line 1: reported to @everyone"));
+    assert!(repository.gate("--tier safety --format markdown").1.contains("reported to `@`everyone"));
+    repository.write("ci/schedules/b.schedule", panics);
+    gate(6);
+    std::fs::remove_dir_all(repository.path().join("ci/schedules")).unwrap();
+    assert!(gate(1).contains("line 1: this acceptance matches nothing"));
+    repository.write("ci/accepted.toml", &known.replace("reported to @everyone", ""));
+    assert!(gate(2).contains("line 1: the reason is empty"));
+}
+
+#[test]
+fn only_the_protocols_that_a_change_reaches_get_seeds() {
+    let repository = Repository::new();
+    // Packages with the names of the real ones.
+    for adapter in ["raft-rs", "openraft", "omnipaxos", "pbft", "tendermint", "plumtree", "swim", "register"]
+    {
+        let name = format!("protocol-{adapter}");
+        std::fs::create_dir_all(repository.path().join(&name).join("src")).unwrap();
+        repository
+            .write(&format!("{name}/Cargo.toml"), &format!("[package]\nname = '{name}'\nedition = '2024'\n"));
+        repository.write(&format!("{name}/src/lib.rs"), "");
+    }
+    repository.write("Cargo.toml", "[workspace]\nmembers = ['protocol-*']\n");
+    repository.commit();
+    repository.write("protocol-raft-rs/src/lib.rs", "fn changed() {}");
+    repository.commit();
+    let (code, said) = reported(&repository.run("gate --tier safety --base HEAD^ --shard 1/2"));
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(code == Some(0) && said.contains("reaches: raft-rs; those"), "{said}");
+    assert!(said.contains("no timings: openraft, omnipaxos,") && said.contains("shard 1 of 2"), "{said}");
+    // Half of 2 plain, 20 varied and 20 wide schedules.
+    assert!(said.starts_with("pass: 21 metrics judged"), "{said}");
+}
+
+#[test]
+fn the_change_that_adds_a_suite_in_a_folder_has_no_base_to_build() {
+    let repository = Repository::new();
+    repository.git(&["mv", "Cargo.toml", "later.toml"]);
+    repository.commit();
+    repository.git(&["mv", "later.toml", "Cargo.toml"]);
+    repository.commit();
+    let (code, said) = repository.gate("--base HEAD^");
+    assert!(code == Some(0) && said.contains("this change adds Cargo.toml"), "{said}");
+}
+
+#[test]
+fn each_side_is_built_apart_although_cargo_has_one_build_folder_and_errors_have_no_colours() {
+    let repository = Repository::new();
+    repository.write(
+        "Cargo.toml",
+        "[package]\nname = 'own'\nedition = '2024'\n[[bin]]\nname = 'own'\npath = 'main.rs'\n[workspace]\n",
+    );
+    repository.write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
+    repository.write("ci/policy.toml", "[build]\narguments = []\nprogram = 'own'\n");
+    for program in ["fn main() {}", "fn main() { broken }"] {
+        repository.write("main.rs", program);
+        repository.commit();
+    }
+    let mut gate = repository.command("gate --protocol raft-rs --tier paired --base HEAD^");
+    gate.env("CARGO_BUILD_BUILD_DIR", repository.path().join("target/shared"))
+        .env("CARGO_TERM_COLOR", "always");
+    let (code, said) = reported(&gate.env("CONSENSUS_BENCH_NAMESPACE", "").output().unwrap());
+    assert!(
+        code == Some(1) && said.contains("head does not build") && said.contains("error[E0425]: cannot"),
+        "{said}"
+    );
+}

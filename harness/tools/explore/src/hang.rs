@@ -1,0 +1,94 @@
+//! Finds a replica that never returns from a step. Nothing can end its thread, so a watchdog on another thread reports the
+//! schedule and ends the process.
+
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
+
+use consensus_bench_data::files::FileError;
+use protocol_core::patient;
+
+use super::case::Case;
+use super::outcome::{Promise, Violation};
+use super::running::{self, LOOK_EVERY, Running};
+
+/// A replica hangs if one step takes this long on an idle machine. A replica program is ended by its own limit before that.
+const LONGEST_STEP: Duration = Duration::from_secs(10);
+
+/// Returns the functions that the thread with this name is in, innermost first.
+pub type StackOf = fn(&str) -> Vec<String>;
+
+/// A schedule under which a replica hangs.
+pub struct Hang {
+    /// The schedule, which is not shrunk: every attempt would hang too.
+    pub case: Case,
+    /// Says which replica hangs, when, and in which functions.
+    pub violation: Violation,
+}
+
+impl Hang {
+    fn of(running: &Running, stack_of: StackOf) -> Hang {
+        let (at, replica) = running.witness.latest_round();
+        let functions = Vec::from_iter(stack_of(&running.thread).iter().map(|name| format!("`{name}`")));
+        let place = match functions.is_empty() {
+            true => String::new(),
+            false => format!(", in {}", functions.join(", called by ")),
+        };
+        let what =
+            format!("replica {replica} hangs at {:.3} ms: one step does not end{place}", at.0 as f64 / 1e6);
+        let (protocol, settings, timeline) = running.schedule.clone();
+        Hang {
+            case: Case { protocol, settings, timeline },
+            violation: Violation { promise: Promise::Health, what },
+        }
+    }
+
+    /// Writes the schedule into the folder of findings, and returns its path.
+    pub fn write(&self, folder: &Path) -> Result<PathBuf, FileError> {
+        let path = self.case.path_in(folder);
+        self.case.write(&path, std::slice::from_ref(&self.violation)).map(|()| path)
+    }
+}
+
+/// Does the work under a watchdog. If a replica hangs, the process ends with the exit code that `report` returns.
+pub fn with_watchdog<T>(
+    stack_of: StackOf,
+    report: impl FnOnce(Hang) -> u8 + Send,
+    work: impl FnOnce() -> T,
+) -> T {
+    running::all();
+    std::thread::scope(|scope| {
+        let (_is_working, ended) = channel::<()>();
+        scope.spawn(move || {
+            // The load is looked up late, because it is lower before the schedules begin.
+            let is_too_long = |still| still >= LONGEST_STEP && still >= patient(LONGEST_STEP);
+            while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                if let Some(stuck) = running::all().iter().find(|one| is_too_long(one.look())) {
+                    std::process::exit(report(Hang::of(stuck, stack_of)).into());
+                }
+            }
+        });
+        work()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_core::simulation::Witness;
+
+    use super::*;
+
+    #[test]
+    fn only_a_schedule_without_progress_stands_still() {
+        let case = Case::parse("format 1\nprotocol a\nreplicas 3\n1 ms all faults end").unwrap();
+        let running = Running::new(case.into_parts(), &Witness::of_decisions());
+        assert_eq!([(); 3].map(|()| running.look()), [Duration::ZERO, LOOK_EVERY, 2 * LOOK_EVERY]);
+        running.has_returned();
+        assert_eq!(running.look(), Duration::ZERO);
+        let hang = Hang::of(&running, |_| vec!["inner".into(), "outer".into()]);
+        assert_eq!(
+            hang.violation.what,
+            "replica 0 hangs at 0.000 ms: one step does not end, in `inner`, called by `outer`"
+        );
+    }
+}

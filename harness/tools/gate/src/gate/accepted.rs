@@ -1,0 +1,271 @@
+//! The slow-downs and known findings that a project accepts in a committed file. Each excuses only what it names.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use consensus_bench_data::results::Better;
+use consensus_bench_data::text;
+use serde::Deserialize;
+use toml::Spanned;
+
+use crate::policy::PolicyError;
+use crate::report::{Effect, Finding, FindingVerdict, STORY, Tier, TierReport, TierStatus};
+
+/// The file, within a workspace.
+pub(super) const FILE: &str = "ci/accepted.toml";
+/// The metrics that can be accepted, with their tiers. A changed count is accepted by committing it.
+const METRICS: [(&str, Tier); 9] = [
+    ("instructions_per_commit", Tier::Instructions),
+    ("allocations_per_commit", Tier::Instructions),
+    ("allocated_bytes_per_commit", Tier::Instructions),
+    ("cpu_ns_per_commit", Tier::Paired),
+    ("throughput_per_s", Tier::Paired),
+    ("response_ns_p50", Tier::Paired),
+    ("longest_pause_ns", Tier::Paired),
+    ("aged_ns_per_commit", Tier::Paired),
+    ("settled_heap_bytes", Tier::Paired),
+];
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Tables {
+    #[serde(default)]
+    slowdown: Vec<Spanned<Slowdown>>,
+    #[serde(default)]
+    finding: Vec<Spanned<KnownFinding>>,
+}
+
+/// A slow-down of one protocol. It holds only for the change that adds it to the file.
+#[derive(Deserialize, PartialEq)]
+#[serde(deny_unknown_fields)]
+struct Slowdown {
+    protocol: String,
+    metrics: Vec<String>,
+    up_to_percent: f64,
+    reason: String,
+}
+
+/// A violation that is known. It holds until it is removed from the file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct KnownFinding {
+    protocol: String,
+    /// The last part of the finding's row: a seed, or the name of a committed schedule.
+    schedule: String,
+    /// The violation as the report gives it.
+    violation: String,
+    reason: String,
+}
+
+/// The acceptances that are in force, each with its line.
+#[derive(Default)]
+pub(super) struct Accepted {
+    slowdowns: Vec<(usize, Slowdown)>,
+    findings: Vec<(usize, KnownFinding)>,
+    /// Sentences about those that are not in force.
+    pub(super) notes: Vec<String>,
+}
+
+impl Accepted {
+    /// Reads a project's file. `of_base` is the base's version of it, and `protocols` are all of the suite.
+    pub(super) fn read(
+        project: &Path,
+        of_base: Option<&[u8]>,
+        protocols: &[&str],
+    ) -> Result<Accepted, PolicyError> {
+        let path = PathBuf::from(FILE);
+        let text = match text::read(&project.join(FILE)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Accepted::default()),
+            text => text.map_err(|source| PolicyError::Unreadable { path: path.clone(), source })?,
+        };
+        // Git holds the file as it was saved, and only this reader knows every encoding.
+        let of_base = of_base.and_then(|bytes| {
+            let copy = tempfile::NamedTempFile::new().ok()?;
+            std::fs::write(&copy, bytes).and_then(|()| text::read(copy.path())).ok()
+        });
+        Accepted::parse(&text, &of_base.unwrap_or_default(), protocols)
+            .map_err(|reason| PolicyError::NotUnderstood { path, reason })
+    }
+
+    fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Accepted, String> {
+        let tables: Tables = toml::from_str(text).map_err(|error| text::one_line(&error, text))?;
+        let spent = toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown;
+        let line_of = |offset: usize| 1 + text[..offset].matches('\n').count();
+        let check = |line: usize, protocol: &str, reason: &str| match (
+            protocols.contains(&protocol),
+            reason.trim(),
+        ) {
+            (false, _) => Err(format!(
+                "line {line}: no protocol is called `{protocol}`; available: {}",
+                protocols.join(", ")
+            )),
+            (_, "") => {
+                Err(format!("line {line}: the reason is empty; tell the reviewer why this is accepted"))
+            }
+            _ => Ok(()),
+        };
+        let mut accepted = Accepted::default();
+        for table in tables.slowdown {
+            let (line, one) = (line_of(table.span().start), table.into_inner());
+            if spent.iter().any(|earlier| *earlier.get_ref() == one) {
+                accepted.notes.push(format!("{FILE}, line {line}: an earlier change added this slow-down, so it excuses nothing; remove it"));
+                continue;
+            }
+            check(line, &one.protocol, &one.reason)?;
+            let names = METRICS.map(|(name, _)| name);
+            if one.metrics.is_empty() || one.metrics.iter().any(|metric| !names.contains(&metric.as_str())) {
+                return Err(format!("line {line}: `metrics` must list some of {}", names.join(", ")));
+            }
+            if !(one.up_to_percent > 0.0 && one.up_to_percent.is_finite()) {
+                return Err(format!(
+                    "line {line}: up_to_percent = {}; expected a number above 0",
+                    one.up_to_percent
+                ));
+            }
+            accepted.slowdowns.push((line, one));
+        }
+        for table in tables.finding {
+            let (line, one) = (line_of(table.span().start), table.into_inner());
+            check(line, &one.protocol, &one.reason)?;
+            accepted.findings.push((line, one));
+        }
+        Ok(accepted)
+    }
+
+    /// Returns the line and the reason of the acceptance that excuses a finding.
+    pub(super) fn excuse_for(&self, tier: Tier, finding: &Finding) -> Option<(usize, &str)> {
+        match (tier, finding.verdict) {
+            (Tier::Safety, FindingVerdict::Unsafe) => {
+                let known = self.findings.iter().find(|(_, known)| known.is(finding));
+                known.map(|(line, known)| (*line, known.reason.as_str()))
+            }
+            (Tier::Instructions | Tier::Paired, FindingVerdict::Regressed) => {
+                let covers =
+                    |one: &Slowdown| one.worsening(finding).is_some_and(|by| 100.0 * by <= one.up_to_percent);
+                let found = self.slowdowns.iter().find(|(_, one)| covers(one));
+                found.map(|(line, one)| (*line, one.reason.as_str()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Leaves the excused findings of a tier to the reviewer. A tier that has judged a protocol in full, as `is_judged` says,
+    /// fails if an acceptance for it matches nothing.
+    pub(super) fn apply(&self, report: &mut TierReport, is_judged: impl Fn(&str) -> bool) {
+        let unmatched = self.unmatched(report, is_judged).filter(|_| report.status == TierStatus::Ran);
+        for finding in &mut report.findings {
+            let Some((line, reason)) = self.excuse_for(report.tier, finding) else { continue };
+            let found = finding.reason.as_deref().and_then(|said| said.split(STORY).next());
+            let found = found.map(|found| format!("; {found}")).unwrap_or_default();
+            finding.reason = Some(format!("accepted in {FILE}, line {line}: {reason}{found}"));
+            (finding.verdict, finding.effect) = (FindingVerdict::Declared, Effect::Warn);
+        }
+        if let Some(line) = unmatched {
+            let reason =
+                format!("{FILE}, line {line}: this acceptance matches nothing; correct it or remove it");
+            report.status = TierStatus::Failed { reason, of_baseline: false };
+        }
+    }
+
+    fn unmatched(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
+        let findings = || report.findings.iter();
+        if report.tier == Tier::Safety {
+            // The seeds of a protocol end at its first violation that is not known.
+            let is_new = |found: &&Finding| self.excuse_for(Tier::Safety, found).is_none();
+            let has_ended =
+                |protocol: &str| findings().filter(is_new).any(|found| protocol_of(found) == protocol);
+            let is_missed = |known: &KnownFinding| {
+                !findings().any(|found| known.is(found)) && !has_ended(&known.protocol)
+            };
+            let missed =
+                self.findings.iter().find(|(_, known)| is_judged(&known.protocol) && is_missed(known));
+            return missed.map(|(line, _)| *line);
+        }
+        // Counts match in every run or in none, so they decide where an entry names both kinds.
+        let is_of_tier = |one: &Slowdown| {
+            let named = METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
+            named.is_some_and(|(_, tier)| *tier == report.tier)
+        };
+        // A timing near its tolerance regresses in one run and passes in the next, so any worsening is a match.
+        let is_missed = |one: &Slowdown| !findings().any(|found| one.worsening(found).is_some());
+        let missed = self
+            .slowdowns
+            .iter()
+            .find(|(_, one)| is_judged(&one.protocol) && is_of_tier(one) && is_missed(one));
+        missed.map(|(line, _)| *line)
+    }
+}
+
+impl Slowdown {
+    /// Returns the share by which a finding is worse, if this names it and it is worse.
+    fn worsening(&self, finding: &Finding) -> Option<f64> {
+        let counted = finding.base.zip(finding.head).map(|(base, head)| head / base - 1.0);
+        let change = finding.shift.map(|shift| shift.relative).or(counted)?;
+        let by = if finding.better == Better::Higher { -change } else { change };
+        (protocol_of(finding) == self.protocol && self.metrics.contains(&finding.metric) && by > 0.0)
+            .then_some(by)
+    }
+}
+
+impl KnownFinding {
+    fn is(&self, finding: &Finding) -> bool {
+        let violation = finding.reason.as_deref().and_then(|reason| reason.split("; ").next());
+        finding.row == format!("safety/{}/{}", self.protocol, self.schedule)
+            && violation == Some(&self.violation)
+    }
+}
+
+fn protocol_of(finding: &Finding) -> &str {
+    finding.row.split('/').nth(1).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tiers::ran;
+    use super::*;
+    use crate::report::GateVerdict;
+
+    const SLOWER: &str = "\n[[slowdown]]\nprotocol = 'a'\nmetrics = ['instructions_per_commit']\nup_to_percent = 10\nreason = 'checksums'\n";
+
+    fn verdict(text: &str, of_base: &str, changes: &[(&str, &str, f64)]) -> GateVerdict {
+        let finding = |&(protocol, metric, head): &(&str, &str, f64)| Finding {
+            metric: format!("{metric}_per_commit"),
+            better: Better::Lower,
+            verdict: FindingVerdict::Regressed,
+            base: Some(100.0),
+            head: Some(head),
+            ..Finding::about(&format!("instructions/{protocol}"), Effect::Block)
+        };
+        let mut report =
+            TierReport { findings: changes.iter().map(finding).collect(), ..ran(Tier::Instructions) };
+        Accepted::parse(text, of_base, &["a", "b"]).unwrap().apply(&mut report, |_| true);
+        GateVerdict::of(&[report])
+    }
+
+    #[test]
+    fn a_slowdown_excuses_only_its_protocol_metric_size_and_change() {
+        let accepted = ("a", "instructions", 109.0);
+        assert_eq!(verdict(SLOWER, "", &[accepted]), GateVerdict::Pass);
+        for other in [("b", "instructions", 105.0), ("a", "allocations", 105.0), ("a", "instructions", 111.0)]
+        {
+            assert_eq!(verdict(SLOWER, "", &[accepted, other]), GateVerdict::Regression, "{other:?}");
+        }
+        assert_eq!(verdict(SLOWER, SLOWER, &[accepted]), GateVerdict::Regression, "the base has it");
+        assert_eq!(verdict(SLOWER, SLOWER, &[]), GateVerdict::Pass);
+        assert_eq!(verdict(SLOWER, "", &[]), GateVerdict::ToolFailure, "it matches nothing");
+    }
+
+    #[test]
+    fn a_mistake_is_refused_with_its_line() {
+        for (right, wrong, words) in [
+            ("'checksums'", "' '", "the reason is empty"),
+            ("reason = 'checksums'", "", "missing field `reason`"),
+            ("'a'", "'*'", "no protocol is called `*`"),
+            ("instructions_per", "messages_per", "`metrics` must list some of"),
+            ("10", "inf", "expected a number above 0"),
+        ] {
+            let error = Accepted::parse(&SLOWER.replace(right, wrong), "", &["a"]).err().unwrap();
+            assert!(error.starts_with("line 2") && error.contains(words), "{error}");
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Finds the protocols that a change can reach, from cargo's dependency graphs of both commits. In doubt it reaches all.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use consensus_bench_run::suite::Suite;
+
+use super::source::metadata::{Graph, Unit};
+
+/// The library that every suite runs on.
+const HARNESS: &str = "consensus_bench";
+/// Files and folders of a workspace that the gate only compares with.
+const NOT_BUILT: [&str; 2] = ["baselines", super::accepted::FILE];
+
+/// The difference between the base and the head.
+pub(super) struct Change {
+    /// The files that differ in more than comments. All paths start at the top of the repository.
+    pub(super) files: Vec<PathBuf>,
+    /// The workspace's folder.
+    pub(super) place: PathBuf,
+    /// The workspace's `Cargo.toml` in the base and in the head.
+    pub(super) manifests: [Option<Vec<u8>>; 2],
+    /// The graphs of the base and the head, if cargo has both.
+    pub(super) graphs: Option<(Graph, Graph)>,
+}
+
+/// A protocol as far as its code is concerned.
+struct Adapter<'a> {
+    name: &'a str,
+    /// The path of its type, with type arguments.
+    path: &'a str,
+    /// A wrapper around another package's protocol usually passes this on.
+    implementation: &'a str,
+}
+
+impl Change {
+    /// Returns the names of the protocols that the change reaches, and a sentence that names both groups. `program` is the
+    /// name of the program that holds the suite.
+    pub(super) fn reached(&self, suite: &Suite, program: &str) -> (Vec<String>, String) {
+        let adapters = Vec::from_iter(suite.all().iter().map(|one| Adapter {
+            name: &one.name,
+            path: one.protocol.adapter_type(),
+            implementation: one.protocol.descriptor().implementation,
+        }));
+        let all = Vec::from_iter(adapters.iter().map(|one| one.name));
+        let (reached, note) = match self.reached_among(&adapters, program) {
+            Err(cause) => (all, format!("the change may reach every protocol, through {cause}")),
+            Ok(reached) => {
+                let others = Vec::from_iter(all.into_iter().filter(|name| !reached.contains(name)));
+                let listed = |names: &[&str]| if names.is_empty() { "none".into() } else { names.join(", ") };
+                let note = format!(
+                    "protocols that the change reaches: {}; those that it cannot reach, and that get no seeds and no timings: {}",
+                    listed(&reached),
+                    listed(&others)
+                );
+                (reached, note)
+            }
+        };
+        (reached.into_iter().map(String::from).collect(), note)
+    }
+
+    /// The error is the file or package through which the change may reach all.
+    fn reached_among<'a>(&self, adapters: &[Adapter<'a>], program: &str) -> Result<Vec<&'a str>, String> {
+        let is_built =
+            |file: &&PathBuf| !NOT_BUILT.iter().any(|name| file.starts_with(self.place.join(name)));
+        let files = Vec::from_iter(self.files.iter().filter(is_built));
+        let Some(first) = files.first() else { return Ok(Vec::new()) };
+        let (base, head) = self.graphs.as_ref().ok_or_else(|| first.display().to_string())?;
+        let [before, now] = self
+            .manifests
+            .each_ref()
+            .map(|text| text.as_deref().and_then(split_manifest).unwrap_or_default().1);
+        let chosen_anew =
+            BTreeSet::from_iter(before.symmetric_difference(&now).map(|(package, _)| package.as_str()));
+        let mut changed = BTreeSet::from_iter(head.iter().filter_map(|(key, now)| {
+            // Cargo unites the features of all members, which can hide one that the manifest adds.
+            let is_chosen_anew = chosen_anew.contains(key.split(' ').next().unwrap_or_default());
+            (base.get(key) != Some(now) || is_chosen_anew).then_some(key.as_str())
+        }));
+        for file in files {
+            changed.extend(self.package_of(file, head).map_err(|()| file.display().to_string())?);
+        }
+        let harness = built_from(head, |unit| unit.library.as_deref() == Some(HARNESS));
+        let code_of = |adapter: &Adapter<'_>| {
+            built_from(head, |unit| crates_in(adapter.path).any(|name| unit.library.as_deref() == Some(name)))
+        };
+        // The package of an adapter that uses the harness may also list the other protocols.
+        let is_apart = |code: &BTreeSet<&str>| harness.is_empty() || !code.is_superset(&harness);
+        let of_adapters = BTreeSet::from_iter(adapters.iter().map(code_of).filter(is_apart).flatten());
+        let of_program = built_from(head, |unit| unit.programs.iter().any(|name| name == program));
+        // Such a package lists or configures the protocols.
+        let joins_them =
+            |key: &str| !of_adapters.contains(key) && (of_program.is_empty() || of_program.contains(key));
+        if let Some(shared) = changed.iter().find(|key| harness.contains(*key) || joins_them(key)) {
+            return Err(format!("the package {}", shared.split(' ').next().unwrap_or_default()));
+        }
+        let is_changed = |adapter: &&Adapter<'_>| {
+            let code = code_of(adapter);
+            // The harness's own adapters run other programs, whose files are unknown. A type outside a library has no code here.
+            code.is_subset(&harness) || !code.is_disjoint(&changed)
+        };
+        let libraries = BTreeSet::from_iter(adapters.iter().filter(is_changed).map(|one| one.implementation));
+        Ok(adapters.iter().filter(|one| libraries.contains(one.implementation)).map(|one| one.name).collect())
+    }
+
+    /// Returns the package that holds a file, or `None` for a file whose effect the graphs show.
+    fn package_of<'a>(&self, file: &Path, graph: &'a Graph) -> Result<Option<&'a str>, ()> {
+        if file == self.place.join("Cargo.lock") {
+            return Ok(None);
+        }
+        if file == self.place.join("Cargo.toml") {
+            let [before, now] =
+                self.manifests.each_ref().map(|text| Some(split_manifest(text.as_deref()?)?.0));
+            return if before.is_some() && before == now { Ok(None) } else { Err(()) };
+        }
+        let holders = graph.iter().filter_map(|(key, unit)| Some((key, unit.folder.as_ref()?)));
+        let holders = holders.filter(|(_, folder)| file.starts_with(folder));
+        match holders.max_by_key(|(_, folder)| folder.components().count()) {
+            // A package at the top also holds the policy and cargo's configuration.
+            Some((key, folder)) if !self.place.starts_with(folder) => Ok(Some(key)),
+            _ => Err(()),
+        }
+    }
+}
+
+/// Returns a workspace's manifest without the tables that only choose packages, and the entries of those as package and text.
+fn split_manifest(manifest: &[u8]) -> Option<(toml::Table, BTreeSet<(String, String)>)> {
+    let mut manifest: toml::Table = std::str::from_utf8(manifest).ok()?.parse().ok()?;
+    let shared = manifest.get_mut("workspace").and_then(|all| all.as_table_mut()?.remove("dependencies"));
+    let patches = manifest.remove("patch");
+    let patches = patches.iter().filter_map(toml::Value::as_table).flat_map(|registries| registries.values());
+    let entries = patches.chain(&shared).filter_map(toml::Value::as_table).flatten();
+    let entry = |(name, value): (&String, &toml::Value)| {
+        (value.get("package").and_then(toml::Value::as_str).unwrap_or(name).to_string(), value.to_string())
+    };
+    let entries = entries.map(entry).collect();
+    Some((manifest, entries))
+}
+
+/// Returns the crates that the path of a type names.
+fn crates_in(path: &str) -> impl Iterator<Item = &str> {
+    let paths = path.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
+    paths.filter_map(|path| Some(path.split_once("::")?.0))
+}
+
+/// Returns the chosen packages, with all that they depend on.
+fn built_from(graph: &Graph, is_chosen: impl Fn(&Unit) -> bool) -> BTreeSet<&str> {
+    let own = graph.iter().filter(|(_, unit)| is_chosen(unit));
+    let (mut found, mut next) = (BTreeSet::new(), Vec::from_iter(own.map(|(key, _)| key.as_str())));
+    while let Some(key) = next.pop() {
+        if found.insert(key) {
+            next.extend(graph.get(key).iter().flat_map(|unit| &unit.dependencies).map(String::as_str));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn graph(library: &str) -> Graph {
+        let packages: [(&str, Option<&str>, &[&str]); 8] = [
+            ("suite", Some("w/suite"), &["consensus_bench", "raft", "paxos", "wrapper"]),
+            ("consensus_bench", None, &["contract"]),
+            ("contract", Some("w/contract"), &[]),
+            ("raft", Some("w/raft"), &["contract", library]),
+            ("paxos", Some("w/paxos"), &["contract"]),
+            ("wrapper", Some("w/wrapper"), &["contract"]),
+            ("tool", Some("w/raft/tool"), &["raft"]),
+            (library, None, &[]),
+        ];
+        let unit = |(name, folder, dependencies): (&str, Option<&str>, &[&str])| {
+            let dependencies = dependencies.iter().map(|name| name.to_string()).collect();
+            let unit = Unit {
+                library: Some(name.into()),
+                programs: Vec::from_iter((name == "suite").then(|| "consensus-bench".into())),
+                folder: folder.map(PathBuf::from),
+                dependencies,
+                ..Unit::default()
+            };
+            (name.to_string(), unit)
+        };
+        packages.map(unit).into()
+    }
+
+    fn reached(files: &[&str], library: &str, manifest: &str) -> Result<String, String> {
+        let adapters = [
+            ("raft", "raft::Raft", "r"),
+            ("paxos", "a::B<paxos::Paxos>", "p"),
+            ("slow-raft", "wrapper::Slow", "r"),
+            ("own", "suite::Own<()>", "o"),
+        ]
+        .map(|(name, path, implementation)| Adapter { name, path, implementation });
+        let change = Change {
+            files: files.iter().map(PathBuf::from).collect(),
+            place: "w".into(),
+            manifests: ["[workspace.dependencies]\nlib = '1'", manifest].map(|text| Some(text.into())),
+            graphs: Some((graph("lib 1"), graph(library))),
+        };
+        change.reached_among(&adapters, "consensus-bench").map(|names| names.join(" "))
+    }
+
+    #[test]
+    fn a_file_reaches_the_protocols_that_are_built_from_its_package() {
+        let of = |file| reached(&[file], "lib 1", "[workspace.dependencies]\nlib = '1'");
+        assert_eq!(of("w/paxos/src/lib.rs").unwrap(), "paxos own");
+        assert_eq!(of("w/raft/src/lib.rs").unwrap(), "raft slow-raft own");
+        for file in ["w/raft/tool/main.rs", "w/baselines/exact.json", "w/ci/accepted.toml"] {
+            assert_eq!(of(file).unwrap(), "", "{file}");
+        }
+        assert_eq!(of("w/contract/src/lib.rs").unwrap_err(), "the package contract");
+        assert_eq!(of("w/suite/src/main.rs").unwrap_err(), "the package suite");
+        for file in ["w/ci/policy.toml", "w/.cargo/config.toml", "elsewhere/data.bin"] {
+            assert_eq!(of(file).unwrap_err(), file);
+        }
+    }
+
+    #[test]
+    fn a_new_version_of_a_library_reaches_its_adapters_and_a_new_profile_reaches_all() {
+        let (files, manifest) = (["w/Cargo.toml", "w/Cargo.lock"], "[workspace.dependencies]\nlib = '2'");
+        assert_eq!(reached(&files, "lib 2", manifest).unwrap(), "raft slow-raft own");
+        let with_feature = "[workspace.dependencies]\nlib = { version = '1', features = ['a'] }";
+        assert_eq!(reached(&files, "lib 1", with_feature).unwrap(), "raft slow-raft own");
+        let with_profile = format!("{manifest}\n[profile.release]\nlto = true");
+        assert_eq!(reached(&files, "lib 2", &with_profile).unwrap_err(), "w/Cargo.toml");
+    }
+}
