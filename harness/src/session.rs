@@ -110,6 +110,8 @@ pub struct Session {
     details: bool,
     /// A regression against the baseline has its own exit code.
     fails_on_regression: bool,
+    /// A comparison in which nothing got a verdict is a failure.
+    needs_a_verdict: bool,
     /// Every row is run again with each of these doubled.
     knobs: Vec<Knob>,
     /// The parts that only the overview has.
@@ -169,6 +171,7 @@ impl Session {
             descriptors: BTreeMap::new(),
             details: false,
             fails_on_regression: false,
+            needs_a_verdict: false,
             knobs: Vec::new(),
             overview: None,
             shown: 0,

@@ -59,7 +59,11 @@ impl Target {
             Err(error) => return usage(&error),
         };
         let mut session = match Session::start(&self.label, options) {
-            Ok(session) => session.with_details(manner.verbose).failing_on_regression(false).knowing(suite),
+            Ok(session) => session
+                .with_details(manner.verbose)
+                .failing_on_regression(false)
+                .needing_a_verdict()
+                .knowing(suite),
             Err(SessionError::Baseline(error) | SessionError::Folder(error)) => {
                 return failed(&error, exit_code_of(&error));
             }

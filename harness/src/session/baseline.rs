@@ -3,7 +3,7 @@
 
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
-use consensus_bench_compare::compare_rows;
+use consensus_bench_compare::{Verdict, compare_rows};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::say;
@@ -29,6 +29,11 @@ impl Session {
         let from_environment =
             std::env::var_os(FAIL_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0");
         Session { fails_on_regression: fails || from_environment, ..self }
+    }
+
+    /// Ends with 5 when a comparison judges nothing, as a bench target does, which has no flag for that.
+    pub(crate) fn needing_a_verdict(self) -> Session {
+        Session { needs_a_verdict: true, ..self }
     }
 
     /// Tells the session about protocols that it may compare without a row of its own.
@@ -119,7 +124,9 @@ impl Session {
             eprintln!("{line}");
         }
         // The overview fails for what it did not compare, even where a regression does not fail it.
-        let is_incomplete = self.is_overview() && answer.exit_code(true) == EXIT_BASELINE;
+        let has_none =
+            self.needs_a_verdict && answer.cells.iter().all(|cell| cell.verdict == Verdict::Unknown);
+        let is_incomplete = (self.is_overview() || has_none) && answer.exit_code(true) == EXIT_BASELINE;
         let code = answer.exit_code(self.fails_on_regression || is_incomplete);
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.end_with(code);
