@@ -58,7 +58,7 @@ pub fn markdown_text(text: &str) -> String {
         match letter {
             // Tables are cut into cells before backslashes are understood.
             '|' => shown += "&#124;",
-            // GitHub would notify whoever has the name that follows, but not from within code.
+            // GitHub notifies a mentioned user, unless the mention is in a code span.
             '@' if !is_in_word(at) && letters.get(at + 1).is_some_and(|next| next.is_alphanumeric()) => {
                 shown += "`@`"
             }

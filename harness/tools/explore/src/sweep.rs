@@ -197,7 +197,7 @@ pub enum Series {
     Wide(Option<usize>),
 }
 
-/// How much shrinking one schedule may take. No time is among the limits, so the result is the same on every machine.
+/// The limits for shrinking one schedule. Time is not among them, so the result is the same on every machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Effort {
     /// Runs.

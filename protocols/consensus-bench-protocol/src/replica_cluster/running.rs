@@ -51,7 +51,7 @@ pub(super) struct RunningCluster {
     /// Whether links are connections, which keep the order of messages.
     is_fifo: bool,
     storage: StorageSpec,
-    /// What keeps the logs on disk; files if nothing else does.
+    /// The store of the logs on disk, or `None` for plain files.
     pub(super) store: Option<Arc<dyn Store>>,
     pub(super) epoch: Instant,
     pub(super) nodes: Vec<Arc<Node>>,

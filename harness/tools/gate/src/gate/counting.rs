@@ -43,7 +43,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// What is counted under a policy, with every row of the suite: what `baselines/exact.json` is made of.
+    /// Counts every row of the suite under a policy, as `baselines/exact.json` holds them.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
         let (plans, _) = that_can_run(suite, counted_plans(policy)?);
         Counts::of(suite, &plans, policy, progress)
@@ -73,7 +73,7 @@ impl Counts {
 }
 
 impl Counted {
-    /// What is counted under a policy, with every row of the suite.
+    /// Counts every row of the suite under a policy.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counted, GateError> {
         Ok(Counts::all(suite, policy, progress)?.counted)
     }
