@@ -3,6 +3,7 @@
 
 mod bug;
 mod mutants;
+mod pull_request;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -57,7 +58,9 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
         succeed(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
     }
     let ((caught, all), wanted_percent) = match judge {
-        "gate" => ((study.gate(&bugs)?, bugs.len()), 80),
+        "gate" => {
+            ((pull_request::judge_all(&study.tree, &study.work, &study.libraries, &bugs)?, bugs.len()), 80)
+        }
         "prove" => ((study.prove(&bugs)?, bugs.len()), 90),
         "stories" => {
             bugs.retain(|bug| bug.kind == "safety");
@@ -71,40 +74,6 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
 }
 
 impl Study {
-    /// Runs the gate's tiers that need no second commit, and the paired tier for slow-downs that they miss.
-    fn gate(&self, bugs: &[Bug]) -> Result<usize> {
-        let (mut base, mut caught) = (None, 0);
-        for planted in sharing_builds(bugs) {
-            let head = self.build(&planted, "head")?;
-            for bug in planted {
-                let tier = |tier| {
-                    self.refuses(
-                        bug,
-                        Command::new(&head).args(["gate", "--tier", tier]),
-                        tier,
-                        &REFUSED_BY_GATE,
-                    )
-                };
-                let (by_safety, by_counts) = (tier("safety")?, tier("exact")?);
-                let mut is_caught = by_safety || by_counts;
-                if !is_caught && bug.kind == "performance" {
-                    let base = match &base {
-                        Some(base) => base,
-                        None => base.insert(self.build(&[], "base")?),
-                    };
-                    is_caught = self.refuses(
-                        bug,
-                        Command::new(base).arg("pair").args([base, &head]),
-                        "paired",
-                        &[3, 6],
-                    )?;
-                }
-                caught += usize::from(is_caught);
-            }
-        }
-        Ok(caught)
-    }
-
     /// Keeps what `explore` prints of each bug under the gate's seeds, and gives how many bugs have a story.
     fn stories(&self, bugs: &[Bug]) -> Result<usize> {
         const SERIES: [&str; 3] = ["--seeds=100", "--varied", "--wide"];
@@ -125,7 +94,7 @@ impl Study {
         Ok(told)
     }
 
-    /// Runs the same tiers on each mutant until one refuses it, and gives how many of how many are refused.
+    /// Runs the tiers `safety` and `exact` on each mutant until one refuses it, and gives how many of how many are refused.
     fn mutants(&self) -> Result<(usize, usize)> {
         let (original, copy) = (&self.libraries[mutants::LIBRARY], self.work.join(mutants::LIBRARY));
         let (all, chosen) = (mutants::draw(original)?, self.work.join("mutant"));
@@ -197,16 +166,7 @@ impl Study {
         );
         fs::write(&manifest, fs::read_to_string(&manifest)? + "[patch.crates-io]\n" + &patches)?;
         succeed(Command::new("cargo").current_dir(&self.tree).args(["update", "--quiet", "--workspace"]))?;
-        self.git(&[
-            "-c",
-            "user.name=study",
-            "-c",
-            "user.email=study@localhost",
-            "commit",
-            "--quiet",
-            "-am",
-            &bug.name,
-        ])
+        self.git(&["commit", "--quiet", "--all", "--message", &bug.name])
     }
 
     /// Prints a line with the verdict of a judge, and keeps its whole report.
@@ -248,9 +208,7 @@ impl Study {
             cargo.arg(format!("--config=patch.crates-io.{library}.path={:?}", self.work.join(library)));
         }
         succeed(&mut cargo)?;
-        let target =
-            PathBuf::from(std::env::var_os("CARGO_TARGET_DIR").context("CARGO_TARGET_DIR is not set")?);
-        fs::copy(target.join("release/consensus-bench"), self.work.join(name))?;
+        fs::copy(built_program()?, self.work.join(name))?;
         Ok(self.work.join(name))
     }
 
@@ -288,7 +246,7 @@ impl Study {
     }
 
     fn git(&self, arguments: &[&str]) -> Result<()> {
-        succeed(Command::new("git").current_dir(&self.tree).args(arguments)).map(drop)
+        git(&self.tree, arguments)
     }
 }
 
@@ -308,6 +266,16 @@ fn sharing_builds(bugs: &[Bug]) -> Vec<Vec<&Bug>> {
 fn libraries_of(bug: &Bug) -> impl Iterator<Item = &String> {
     std::collections::BTreeSet::from_iter(bug.edit.iter().filter_map(|edit| edit.package.as_ref()))
         .into_iter()
+}
+
+fn built_program() -> Result<PathBuf> {
+    let target = std::env::var_os("CARGO_TARGET_DIR").context("CARGO_TARGET_DIR is not set")?;
+    Ok(Path::new(&target).join("release/consensus-bench"))
+}
+
+fn git(tree: &Path, arguments: &[&str]) -> Result<()> {
+    let author = ["-c", "user.name=study", "-c", "user.email=study@localhost"];
+    succeed(Command::new("git").current_dir(tree).args(author).args(arguments)).map(drop)
 }
 
 /// Runs a command, and gives what it printed.

@@ -361,7 +361,7 @@ fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
     let same = compare("").unwrap();
     assert_eq!(same.status.code(), Some(0), "{}", text(&same.stderr));
     assert!(text(&same.stdout).contains("no exact metric changed ("), "{}", text(&same.stdout));
-    assert!(text(&same.stdout).contains("rows of cost, virtual_byzantine"), "{}", text(&same.stdout));
+    assert!(text(&same.stdout).contains("rows of cost, virtual_absence"), "{}", text(&same.stdout));
 
     let share = "\"lan_replicas_3_clients_1_rounds_per_commit\": 2.0";
     let (others, own) = committed.split_at(committed.find("\"cost/raft-rs\"").unwrap());

@@ -39,16 +39,14 @@ fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
 }
 
 #[test]
-fn a_panic_is_a_file_that_repeats_it_and_passes_without_its_setting() {
+fn a_finding_is_a_file_that_repeats_it_and_passes_without_its_setting() {
     let place = Place::new();
     let found = place
         .run("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 --set batch_append_flag=1");
     let said = text(&found.stdout);
-    assert_eq!(found.status.code(), Some(1), "{said}");
-    assert!(
-        said.contains("1 CRASHED") && said.contains("panicked at raft-0.7.0/") && !said.contains("VIOLATED"),
-        "{said}"
-    );
+    assert_eq!(found.status.code(), Some(6), "{said}");
+    assert!(said.contains("which never had it") && said.contains("panicked at raft-0.7.0/"), "{said}");
+    assert!(said.contains("cluster             has the members ["), "{said}");
     let replay =
         said.lines().find_map(|line| line.strip_prefix("replay: ")?.split_once(" explore ")).unwrap().1;
     let story =
@@ -59,10 +57,8 @@ fn a_panic_is_a_file_that_repeats_it_and_passes_without_its_setting() {
     let file = |what: &str| said.lines().find_map(|line| line.strip_prefix(what)).unwrap();
     assert!(std::fs::read_to_string(file("trace: ")).unwrap().contains("logs: became leader at term"));
     assert!(std::fs::read_to_string(file("diagram: ")).unwrap().contains("setting batch_append_flag=1"));
-    assert_eq!(
-        place.says(&format!("explore {replay} --set batch_append_flag=0")),
-        "raft-rs: no violations\n"
-    );
+    let control = place.says(&format!("explore {replay} --set batch_append_flag=0"));
+    assert!(control.starts_with("raft-rs: no violations"), "{control}");
 }
 
 #[test]
@@ -117,4 +113,16 @@ fn an_interrupt_keeps_what_was_found() {
     let said = text(&ended.stdout);
     assert_eq!(ended.status.code(), Some(130), "{said}");
     assert!(said.contains(" of 100000000 seeds") && said.contains("seed 251\n  linearizability: "), "{said}");
+}
+
+#[test]
+fn a_burst_of_events_in_one_instant_is_no_hang() {
+    let said = Place::new().says("explore --protocol openraft --wide --first-seed 4957 --seeds 1");
+    assert!(said.contains("no violations"), "{said}");
+}
+
+#[test]
+fn the_adapters_of_raft_and_paxos_show_their_inner_state() {
+    let said = Place::new().says("explore --seeds 1 --protocol raft-rs,openraft,omnipaxos");
+    assert!(said.contains("not covered") && !said.contains("inner invariants"), "{said}");
 }

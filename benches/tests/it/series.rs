@@ -72,6 +72,20 @@ fn memory_of_a_group_is_taken_from_allocator_and_kernel() {
 }
 
 #[test]
+fn only_what_is_sent_to_a_replica_while_it_is_down_counts_as_such() {
+    let place = Place::new();
+    let scenario = "[[scenario]]\nname = 's'\nstorage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', rate_per_s = 100, \
+                    for_s = 1, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }, { kind = 'pause', target = 'follower' }] }";
+    std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+    for row in rows(&place, "--file s.toml --protocol raft-rs,openraft") {
+        let [to_down, all] =
+            ["to_down", "per_cycle"].map(|of| value(&row, &format!("crash_follower_bytes_{of}")));
+        assert!(0.0 < to_down && to_down < all / 2.0, "{to_down} of {all}");
+        assert_eq!(value(&row, "pause_follower_messages_to_down"), 0.0);
+    }
+}
+
+#[test]
 fn the_floor_of_a_transfer_is_its_time_on_the_link_between_replicas() {
     let place = Place::new();
     let thin = "name = 'thin'\nregions = ['a']\none_way_ms = [[10.0]]\nbandwidth_bytes_per_s = 1.25e6";

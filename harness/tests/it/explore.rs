@@ -3,6 +3,7 @@
 mod bare_majority;
 mod first_adapter;
 mod hang;
+mod inner_state;
 mod planted;
 mod search;
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::behaviour::Behaviour;
 use crate::command::Command;
+use crate::inner_state::InnerState;
 use crate::replica::{AfterFailedFlush, Change, Effects, Input, Replica, ReplicaId, Slot, Time, TimerId};
 
 /// A state machine whose messages can be twisted by its own replica.
@@ -169,6 +170,10 @@ impl<R: Corruptible> Replica for Byzantine<R> {
 
     fn flush_failed(&mut self, now: Time) -> AfterFailedFlush {
         self.core.flush_failed(now)
+    }
+
+    fn show_state(&self, state: &mut InnerState) {
+        self.core.show_state(state);
     }
 }
 

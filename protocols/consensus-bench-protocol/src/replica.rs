@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::behaviour::Behaviour;
 use crate::causes::{Caused, caused};
 use crate::command::{Command, CommandId};
+use crate::inner_state::InnerState;
 use crate::wire::{Message, Wire};
 
 /// Index of a replica, from 0 to n − 1. Adapters map it to whatever their library wants.
@@ -86,6 +87,18 @@ pub enum Change {
         /// Data that the application holds from now on, and so every snapshot. The driver sees to it.
         state_bytes: u64,
     },
+}
+
+impl std::fmt::Display for Change {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Change::Members(members) => {
+                write!(f, "the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
+            }
+            Change::Leader(next) => write!(f, "a transfer of the leadership to {next}"),
+            Change::Compact { .. } => f.write_str("a compaction of its log"),
+        }
+    }
 }
 
 /// What happens to a replica.
@@ -189,6 +202,10 @@ pub trait Replica: Send + Sized + 'static {
     fn flush_failed(&mut self, _now: Time) -> AfterFailedFlush {
         AfterFailedFlush::Stop
     }
+
+    /// Shows the log, the commit index and the members of a replica of Raft or Paxos, so that fault schedules can check them.
+    /// It is called after each round of a schedule, with the state that the last call has left, and never in a measurement.
+    fn show_state(&self, _state: &mut InnerState) {}
 }
 
 /// What the driver applies, in order.

@@ -13,8 +13,8 @@ use omnipaxos::messages::sequence_paxos::{AcceptSync, PaxosMessage, PaxosMsg, Pr
 use omnipaxos::util::{FlexibleQuorum, LogEntry, NodeId};
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use protocol_core::{
-    Application, Boot, Command, CommandId, Effects, Input, LaunchError, Rejection, Replica, ReplicaId,
-    Settings, Slot, StorageSpec, SyncToken, Time, TimerId, Timing, View, Wire,
+    Application, Boot, Command, CommandId, Effects, InnerState, Input, LaunchError, Rejection, Replica,
+    ReplicaId, Settings, Slot, StorageSpec, SyncToken, Time, TimerId, Timing, View, Wire,
 };
 
 use crate::election::{Promises, Stranded, Verdict};
@@ -294,12 +294,15 @@ impl OmniReplica {
     }
 
     /// Ballots are ordered by number, then by node, and so are views.
+    fn view_of(&self, ballot: Ballot) -> View {
+        View(u64::from(ballot.n) * self.replicas as u64 + ballot.pid.saturating_sub(1))
+    }
+
     fn tell_view(&mut self, effects: &mut Effects<Self>) {
         let (ballot, leader) = (self.node.get_promise(), self.leader());
         if (ballot, leader) != self.known_view {
             self.known_view = (ballot, leader);
-            let view = u64::from(ballot.n) * self.replicas as u64 + ballot.pid.saturating_sub(1);
-            effects.new_view(View(view), leader);
+            effects.new_view(self.view_of(ballot), leader);
         }
     }
 
@@ -359,5 +362,13 @@ impl Replica for OmniReplica {
         self.tell_view(effects);
         self.deliver(effects);
         self.compact(effects);
+    }
+
+    /// Entries have no ballots of their own, and the members are fixed.
+    fn show_state(&self, state: &mut InnerState) {
+        state.term = self.view_of(self.node.get_promise()).0;
+        state.is_leader = self.node.get_current_leader() == Some((node_id(self.id, self.replicas), true));
+        state.last_index = self.node.get_accepted_idx() as u64;
+        state.commit_index = self.node.get_decided_idx() as u64;
     }
 }

@@ -79,10 +79,14 @@ impl<E: Environment> Changes<E> {
 
     async fn set_members(&self, wanted: BTreeSet<u64>) -> Option<()> {
         let _turn = self.turns[0].try_acquire().ok()?;
-        let stored = self.raft.server_metrics().borrow_watched().membership_config.clone();
-        let members = stored.membership();
+        let now = self.raft.server_metrics().borrow_watched().clone();
+        let members = now.membership_config.membership();
         if members.get_joint_config()[..] == [wanted.clone()] {
             return Some(());
+        }
+        // A leader whose removal is committed still takes a change, but one of the library's debug assertions forbids that.
+        if !now.committed_membership_config.voter_ids().any(|voter| voter == now.id) {
+            members.get_node(&now.id)?;
         }
         for &new in wanted.difference(&members.voter_ids().collect()) {
             if members.get_node(&new).is_none() {

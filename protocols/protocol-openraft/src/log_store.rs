@@ -14,7 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
-use protocol_core::{CounterCell, FaultyDisk, Recovered, ReplicaId, Wal, Wire, WireError, locked};
+use protocol_core::{
+    CounterCell, FaultyDisk, InnerState, Recovered, ReplicaId, Wal, Wire, WireError, locked,
+};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
@@ -198,6 +200,26 @@ impl<E: Environment> LogStore<E> {
 
     pub(crate) fn snapshot(&self) -> Option<SavedSnapshot> {
         self.log().snapshot.clone()
+    }
+
+    /// Sets the term and the log of an inner state, and returns the last entry.
+    pub(crate) fn show(&self, state: &mut InnerState) -> Option<LogId> {
+        let log = self.log();
+        let (first, next) = (log.first_index(), log.next_index());
+        let id_at = |index: u64| match (first..next).contains(&index) {
+            true => Some(log.entries[log.doomed + (index - first) as usize].log_id),
+            false => log.purged.filter(|purged| purged.index == index),
+        };
+        // A snapshot from the leader is saved before the log that it replaces is purged.
+        let snapshot = log.snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id);
+        let replacing = snapshot.filter(|last| last.index >= first && id_at(last.index) != Some(*last));
+        let last = replacing.or_else(|| id_at(next.checked_sub(1)?));
+        state.term = log.vote.map_or(0, |vote| vote.leader_id.term);
+        state.last_index = last.map_or(0, |last| last.index);
+        let oldest = replacing.or(log.purged.filter(|purged| purged.index + 1 == first));
+        let term_of = |index| replacing.or_else(|| id_at(index)).map_or(0, |id| id.leader_id.term);
+        state.set_terms(oldest.map_or(first, |oldest| oldest.index), term_of);
+        last
     }
 
     /// Keeps a snapshot, durably, replacing an older one. One that was `built_here` covers the beginning of this very log,

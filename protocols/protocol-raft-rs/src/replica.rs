@@ -9,8 +9,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use protocol_core::{
-    Application, Boot, Change, Command, CommandId, Effects, Input, LaunchError, Members, Operation,
-    Rejection, Replica, ReplicaId, Slot, StorageSpec, SyncToken, Time, TimerId, View,
+    Application, Boot, Change, Command, CommandId, Effects, InnerState, Input, LaunchError, Members,
+    Operation, Rejection, Replica, ReplicaId, Slot, StorageSpec, SyncToken, Time, TimerId, View,
 };
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Config, INVALID_ID, INVALID_INDEX, RawNode, Ready, SnapshotStatus, StateRole};
@@ -443,5 +443,24 @@ impl Replica for RaftReplica {
         self.reads.ready(self.applied).for_each(|read| effects.answer_read(read));
         self.tell_view(effects);
         self.compact(effects);
+    }
+
+    fn show_state(&self, state: &mut InnerState) {
+        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
+        (state.term, state.is_leader) = (raft.term, raft.state == StateRole::Leader);
+        (state.last_index, state.commit_index) = (log.last_index(), log.committed);
+        // The term of the last compacted entry is known too.
+        state.set_terms(log.first_index() - 1, |index| log.term(index).unwrap_or(0));
+        let numbers = |nodes: Vec<u64>| nodes.into_iter().filter_map(replica_of).map(|id| id.0);
+        // The library's members change only with what is applied.
+        if state.voters_index != self.applied || state.voters[0].is_empty() {
+            let members = raft.prs().conf().to_conf_state();
+            state.set_voters(self.applied, numbers(members.voters), numbers(members.voters_outgoing));
+        }
+        if state.is_leader {
+            let others = raft.prs().iter().filter(|(node, _)| **node != raft.id);
+            state.matched.extend(others.filter_map(|(&node, one)| Some((replica_of(node)?.0, one.matched))));
+            state.matched.sort_unstable();
+        }
     }
 }

@@ -16,13 +16,17 @@ fn a_committed_schedule_is_a_regression_test_whose_story_is_in_the_comment() {
         text(&output.stdout)
     };
     let said = gate(panics, 6);
-    assert!(said.starts_with("crash or stall") && said.contains("raft-rs crashed"), "{said}");
+    assert!(said.starts_with("safety violation") && said.contains("then health"), "{said}");
     let comment = repository.read("target/comment.md");
     assert!(
-        comment.contains("```text\nhealth: panicked") && comment.contains("MsgAppend of term"),
+        comment.contains("```text\nintegrity: leader 4 counts") && comment.contains("MsgAppend of term"),
         "{comment}"
     );
     gate(&panics.replace("batch_append_flag=1", "batch_append_flag=0"), 0);
+    let moved = panics.replace("batch_append_flag=1", "batch_append_flag=0").replace("format 1", "format 2")
+        + "situation: replica 6 leads term 9, acknowledged commands 0";
+    let said = gate(&moved, 0).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("a.schedule passes, but no longer reaches its situation"), "{said}");
     assert!(gate("format 1\nprotocol raft-rs\nreplicas three", 1).contains("a.schedule: line 3"));
 }
 
@@ -76,6 +80,22 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     assert!(said.contains("no timings: openraft, omnipaxos,") && said.contains("shard 1 of 2"), "{said}");
     // Half of 2 plain, 20 varied and 20 wide schedules.
     assert!(said.starts_with("pass: 21 metrics judged"), "{said}");
+    assert!(!said.contains("inner invariants"), "{said}");
+
+    // A protocol is counted if the change reaches it, or edits its committed counts.
+    let mut counts: serde_json::Value =
+        serde_json::from_str(include_str!("../../../../baselines/exact.json")).unwrap();
+    counts["rows"].as_object_mut().unwrap().retain(|name, _| name.starts_with("cost/"));
+    let mut commit_wrong_count_of = |row: &str| {
+        counts["rows"][row]["lan_replicas_3_clients_1_messages_per_commit"] = 99.into();
+        repository.write("baselines/exact.json", &counts.to_string());
+        repository.write("protocol-raft-rs/src/lib.rs", &format!("const ROW: &str = {row:?};"));
+        repository.commit();
+    };
+    commit_wrong_count_of("cost/abd");
+    commit_wrong_count_of("cost/dynamo");
+    let (code, said) = reported(&repository.run("gate --tier safety,exact --base HEAD^ --shard 1/2"));
+    assert!(code == Some(5) && said.contains("dynamo changed") && !said.contains("abd changed"), "{said}");
 }
 
 #[test]

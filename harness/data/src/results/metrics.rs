@@ -225,6 +225,8 @@ const COUNTED: &[Quantity] = &[
     lower("response_ns_p99_after", "ns").kind(Response).form(CyclePercentile),
     lower("messages_per_cycle", "1"),
     lower("bytes_per_cycle", "bytes"),
+    lower("messages_to_down", "1"),
+    lower("bytes_to_down", "bytes"),
     higher("commits_during", "1").kind(Requests),
     higher("recovered_before_its_end", "1"),
     // How updates spread.

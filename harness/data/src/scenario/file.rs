@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::event_lines::EventLines;
-use super::plan::{Plan, Where, Work};
+use super::plan::{Plan, Where};
 use super::tables::ScenarioTable;
 use super::{Place, Scenario, ScenarioError};
 use crate::output::printable;
@@ -99,13 +99,13 @@ impl Plans {
         eprintln!("{}: scenario `{name}` {hint}", printable(&self.source));
     }
 
-    /// The scenarios alone. A plan that says more than a scenario can hold is refused, except that the `long_life` of a preset is
-    /// left out: programs that read a preset's file have to keep working.
+    /// The scenarios alone. A plan that says more than a scenario can hold is refused, except that the later additions to the
+    /// presets are left out: programs that read a preset's file have to keep working.
     fn scenarios(mut self) -> Result<Vec<Scenario>, ScenarioError> {
         if self.all.len() > 1 {
-            self.all.retain(|plan| {
-                !(plan.scenario.name == "long_life" && matches!(plan.work, Work::LongLife(_)))
-            });
+            let is_addition =
+                |plan: &Plan| ["long_life", "virtual_absence"].contains(&plan.scenario.name.as_str());
+            self.all.retain(|plan| !is_addition(plan) || scenario_of(plan.clone(), "").is_ok());
         }
         self.all.into_iter().map(|plan| scenario_of(plan, &self.source)).collect()
     }

@@ -27,7 +27,7 @@ const FOUND: [(Planted, usize, u64); 8] = [
     (Planted::AcceptTornRecord, 3, 12),
 ];
 
-struct Quarry(Planted);
+pub(super) struct Quarry(pub(super) Planted);
 
 impl Protocol for Quarry {
     fn descriptor(&self) -> Descriptor {

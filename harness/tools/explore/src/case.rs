@@ -15,6 +15,7 @@ use super::outcome::{ExploreError, Violation};
 use super::page::page;
 use super::run::run_watched;
 use super::running::Named;
+use super::situation::{self, MOST_SITUATIONS, Situation};
 use super::story::Story;
 use super::timeline::Timeline;
 use super::watch::{MOST_ENTRIES, Watch};
@@ -34,6 +35,8 @@ pub struct Case {
     /// The settings that were given, and those that were drawn.
     pub(super) settings: BTreeMap<String, f64>,
     pub(super) timeline: Timeline,
+    /// The situations that its faults met when it violated a guarantee, in their order.
+    pub(super) situations: Vec<Situation>,
 }
 
 /// What came of a case.
@@ -42,6 +45,9 @@ pub struct Explained {
     pub violations: Vec<Violation>,
     /// Whether it reached the limit of events.
     pub is_cut_off: bool,
+    /// The first difference from the situations that the case has recorded, if it passed.
+    pub other_situation: Option<String>,
+    situations: Vec<Situation>,
     history: Vec<Linked>,
     story: Option<Story>,
 }
@@ -58,7 +64,12 @@ impl Case {
     pub(super) fn of(name: &str, protocol: &Descriptor, given: &Settings, mut timeline: Timeline) -> Case {
         let settings = timeline.settings(protocol, given).values().clone();
         timeline.variation.iter_mut().for_each(|variation| variation.settings.clear());
-        Case { protocol: name.into(), settings, timeline }
+        Case { protocol: name.into(), settings, timeline, situations: Vec::new() }
+    }
+
+    /// Returns the case with the situations that its faults met in a run.
+    pub fn with_situations_of(self, run: &Explained) -> Case {
+        Case { situations: run.situations.clone(), ..self }
     }
 
     pub(super) fn into_parts(self) -> Named {
@@ -129,7 +140,12 @@ impl Case {
             .first()
             .filter(|first| !first.what.starts_with(GROWS))
             .map(|first| Story::of(&history, first.promise, &watch.blame));
-        Ok(Explained { violations: ran.outcome.violations, is_cut_off: ran.is_cut_off, history, story })
+        let situations = Vec::from_iter(watch.situations.iter().map(|(_, one)| *one).take(MOST_SITUATIONS));
+        let (violations, is_cut_off) = (ran.outcome.violations, ran.is_cut_off);
+        // Another protocol meets other situations anyway.
+        let other_situation = situation::first_difference(&self.situations, &situations)
+            .filter(|_| violations.is_empty() && on.name == self.protocol);
+        Ok(Explained { violations, is_cut_off, other_situation, situations, history, story })
     }
 
     fn check_byzantine(&self, tolerated: usize) -> Result<(), LaunchError> {
@@ -146,6 +162,11 @@ impl Explained {
     /// The steps that led to the first violation, a line each; none after a pass.
     pub fn story(&self) -> Vec<String> {
         self.story.iter().flat_map(|story| story.lines(&self.history)).map(|(_, line)| line).collect()
+    }
+
+    /// Returns the lines that record the first situations of this run, as many as a case has.
+    pub(super) fn situation_lines(&self, case: &Case) -> Vec<String> {
+        self.situations.iter().take(case.situations.len()).map(Situation::line).collect()
     }
 
     /// Writes the diagram and the trace of the first violation, under this name with their own extensions. None after a pass.

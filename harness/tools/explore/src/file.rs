@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use consensus_bench_data::behaviour;
 use consensus_bench_data::output::quoted;
-use protocol_core::{Fault, ReplicaId};
+use protocol_core::{Fault, ReplicaId, View};
 
 use super::case::Case;
 use super::event::{Disk, Event, Timed};
 use super::operator::Task;
+use super::situation::{MOST_SITUATIONS, Situation, WITH_LEADER, WITHOUT_LEADER};
 use super::strike::{Blow, Moment, Strike};
 use super::timeline::{ASKS_ANY_REPLICA, Conditions, DOUBTS_ANSWERS, Ending, Timeline, Variation};
 
-const FORMAT: u64 = 1;
+/// Format 2 adds situations. A file without any is written as format 1, which earlier programs read too.
+const FORMAT: u64 = 2;
 const VARIED: &str = "clients are beside the replicas";
 const MOST_REPLICAS: f64 = 1_000.0;
 /// A day, as for `--horizon-ms`.
@@ -30,7 +32,8 @@ impl Case {
         let Timeline { seed, replicas, fsync_us, horizon_us, .. } = self.timeline;
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.timeline.conditions;
         let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
-        let mut lines = vec![format!("format {FORMAT}"), format!("protocol {}", self.protocol)];
+        let format = if self.situations.is_empty() { 1 } else { FORMAT };
+        let mut lines = vec![format!("format {format}"), format!("protocol {}", self.protocol)];
         lines.extend(self.settings.iter().map(|(name, value)| format!("setting {name}={value}")));
         lines.extend([
             format!("seed {seed}"),
@@ -54,6 +57,11 @@ impl Case {
         let mut timed = Vec::from_iter(commands.chain(events).chain([(horizon_us, "all faults end".into())]));
         timed.sort_by_key(|(at_us, _)| *at_us);
         lines.extend(timed.into_iter().map(|(at_us, what)| format!("{:>13}  {what}", ms(at_us))));
+        lines.extend(
+            (!self.situations.is_empty())
+                .then(|| "\n# Before each moment with faults, up to the violation:".into()),
+        );
+        lines.extend(self.situations.iter().map(Situation::line));
         lines.join("\n") + "\n"
     }
 
@@ -112,7 +120,12 @@ impl Reader {
             variation: None,
         };
         Reader {
-            case: Case { protocol: String::new(), settings: BTreeMap::new(), timeline },
+            case: Case {
+                protocol: String::new(),
+                settings: BTreeMap::new(),
+                timeline,
+                situations: Vec::new(),
+            },
             said: Vec::new(),
         }
     }
@@ -170,8 +183,10 @@ impl Reader {
         let (shape, numbers) = without_numbers(line);
         let timeline = &mut self.case.timeline;
         match (shape.as_str(), &numbers[..]) {
-            ("format #", &[version]) if version == FORMAT as f64 => {}
-            ("format #", _) => return Err(format!("this program reads format {FORMAT}: update it")),
+            ("format #", &[version]) if whole(version, 1.0, FORMAT as f64).is_ok() => {}
+            ("format #", _) => {
+                return Err(format!("this program reads the formats 1 to {FORMAT}: update it"));
+            }
             ("replicas #", &[count]) => {
                 timeline.replicas = whole(count, 1.0, MOST_REPLICAS)? as usize;
                 timeline.clock_skew_ppm = vec![0; timeline.replicas];
@@ -196,6 +211,20 @@ impl Reader {
             (VARIED, _) => drop(self.variation()),
             (DOUBTS_ANSWERS, _) => self.variation().doubts_answers = true,
             (ASKS_ANY_REPLICA, _) => self.variation().is_wide = true,
+            (WITH_LEADER | WITHOUT_LEADER, [leader @ .., acknowledged]) => {
+                let count = |number| whole(number, 0.0, u64::MAX as f64).map(|number| number as u64);
+                let leader = match *leader {
+                    [id, term] => Some((replica(id, timeline.replicas)?, View(count(term)?))),
+                    _ => None,
+                };
+                self.case.situations.push(Situation { leader, acknowledged: count(*acknowledged)? });
+                return match self.case.situations.len() {
+                    ..=MOST_SITUATIONS => Ok(()),
+                    _ => Err(format!(
+                        "a schedule has at most {MOST_SITUATIONS} situations: remove the later ones"
+                    )),
+                };
+            }
             ("# ms all faults end", &[at]) => timeline.horizon_us = micros(at)?,
             ("# ms command", &[at]) => {
                 timeline.commands_us.push(micros(at)?);
@@ -342,7 +371,15 @@ mod tests {
         let ending = [Ending::Recovery, Ending::BareMajority, Ending::LongRun][seed as usize % 3];
         let (doubts_answers, is_wide) = (seed.is_multiple_of(2), seed > 20);
         timeline.variation = Some(Variation { settings: BTreeMap::new(), doubts_answers, is_wide, ending });
-        Case { protocol: "raft-rs".into(), settings: [("max_size_bytes".into(), 0.25)].into(), timeline }
+        let leaders = [None, Some((ReplicaId(2), View(seed)))];
+        let situations =
+            leaders.map(|leader| Situation { leader, acknowledged: seed })[..seed as usize % 3].into();
+        Case {
+            protocol: "raft-rs".into(),
+            settings: [("max_size_bytes".into(), 0.25)].into(),
+            timeline,
+            situations,
+        }
     }
 
     #[test]
@@ -373,8 +410,8 @@ mod tests {
             ("5 ms", "-5 ms", "write a number from 0"),
             ("5 ms", "5 s", "this is no sentence"),
             ("5 ms", "50 ms", "its step at 50 ms comes after `all faults end`"),
-            ("format 1", "format 2", "this program reads format 1"),
-            ("format 1", "{}", "a schedule begins with `format 1`"),
+            ("format 1", "format 3", "this program reads the formats 1 to 2"),
+            ("format 1", "{}", "a schedule begins with `format 2`"),
             (
                 "replicas 3",
                 "replicas 3\nreplicas 5",

@@ -1,11 +1,21 @@
 //! What schedules that passed did not cover.
 
-use protocol_core::{Family, Operation, Order, Protocol};
+use std::time::Duration;
+
+use consensus_bench_run::place::is_program;
+use consensus_bench_run::run::simulate;
+use protocol_core::simulation::{Step, Witness};
+use protocol_core::{Family, Operation, Order, Protocol, SimulationSpec, Time};
 
 use super::memory;
 use super::operator::Task;
+use super::panics;
 use super::sweep::{Search, Series};
+use super::timeline::Plan;
 use super::wide::{FIRST_LONG_RUN, is_long_run};
+
+/// A new cluster has a leader after this long, and so a state to show.
+const FIRST_ELECTION: Duration = Duration::from_secs(1);
 
 /// What no series of schedules can try with this adapter.
 pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
@@ -15,11 +25,25 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
         (Task::MoveLeader.is_supported(protocol), "transfers of the leadership"),
         (Task::Compact.is_supported(protocol), "compaction on request"),
         (descriptor.lists(&Operation::READ_PERCENT_OF_LOG), "reads"),
+        (shows_state(protocol), "inner invariants, because the adapter shows no inner state"),
         (descriptor.family != Family::Paxos, "two leaders in one term, which only the family Raft forbids"),
     ];
     let lacking = lacking.into_iter().filter(|(has, _)| descriptor.order == Order::Total && !has);
     let memory = memory::why_unchecked(protocol).map(|why| format!("growth of memory, because {why}"));
     lacking.map(|(_, what)| what.into()).chain(memory).collect()
+}
+
+/// Returns whether the replicas show their inner state, or are of a family that has no inner invariants.
+fn shows_state(protocol: &dyn Protocol) -> bool {
+    let descriptor = protocol.descriptor();
+    let shows = || {
+        let (witness, replicas) = (Witness::of_decisions(), descriptor.size_for(Plan::default().replicas));
+        let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 0);
+        let run = || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION));
+        panics::catch(|| witness.during(run)).ok();
+        witness.take().iter().any(|seen| matches!(seen.step, Step::Shows(_)))
+    };
+    !matches!(descriptor.family, Family::Raft | Family::Paxos) || !is_program(protocol) && shows()
 }
 
 impl Search<'_> {

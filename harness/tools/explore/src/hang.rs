@@ -38,7 +38,7 @@ impl Hang {
             format!("replica {replica} hangs at {:.3} ms: one step does not end{place}", at.0 as f64 / 1e6);
         let (protocol, settings, timeline) = running.schedule.clone();
         Hang {
-            case: Case { protocol, settings, timeline },
+            case: Case { protocol, settings, timeline, situations: Vec::new() },
             violation: Violation { promise: Promise::Health, what },
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::output::printable;
 use protocol_core::simulation::{Passed, Step};
-use protocol_core::{Answered, Fault, MessageKind, Operation, ReplicaId, Time, View};
+use protocol_core::{Answered, Fault, Members, MessageKind, Operation, ReplicaId, Time, View};
 
 use super::event::Event;
 
@@ -22,6 +22,8 @@ pub(super) enum Happened {
     Events(Vec<Event>),
     /// The schedule loses the messages that are on their way to or from a replica.
     Silenced(ReplicaId),
+    /// The leader has applied these members.
+    Members(Members),
     /// A command is acknowledged.
     Answer(Answered, Operation),
 }
@@ -67,7 +69,7 @@ pub(super) fn linked(mut entries: Vec<Entry>) -> Vec<Linked> {
                 let replica = linker.handled.get(&answer.id.0).and_then(|&index| linker.all[index].replica);
                 (replica, replica.and_then(|replica| linker.inputs.get(&replica).copied()))
             }
-            Happened::Events(_) | Happened::Silenced(_) => (None, None),
+            Happened::Events(_) | Happened::Silenced(_) | Happened::Members(_) => (None, None),
         };
         let term = replica.and_then(|replica| linker.terms.get(&replica).copied());
         let is_lost =
@@ -145,6 +147,7 @@ impl Linked {
         let who = match (self.replica, self.term) {
             (Some(replica), Some(View(term))) => format!("replica {replica}, term {term}"),
             (Some(replica), None) => format!("replica {replica}"),
+            (None, _) if matches!(self.what, Happened::Members(_)) => "cluster".into(),
             (None, _) => "schedule".into(),
         };
         format!("{:>10.3} ms  {who:<19}", self.at.0 as f64 / 1e6)
@@ -156,6 +159,9 @@ impl Linked {
             Happened::Step(_, step) => self.words_of(step),
             Happened::Events(events) => events_in_words(events),
             Happened::Silenced(replica) => format!("lose the messages on their way to and from {replica}"),
+            Happened::Members(members) => {
+                format!("has the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
+            }
             Happened::Answer(Answered { id, output, .. }, operation) => {
                 match (operation, output.checked_sub(1)) {
                     (Operation::Append, _) => format!("acknowledges command {}", id.0),
@@ -189,6 +195,7 @@ impl Linked {
             Step::Timer => "wakes for a timer".into(),
             Step::Given(words) => words.clone(),
             Step::Logged(line) => format!("logs: {line}"),
+            Step::Shows(state) => state.to_string(),
             other => format!("{other:?}"),
         }
     }

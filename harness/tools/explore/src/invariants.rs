@@ -6,6 +6,7 @@ use consensus_bench_load::workload::Workload;
 use protocol_core::simulation::{Seen, Step};
 use protocol_core::{Command, Descriptor, Family, Order, ReplicaId, Slot, View};
 
+use super::inner_invariants::InnerInvariants;
 use super::outcome::{Promise, Violation};
 
 /// A violation with the steps that show it, the earlier one first.
@@ -25,6 +26,7 @@ pub(super) struct Invariants {
     /// The first claim to lead each term.
     leaders: BTreeMap<View, Seen>,
     lives: Vec<Life>,
+    inner: InnerInvariants,
     /// Nothing is demanded of a replica that was ever Byzantine.
     byzantine: Vec<ReplicaId>,
 }
@@ -52,6 +54,7 @@ impl Invariants {
             slots: BTreeMap::new(),
             leaders: BTreeMap::new(),
             lives: vec![Life::default(); replicas],
+            inner: InnerInvariants::new(protocol.family, replicas),
             byzantine: Vec::new(),
         }
     }
@@ -65,7 +68,15 @@ impl Invariants {
         match &seen.step {
             _ if self.byzantine.contains(&seen.replica) => {}
             // A term that was reported need not have been durable.
-            Step::Started => *life = Life::default(),
+            Step::Started => {
+                *life = Life::default();
+                self.inner.restart(seen.replica.index());
+            }
+            // Inner invariants count as integrity, so that a later effect that clients see is reported as well.
+            Step::Shows(state) => self.inner.check(seen, state).map_err(|(what, earlier)| Broken {
+                violation: Violation { promise: Promise::Integrity, what },
+                culprits: earlier.into_iter().chain([seen.clone()]).collect(),
+            })?,
             Step::Installed => life.last_slot = None,
             Step::Entered(term, leader) => self.check_term(seen, *term, *leader)?,
             Step::Applied(slot, command) => {

@@ -29,7 +29,8 @@ pub enum Promise {
     Agreement,
     /// Only what clients sent is applied, with the payload that they sent.
     Validity,
-    /// Slots ascend, terms don't fall, and a command comes twice only if a client sent it twice.
+    /// Slots ascend, terms don't fall, a command comes twice only if a client sent it twice, and the inner states that replicas
+    /// show keep their invariants.
     Integrity,
     /// What was acknowledged is applied on every replica; where replicas share no order, on every one that
     /// did not crash.

@@ -91,7 +91,7 @@ impl<'a> Diagram<'a> {
         let is_drawn = |&index: &usize| match history[index].step() {
             Some(step) if is_routine(step) => false,
             Some(Step::Sent(..)) => history[index].is_lost,
-            Some(Step::Flushes(_) | Step::Flushed(_) | Step::Logged(_)) => false,
+            Some(Step::Flushes(_) | Step::Flushed(_) | Step::Logged(_) | Step::Shows(_)) => false,
             _ => true,
         };
         let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(MOST_ROWS));
@@ -132,7 +132,7 @@ impl<'a> Diagram<'a> {
         let term = entry.term.map(|term| format!(", term {}", term.0)).unwrap_or_default();
         let who = entry.replica.map(|replica| format!("{replica}{term}: ")).unwrap_or_default();
         html! {
-            a.row.fault[entry.replica.is_none()].path[self.story.path.contains(&index)]
+            a.row.fault[entry.replica.is_none() && !matches!(entry.what, Happened::Members(_))].path[self.story.path.contains(&index)]
                 .culprit[self.story.culprits.contains(&index)] id={ "s" (index) } href={ "#s" (index) } {
                 rect x="0" y=(y - ROW / 2) width=(width) height=(ROW) {}
                 text x="0" y=(y + 4) { (format!("{:.3}", entry.at.0 as f64 / 1e6)) }

@@ -11,8 +11,8 @@ use consensus_bench_run::run::simulate;
 use consensus_bench_run::safety::Registers;
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, CommandId, DiskFault, Fault, FaultError, IdSet, Mix, Observation, Operation, Order, Protocol,
-    ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, CommandId, DiskFault, Fault, FaultError, IdSet, Members, Mix, Observation, Operation, Order,
+    Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};
@@ -22,6 +22,7 @@ use super::memory;
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
+use super::situation::Situation;
 use super::strike::Striker;
 use super::timeline::{Ending, Timeline};
 use super::watch::{Blame, Watch};
@@ -138,6 +139,8 @@ struct Run<'a> {
     asks_any_replica: bool,
     simulation: Box<dyn Simulation>,
     operator: Operator,
+    /// The members that the history has last noted.
+    members: Members,
     /// None for a plain schedule, and once all faults have ended.
     striker: Option<Striker>,
     look_every: Duration,
@@ -199,6 +202,7 @@ impl<'a> Run<'a> {
             doubted: None,
             simulation,
             operator: Operator::new(schedule.replicas),
+            members: ReplicaId::all(schedule.replicas).collect(),
             down: vec![false; schedule.replicas],
             paused: vec![false; schedule.replicas],
             may_stop: vec![false; schedule.replicas],
@@ -320,11 +324,11 @@ impl<'a> Run<'a> {
     }
 
     fn act(&mut self, event: Event) -> Result<(), ExploreError> {
-        self.look();
+        let before = Situation::of(&self.look(), self.acknowledged.len());
         if matches!(event, Event::Fault(fault) if !self.applies(fault)) {
             return Ok(());
         }
-        self.watch.note_event(self.simulation.now(), event);
+        self.watch.note_event(self.simulation.now(), event, before);
         match event {
             Event::Fault(fault) => self.inject(fault)?,
             Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
@@ -411,11 +415,12 @@ impl<'a> Run<'a> {
             looks.look(self.simulation.now(), &observation);
         }
         self.note_stopped(&observation);
-        let comparable =
-            |status: &ReplicaStatus| status.live && !status.corrupted && self.order == Order::Total;
-        let replicas: Vec<_> =
-            observation.replicas.iter().enumerate().filter(|(_, status)| comparable(status)).collect();
-        for (replica, status) in replicas {
+        if self.watch.history.is_some() {
+            self.note_members(&observation);
+        }
+        let is_ordered = self.order == Order::Total;
+        let comparable = |status: &ReplicaStatus| status.live && !status.corrupted && is_ordered;
+        for (replica, status) in observation.replicas.iter().enumerate().filter(|(_, one)| comparable(one)) {
             let (digest, other) = *self.digests.entry(status.delivered).or_insert((status.digest, replica));
             if digest != status.digest {
                 let delivered = status.delivered;
@@ -426,6 +431,17 @@ impl<'a> Run<'a> {
             }
         }
         observation
+    }
+
+    /// Notes in the history that the leader has applied other members.
+    fn note_members(&mut self, now: &Observation) {
+        let Some(members) = now.leader.and_then(|leader| self.simulation.standing(leader).members) else {
+            return;
+        };
+        if members != self.members {
+            self.members = members.clone();
+            self.watch.note(self.simulation.now(), || Happened::Members(members));
+        }
     }
 
     /// Replicas that stopped by themselves are down. That is a promise broken, unless their disks refused a flush.

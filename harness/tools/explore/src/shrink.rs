@@ -6,7 +6,7 @@ use super::outcome::{Promise, Violation};
 use super::timeline::{Ending, Timeline};
 
 /// Whether two violations differ only in their numbers, and in the details that follow their first clause.
-pub(super) fn are_alike(one: &Violation, other: &Violation) -> bool {
+pub fn are_alike(one: &Violation, other: &Violation) -> bool {
     let kind = |violation: &Violation| {
         // The first clause of a panic is only its file.
         let ends: &[char] = if violation.promise == Promise::Health { &[';'] } else { &[';', ':'] };

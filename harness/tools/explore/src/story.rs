@@ -1,5 +1,5 @@
 //! The few steps of a history that explain its violation: the steps that show it, what caused them (Lamport's happens-before,
-//! followed backwards), and the faults, leaders and answers that came before.
+//! followed backwards), and the faults, members, leaders and answers that came before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,8 @@ impl Story {
             path.extend(told_causes(culprit));
             path.extend(causes(history, *culprit).take_while(|&cause| cause >= oldest));
         }
-        let faults = latest(history, |one| one.replica.is_none() && !is_answer(one));
+        let faults = latest(history, |one| matches!(one.what, Happened::Events(_) | Happened::Silenced(_)));
+        let members = latest(history, |one| matches!(one.what, Happened::Members(_)));
         let leaders = first_claims(history);
         let votes = leaders.iter().flat_map(|claim| told_causes(claim).take(2));
         // A snapshot replaces all that its replica had applied.
@@ -65,6 +66,7 @@ impl Story {
             .chain(round)
             .chain(followed.flat_map(told_causes))
             .chain(snapshots)
+            .chain(members.take(MOST_OF_A_KIND / 2))
             .chain(faults.clone().take(MOST_FAULTS))
             .chain(leaders.iter().copied())
             .chain(latest(history, is_answer).take(MOST_OF_A_KIND))
@@ -79,27 +81,38 @@ impl Story {
         Story { culprits, path, told }
     }
 
-    /// Returns the lines with their steps. `>` marks those that show the violation, and `·` their causes. Other answers that
-    /// follow each other and differ only in their numbers are folded into their last one.
+    /// Returns the lines with their steps. `>` marks those that show the violation, and `·` their causes.
     pub(super) fn lines(&self, history: &[Linked]) -> Vec<(usize, String)> {
-        let shape = |index: &usize| {
-            let words = history[*index].words();
-            let can_fold = !self.path.contains(index) && is_answer(&history[*index]);
-            can_fold.then(|| words.replace(|letter: char| letter.is_ascii_digit(), ""))
-        };
-        let told = Vec::from_iter(self.told.iter().map(|index| (*index, shape(index))));
-        let line = |alike: &[(usize, Option<String>)]| {
-            let index = alike[alike.len() - 1].0;
+        let line = |alike: &[usize]| {
+            let index = alike[alike.len() - 1];
             let mark = match (self.culprits.contains(&index), self.path.contains(&index)) {
                 (true, _) => '>',
                 (false, true) => '·',
                 (false, false) => ' ',
             };
-            let folded =
-                if alike.len() > 1 { format!(" (after {} like it)", alike.len() - 1) } else { String::new() };
-            (index, format!("{mark} {} {}{folded}", history[index].head(), short_words(&history[index])))
+            let words = match (history[index].replica, alike.len() - 1) {
+                (Some(_), folded @ 1..) => {
+                    format!("{} (after {folded} like it)", short_words(&history[index]))
+                }
+                _ => Vec::from_iter(alike.iter().map(|&one| short_words(&history[one]))).join(", "),
+            };
+            (index, format!("{mark} {} {words}", history[index].head()))
         };
-        told.chunk_by(|(_, one), (_, next)| one.is_some() && one == next).map(line).collect()
+        let told = Vec::from_iter(self.told.iter().copied());
+        told.chunk_by(|&one, &next| self.share_a_line(history, [one, next])).map(line).collect()
+    }
+
+    /// Returns whether two steps that follow each other are folded: answers of one replica, its other steps that differ only in
+    /// their numbers, or such faults of one instant. Steps that show the violation never are.
+    fn share_a_line(&self, history: &[Linked], steps: [usize; 2]) -> bool {
+        let [one, next] = steps.map(|index| {
+            let (entry, is_cause) = (&history[index], self.path.contains(&index));
+            let peer =
+                if let Some(Step::Received(received)) = entry.step() { Some(received.peer) } else { None };
+            let words = (is_cause || !is_answer(entry)).then(|| entry.words().replace(char::is_numeric, ""));
+            (entry.replica.ok_or(entry.at), is_cause, peer, words)
+        });
+        one == next && !steps.iter().any(|index| self.culprits.contains(index))
     }
 }
 

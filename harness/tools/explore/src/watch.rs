@@ -11,6 +11,7 @@ use super::history::{Entry, Happened};
 use super::invariants::{Broken, Invariants};
 use super::outcome::{Promise, Violation};
 use super::running::{Named, Running};
+use super::situation::Situation;
 
 /// A history ends after this many entries, which take some tens of megabytes.
 pub(super) const MOST_ENTRIES: usize = 300_000;
@@ -37,6 +38,8 @@ pub(super) struct Watch {
     pub(super) blame: Blame,
     /// Everything up to the first violation; none where nobody asked for it.
     pub(super) history: Option<Vec<Entry>>,
+    /// The situation at each moment with faults, up to the first violation.
+    pub(super) situations: Vec<(Time, Situation)>,
     /// The schedule as a watchdog sees it, while replicas run.
     pub(super) running: Option<Arc<Running>>,
 }
@@ -44,7 +47,15 @@ pub(super) struct Watch {
 impl Watch {
     pub(super) fn for_violations() -> Watch {
         let (witness, blame) = (Witness::of_decisions(), Blame::Nobody);
-        Watch { witness, invariants: None, violations: Vec::new(), blame, history: None, running: None }
+        Watch {
+            witness,
+            invariants: None,
+            violations: Vec::new(),
+            blame,
+            history: None,
+            situations: Vec::new(),
+            running: None,
+        }
     }
 
     pub(super) fn with_history() -> Watch {
@@ -77,7 +88,10 @@ impl Watch {
     }
 
     /// Events of one instant share an entry.
-    pub(super) fn note_event(&mut self, at: Time, event: Event) {
+    pub(super) fn note_event(&mut self, at: Time, event: Event, before: Situation) {
+        if self.violations.is_empty() && self.situations.last().is_none_or(|(then, _)| *then != at) {
+            self.situations.push((at, before));
+        }
         match self.history.as_mut().and_then(|history| history.last_mut()) {
             Some(Entry { at: then, what: Happened::Events(events) })
                 if *then == at && self.violations.is_empty() =>

@@ -186,6 +186,9 @@ impl<R: Replica> SimulatedCluster<R> {
             release(held, effects);
             replica.step(now, Input::Synced(token), effects);
         }
+        if let Some(witness) = &self.witness {
+            witness_state(witness, &self.nodes[id.index()]);
+        }
         self.nodes[id.index()].busy_until = at;
         self.wake_up(id);
     }
@@ -256,6 +259,9 @@ impl<R: Replica> SimulatedCluster<R> {
             self.sent.count(&message);
             traffic.messages += 1;
             traffic.bytes += bytes as u64;
+            if self.nodes[to.index()].replica.is_none() {
+                self.sent.count_to_down(bytes);
+            }
             work += self.costs.message_ns + self.costs.byte_ns * bytes as f64;
             at = start + work as u64;
             // Without a connection nothing passes a card.
@@ -424,6 +430,12 @@ fn release<M: Clone, Record>(held: &mut Held<M>, effects: &mut EffectQueues<M, R
 
 #[cold]
 #[inline(never)]
+fn witness_state<R: Replica>(witness: &Witness, node: &Node<R>) {
+    witness.see_state(&|state| node.replica.iter().for_each(|replica| replica.show_state(state)));
+}
+
+#[cold]
+#[inline(never)]
 fn witness_item<M: Message>(witness: &Witness, item: &Item<M>) {
     let given = |words: &dyn Fn() -> String| witness.see_detail(&|| Step::Given(words()));
     match item {
@@ -433,7 +445,7 @@ fn witness_item<M: Message>(witness: &Witness, item: &Item<M>) {
         Item::Timer(_) => witness.see_detail(&|| Step::Timer),
         Item::Link(peer, true) => given(&|| format!("hears that its link to {peer} is up")),
         Item::Link(peer, false) => given(&|| format!("hears that its link to {peer} is down")),
-        Item::Change(change) => given(&|| format!("is asked for {change:?}")),
+        Item::Change(change) => given(&|| format!("is asked for {change}")),
         Item::FlushFailed(_) | Item::Corrupt(_) | Item::Tune(..) | Item::LingerOver => {}
     }
 }

@@ -1,5 +1,6 @@
-//! How many messages of each variant a simulated cluster sent.
+//! How many messages of each variant a simulated cluster sent, and how much it sent to replicas that were down.
 
+use crate::counters::Traffic;
 use crate::wire::{Message, MessageKind};
 
 /// Variants that are counted without another allocation, which would show in the counts of the heap.
@@ -7,11 +8,14 @@ const USUAL_VARIANTS: usize = 32;
 
 /// Counts of the messages that agree on commands, by their [variant](Message::variant).
 #[derive(Clone, Debug)]
-pub struct Sent(Vec<(&'static str, u64)>);
+pub struct Sent {
+    variants: Vec<(&'static str, u64)>,
+    to_down: Traffic,
+}
 
 impl Default for Sent {
     fn default() -> Self {
-        Sent(Vec::with_capacity(USUAL_VARIANTS))
+        Sent { variants: Vec::with_capacity(USUAL_VARIANTS), to_down: Traffic::default() }
     }
 }
 
@@ -23,18 +27,31 @@ impl Sent {
         }
     }
 
+    /// Counts a message of any kind whose receiver is down, with its bytes on the wire.
+    #[cold]
+    pub fn count_to_down(&mut self, bytes: usize) {
+        self.to_down.messages += 1;
+        self.to_down.bytes += bytes as u64;
+    }
+
+    /// Returns everything that was sent to replicas while they were down.
+    pub fn to_down(&self) -> Traffic {
+        self.to_down
+    }
+
     fn count_variant(&mut self, variant: &'static str) {
-        match self.0.iter_mut().find(|(known, _)| *known == variant) {
+        match self.variants.iter_mut().find(|(known, _)| *known == variant) {
             Some((_, count)) => *count += 1,
-            None => self.0.push((variant, 1)),
+            None => self.variants.push((variant, 1)),
         }
     }
 
     /// The variants that were sent since `earlier`, each with its count.
     pub fn since(&self, earlier: &Sent) -> Vec<(&'static str, u64)> {
         // Variants are only ever appended.
-        let before = earlier.0.iter().map(|(_, count)| *count).chain(std::iter::repeat(0));
-        let new = self.0.iter().zip(before).map(|(&(variant, count), before)| (variant, count - before));
+        let before = earlier.variants.iter().map(|(_, count)| *count).chain(std::iter::repeat(0));
+        let new =
+            self.variants.iter().zip(before).map(|(&(variant, count), before)| (variant, count - before));
         new.filter(|(_, count)| *count > 0).collect()
     }
 }

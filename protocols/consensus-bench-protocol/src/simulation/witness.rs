@@ -4,12 +4,14 @@
 //! know nothing of the simulation.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::command::{Command, CommandId};
+use crate::inner_state::InnerState;
 use crate::lock::locked;
 use crate::network::Fate;
 use crate::replica::{ReplicaId, Slot, SyncToken, Time, View};
@@ -34,6 +36,8 @@ struct Record {
     steps: Vec<Seen>,
     /// When the latest round began, and whose it is.
     round: (Time, ReplicaId),
+    /// The latest state that each replica has shown since its start, and a copy for the replica to change.
+    states: BTreeMap<ReplicaId, (Arc<InnerState>, InnerState)>,
 }
 
 /// A step with its time and its replica.
@@ -75,6 +79,8 @@ pub enum Step {
     Given(String),
     /// Its library writes a line to its own log.
     Logged(String),
+    /// It ends a round with a changed inner state.
+    Shows(Arc<InnerState>),
 }
 
 /// A message as a witness keeps it.
@@ -91,9 +97,9 @@ pub struct Passed {
 }
 
 impl Witness {
-    /// A witness of starts, views and deliveries, which costs little.
+    /// A witness of starts, views, deliveries and inner states, which costs little.
     pub fn of_decisions() -> Witness {
-        let record = Record { steps: Vec::new(), round: (Time(0), ReplicaId(0)) };
+        let record = Record { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
         Witness { sees_all: false, record: Arc::new(Mutex::new(record)) }
     }
 
@@ -153,7 +159,30 @@ impl Witness {
     pub fn see(&self, step: Step) {
         let mut record = locked(&self.record);
         let (at, replica) = record.round;
+        if matches!(step, Step::Started) {
+            record.states.remove(&replica);
+        }
         record.steps.push(Seen { at, replica, step });
+    }
+
+    /// Lets the replica whose round it is update its inner state, and records a step if the state has changed.
+    #[cold]
+    pub fn see_state(&self, update: &dyn Fn(&mut InnerState)) {
+        // The library may write to its log meanwhile, which needs the lock.
+        let ((at, replica), mut state) = {
+            let mut record = locked(&self.record);
+            let round = record.round;
+            (round, std::mem::take(&mut record.states.entry(round.1).or_default().1))
+        };
+        state.matched.clear();
+        update(&mut state);
+        let Record { steps, states, .. } = &mut *locked(&self.record);
+        let (shown, copy) = states.entry(replica).or_default();
+        if **shown != state {
+            *shown = Arc::new(state.clone());
+            steps.push(Seen { at, replica, step: Step::Shows(shown.clone()) });
+        }
+        *copy = state;
     }
 
     /// The same for a step that is no decision, which is made only for a witness of all.

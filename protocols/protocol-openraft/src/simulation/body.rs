@@ -38,7 +38,7 @@ impl Item {
             }
             Item::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
             Item::Timer(_) => witness.see_detail(&|| Step::Timer),
-            Item::Change(change) => witness.see_detail(&|| Step::Given(format!("is asked for {change:?}"))),
+            Item::Change(change) => witness.see_detail(&|| Step::Given(format!("is asked for {change}"))),
         }
     }
 }

@@ -9,10 +9,10 @@ use futures::FutureExt;
 use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
-use openraft::metrics::RaftServerMetrics;
+use openraft::metrics::{RaftDataMetrics, RaftServerMetrics};
 use openraft::{Config, Instant};
 use protocol_core::simulation::{Disk, Pending, Step};
-use protocol_core::{LaunchError, ReplicaId, Settings, StorageSpec, View};
+use protocol_core::{InnerState, LaunchError, ReplicaId, Settings, StorageSpec, View};
 use tokio::sync::mpsc;
 
 use super::body::Item;
@@ -48,6 +48,7 @@ pub(super) struct Life {
     reads: Reads,
     changes: Changes<VirtualTime>,
     metrics: WatchReceiverOf<TypeConfig<VirtualTime>, ServerMetrics>,
+    data: WatchReceiverOf<TypeConfig<VirtualTime>, RaftDataMetrics<TypeConfig<VirtualTime>>>,
     leads: bool,
 }
 
@@ -97,9 +98,9 @@ impl Life {
             let members = origin.world.state().bodies.len() as u64;
             here.run(initialize(here.clone(), origin.world.clone(), raft.clone(), members));
         }
-        let metrics = raft.server_metrics();
+        let (metrics, data) = (raft.server_metrics(), raft.data_metrics());
         let reads = origin.reads.clone();
-        Ok(Life { here, raft, endpoint, log, requests, reads, changes, metrics, leads: false })
+        Ok(Life { here, raft, endpoint, log, requests, reads, changes, metrics, data, leads: false })
     }
 
     /// Hands the library what waited in the inbox.
@@ -170,6 +171,24 @@ impl Life {
             state.hand_back_all(id, leader);
         }
         true
+    }
+
+    /// Updates the inner state from the log and the library's metrics. The metrics are out of date while the library waits for
+    /// its log, and then only the log is shown.
+    pub(super) fn show_state(&self, state: &mut InnerState) {
+        let last = self.log.show(state);
+        let (server, data) = (self.metrics.borrow_watched(), self.data.borrow_watched());
+        if data.last_log != last || server.vote.leader_id.term != state.term {
+            state.is_leader = false;
+            return state.set_voters(0, [], []);
+        }
+        state.is_leader = server.state.is_leader();
+        state.commit_index = data.local_committed.map_or(0, |id| id.index);
+        let sets = server.membership_config.membership().get_joint_config();
+        let numbers = |place: usize| sets.iter().rev().nth(place).into_iter().flatten().map(|&id| id as u32);
+        state.set_voters(state.last_index, numbers(0), numbers(1));
+        let others = data.replication.iter().flatten().filter(|(id, _)| **id != server.id);
+        state.matched.extend(others.map(|(&id, last)| (id as u32, last.map_or(0, |last| last.index))));
     }
 
     /// A leader that no quorum acknowledged for the time of a lease can't commit. It hands back what

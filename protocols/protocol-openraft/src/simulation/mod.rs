@@ -34,6 +34,9 @@ use body::Item;
 use life::{Life, Origin};
 use world::{Event, World};
 
+/// The executor's clock catches up with the simulation's once in this many events.
+const EVENTS_PER_JUMP: u64 = 64;
+
 /// A cluster of the library's replicas in virtual time.
 pub(crate) struct OpenraftSimulation {
     cluster: SimulatedReplicas,
@@ -99,7 +102,7 @@ impl SimulatedReplicas {
     /// there is one.
     async fn run(&mut self, until: u64, for_answer: bool) -> bool {
         loop {
-            let event = {
+            let (at, event) = {
                 let mut state = self.origin.world.state();
                 if for_answer && !state.answers.is_empty() {
                     return true;
@@ -107,20 +110,18 @@ impl SimulatedReplicas {
                 if self.handled >= self.most_events {
                     return false;
                 }
-                match state.events.next_at() {
-                    Some(at) if at <= until => state.events.pop(),
-                    _ => {
-                        state.now = state.now.max(until);
-                        return false;
-                    }
-                }
+                let is_due = state.events.next_at().is_some_and(|at| at <= until);
+                let Some((at, event)) = is_due.then(|| state.events.pop()).flatten() else {
+                    state.now = state.now.max(until);
+                    return false;
+                };
+                state.now = state.now.max(at);
+                (at, event)
             };
-            let Some((at, event)) = event else { return false };
-            if at > self.world().state().now {
-                // Nothing can go on before: the executor's clock jumps.
+            // The executor's clock only serves its check for busy tasks, and moving it for every event would be slow.
+            if self.handled.is_multiple_of(EVENTS_PER_JUMP) {
                 let epoch = SimInstant::try_now().map_or(Duration::ZERO, SimInstant::elapsed_since_start);
                 SimRuntime::sleep(Duration::from_nanos(at).saturating_sub(epoch)).await;
-                self.world().state().now = at;
             }
             self.handled += 1;
             if let Some(id) = self.handle(event) {
@@ -184,7 +185,11 @@ impl SimulatedReplicas {
     async fn settle(&mut self, id: ReplicaId) {
         self.run_tasks().await;
         let Some(life) = &mut self.lives[id.index()] else { return };
-        if !life.look_after(&self.origin.world) {
+        if life.look_after(&self.origin.world) {
+            if let Some(witness) = self.origin.world.state().witness_of(id) {
+                witness.see_state(&|state| life.show_state(state));
+            }
+        } else {
             let failure = life.failure();
             if let Some(life) = self.lives[id.index()].take() {
                 life.crash(&self.origin.world);

@@ -197,6 +197,9 @@ impl State {
         let bytes = FRAME_HEADER_BYTES + message.encoded_len();
         self.body(from).counters.sent(message.kind(), bytes);
         self.sent.count(&message);
+        if !self.bodies[to.index()].live {
+            self.sent.count_to_down(bytes);
+        }
         let at = self.work(from, self.costs.message_ns + self.costs.byte_ns * bytes as f64);
         // Without a connection nothing passes a card.
         if let Some(cards) = &self.cards

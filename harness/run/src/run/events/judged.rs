@@ -8,7 +8,7 @@ use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{Ended, Trace};
-use protocol_core::Counters;
+use protocol_core::{Counters, Traffic};
 
 use super::availability::{availability, availability_metric, virtual_availability_metrics};
 use super::cause::unrecovered_ns;
@@ -41,6 +41,8 @@ pub(super) struct Judged {
     pub(super) false_acknowledgements: u64,
     /// What each simulated cluster did from its start to the end of its cycle.
     pub(super) work: Vec<Counters>,
+    /// The part of each cluster's traffic that went to replicas that were down.
+    pub(super) to_down: Vec<Traffic>,
 }
 
 /// What one cluster gave.
@@ -88,6 +90,7 @@ impl Judged {
             unrecovered_ns,
             false_acknowledgements,
             work: Vec::new(),
+            to_down: Vec::new(),
         }
     }
 
@@ -101,6 +104,7 @@ impl Judged {
         self.p99_after_ns.extend(other.p99_after_ns);
         self.unrecovered_ns.extend(other.unrecovered_ns);
         self.work.extend(other.work);
+        self.to_down.extend(other.to_down);
         if !self.is_tolerated() {
             // Then only the times beyond tolerance are of interest, and some cycles may have none.
             let tolerated = self.cycles.iter_mut().zip(&self.seen).filter(|(_, seen)| seen.marks.tolerated);
@@ -175,6 +179,8 @@ impl Judged {
             ("response_ns_p99_after", self.p99_after_ns.iter().copied().max()),
             ("messages_per_cycle", traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max()),
             ("bytes_per_cycle", traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
+            ("messages_to_down", self.to_down.iter().map(|one| one.messages).max()),
+            ("bytes_to_down", self.to_down.iter().map(|one| one.bytes).max()),
         ];
         worst.into_iter().filter_map(|(name, value)| Some(Metric::exact(name, value? as f64)))
     }

@@ -6,7 +6,7 @@ use consensus_bench_data::plan::Episode;
 use consensus_bench_data::results::Metric;
 use protocol_core::{
     Action, AppliedLog, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec,
-    Standing,
+    Standing, Traffic,
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -96,16 +96,23 @@ impl<'a> Simulated<'a> {
             Duration::from_nanos(if has_operator { 0 } else { random.random_range(0..heartbeat_ns) });
         let rate = (self.clients, episode.load.rate_per_s);
         let mut load = VirtualLoad::start(&*pair.protocol, &spec, &pair.scenario, rate, &mut random)?;
+        // The first replicas start before the others.
+        let at_launch = load.clients.simulation.sent().to_down();
         if has_operator { load.pass(spec.timing.election_max) } else { await_service(&mut load) }?;
         if !is_loaded {
             load.stop_sending();
         }
         let seen = Cycle { index, offset, bandwidth: self.least_bandwidth }.run(&mut load, self.tolerance)?;
         let work = load.clients.simulation.observe().total();
+        let to_down = load.clients.simulation.sent().to_down();
         let safety = load.end()?;
         self.events += load.clients.simulation.events();
         let mut judged = Judged::of(self.tolerance, vec![seen], load.trace(), Some(seed));
         judged.work.push(work);
+        judged.to_down.push(Traffic {
+            messages: to_down.messages - at_launch.messages,
+            bytes: to_down.bytes - at_launch.bytes,
+        });
         Ok(ClusterRun { judged, safety })
     }
 

@@ -23,6 +23,10 @@ const FIRST_EVENTS: u64 = 16;
 /// A replica is stuck if twice this many events of one instant deliver nothing. Larger clusters and loads get more.
 const STANDSTILL_EVENTS: u64 = 25_000;
 const EVENTS_PER_COMMAND: u64 = 4;
+/// It must also wake up this often meanwhile. A burst of messages or time-outs has many events too, but few wake-ups.
+const STANDSTILL_WAKE_UPS: u64 = 200;
+/// That is checked at multiples of this many events, so that a run ends at the same event on every machine.
+const CHECK_EVERY: u64 = 5_000;
 
 thread_local! {
     /// When simulations of this thread have to end.
@@ -100,12 +104,14 @@ impl Standstill {
             if let Some(before) = self.seen.take().filter(|before| delivered(before) == delivered(&after)) {
                 let both = before.replicas.iter().zip(&after.replicas);
                 let wake_ups = both.map(|(before, after)| after.counters.wake_ups - before.counters.wake_ups);
-                let replica = wake_ups.enumerate().max_by_key(|(_, count)| *count).map_or(0, |(id, _)| id);
-                return Err(format!(
-                    "replica {replica} hangs at {:.3} ms: it wakes up again and again while no time passes, as with a timer \
-                     that is always due",
-                    now.0 as f64 / 1e6
-                ));
+                let busiest = wake_ups.enumerate().max_by_key(|(_, count)| *count);
+                if let Some((replica, _)) = busiest.filter(|(_, count)| *count >= STANDSTILL_WAKE_UPS) {
+                    return Err(format!(
+                        "replica {replica} hangs at {:.3} ms: it wakes up again and again while no time passes, as with a \
+                         timer that is always due",
+                        now.0 as f64 / 1e6
+                    ));
+                }
             }
             (self.since_events, self.seen) = (events, Some(after));
         }
@@ -124,7 +130,7 @@ impl Stoppable {
             if LIMIT.get().is_some_and(|limit| started >= limit) {
                 resume_unwind(Box::new(Stopped::OutOfTime));
             }
-            let piece = self.events.min(self.standstill.allowed);
+            let piece = self.events.min(CHECK_EVERY - self.simulation.events() % CHECK_EVERY);
             let until = self.simulation.events().saturating_add(piece).min(self.most_events);
             self.simulation.limit_events(until);
             let done = run(&mut *self.simulation);
@@ -135,12 +141,14 @@ impl Stoppable {
             if done || until == self.most_events || self.simulation.events() < until {
                 return done;
             }
-            if let Err(stuck) = self.standstill.check(&*self.simulation) {
+            if until.is_multiple_of(CHECK_EVERY)
+                && let Err(stuck) = self.standstill.check(&*self.simulation)
+            {
                 resume_unwind(Box::new(LaunchError::Library(stuck)));
             }
             let took = started.elapsed();
             if took < LOOK_EVERY / 2 {
-                self.events = piece.saturating_mul(2);
+                self.events = self.events.max(2 * piece);
             } else if took > LOOK_EVERY * 2 {
                 self.events = (piece / 2).max(1);
             }

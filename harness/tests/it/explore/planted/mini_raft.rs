@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use protocol_core::{
-    AfterFailedFlush, Boot, Command, Effects, Input, Rejection, Replica, ReplicaId, Slot, SyncToken, Time,
-    TimerId, Timing, View,
+    AfterFailedFlush, Boot, Command, Effects, InnerState, Input, Rejection, Replica, ReplicaId, Slot,
+    SyncToken, Time, TimerId, Timing, View,
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -60,6 +60,8 @@ pub struct MiniRaft {
     durable: SyncToken,
     syncing: VecDeque<Syncing>,
     reported: (u64, Option<ReplicaId>),
+    /// Off by default, so that other tests find the faults by what clients see.
+    pub shows_state: bool,
 }
 
 impl MiniRaft {
@@ -87,6 +89,7 @@ impl MiniRaft {
             durable: SyncToken(0),
             syncing: VecDeque::new(),
             reported: (0, None),
+            shows_state: false,
         };
         // Figure 2, persistent state.
         for record in boot.records {
@@ -371,6 +374,21 @@ impl Replica for MiniRaft {
             Input::Synced(token) => self.synced(token, effects),
             // Loss shows in the answers to heartbeats.
             Input::Link { .. } | Input::Corrupt(_) | Input::Tune { .. } => {}
+        }
+    }
+
+    fn show_state(&self, state: &mut InnerState) {
+        if !self.shows_state {
+            return;
+        }
+        (state.term, state.last_index, state.commit_index) = (self.term, self.log.last_index(), self.commit);
+        state.set_terms(1, |index| self.log.term(index).unwrap());
+        state.set_voters(0, 0..self.replicas as u32, []);
+        state.is_leader = matches!(self.role, Role::Leader { .. });
+        if let Role::Leader { peers } = &self.role {
+            state.matched.extend(
+                (0..).zip(peers).map(|(id, peer)| (id, peer.matched)).filter(|(id, _)| *id != self.id.0),
+            );
         }
     }
 

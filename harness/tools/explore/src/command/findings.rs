@@ -36,6 +36,8 @@ struct Replayed<'a> {
     violations: Vec<Violation>,
     /// Whether it was cut off at the limit of events.
     undecided: bool,
+    /// The first difference from the situations that the file records.
+    other_situation: Option<String>,
     #[serde(flatten)]
     files: Files,
 }
@@ -62,7 +64,7 @@ pub(super) fn explain(
             |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
         let work = || {
             let Some(case) = search.shrink((&mut *survey, index), EFFORT, progress)? else { return Ok(None) };
-            case.run(registration).map(|explained| Some((case, explained)))
+            case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
         };
         let shrunk = stoppable(None, work).unwrap_or(Ok(None));
         line.finish_and_clear();
@@ -143,12 +145,20 @@ pub(super) fn replay(
         let files = Files::of(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
         match (format, explained.violations.is_empty(), explained.is_cut_off) {
             (Format::Json, ..) => {}
-            (_, true, false) => say!("{name}: no violations"),
+            (_, true, false) => match &explained.other_situation {
+                None => say!("{name}: no violations"),
+                Some(difference) => say!(
+                    "{name}: no violations, but the schedule no longer reaches its situation: {difference}.\nIf it still finds its \
+                     bug when you put that back, replace the file's situations with these; otherwise let `explore` find a new one.\n{}",
+                    explained.situation_lines(&case).join("\n")
+                ),
+            },
             (_, true, true) => say!("{name}: no verdict: {}", Survey::why_undecided()),
             (_, false, _) => say!("{name}:\n{}", files.in_words(&explained)),
         }
         let undecided = explained.is_cut_off && explained.violations.is_empty();
-        all.push(Replayed { protocol: name, violations: explained.violations, undecided, files });
+        let Explained { violations, other_situation, .. } = explained;
+        all.push(Replayed { protocol: name, violations, undecided, other_situation, files });
     }
     if format == Format::Json {
         say!("{}", serde_json::to_string_pretty(&all)?);

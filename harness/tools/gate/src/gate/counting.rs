@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::plan::{Plan, Plans};
+use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{ExactResult, ScenarioResult};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Scenario, ScenarioError};
@@ -103,11 +103,13 @@ impl Counted {
     }
 }
 
-/// What the policy asks to be counted of the built-in scenarios, some of them again under other seeds.
+/// What the policy asks to be counted of the built-in scenarios, some of them again under other seeds. A timeline is left
+/// out, because a scenario cannot hold it; [`Counted::all`] counts that too.
 pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
     let all = Plans::of_profile("quick")?;
     let plans = with_seeds(policy, |names| names.iter().map(|name| all.take(name)).collect())?;
-    Ok(plans.into_iter().map(|plan| plan.scenario).collect())
+    let is_whole = |plan: &Plan| Work::from(&plan.scenario) == plan.work;
+    Ok(plans.into_iter().filter(is_whole).map(|plan| plan.scenario).collect())
 }
 
 /// What the policy asks to be counted, of its own files and of the built-in scenarios.

@@ -53,17 +53,43 @@ impl Gate<'_> {
             },
         };
         let committed = !self.options.counts_of_base;
-        let counts = Counts::of(self.suite, &plans, policy, progress)?;
+        let base_committed = self.base_committed().filter(|_| committed);
+        let left_out = self.unreached_with_same_counts(&reference, base_committed.as_ref());
+        let names = self.suite.all().iter().map(|one| one.name.clone());
+        let suite = self.suite.select(&Vec::from_iter(names.filter(|name| !left_out.contains(name))))?;
+        let (plans, without_reads) = that_can_run(&suite, plans);
+        notes.extend(without_reads);
+        notes.extend(
+            (!left_out.is_empty()).then(|| {
+                format!("not counted, because the change cannot reach them: {}", left_out.join(", "))
+            }),
+        );
+        let counts = Counts::of(&suite, &plans, policy, progress)?;
         let counted = &counts.counted;
         // A rule may be for what only this change has.
         self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()))?;
-        let reference = self.of_what_was_asked_for(reference, counted);
-        let base_committed = self.base_committed().filter(|_| committed);
-        let base_committed = base_committed.map(|values| self.of_what_was_asked_for(values, counted));
+        let was_counted = |row: &str| !left_out.iter().any(|name| is_row_of(row, name));
+        let compared = |values| self.of_what_was_asked_for(values, counted).only(was_counted);
+        let (reference, base_committed) = (compared(reference), base_committed.map(compared));
         let (judged, findings) =
             judge(counted, counts.values(), &reference, committed, base_committed.as_ref(), policy);
         notes.extend(counted.not_simulated());
         Ok(TierReport { judged, findings, notes, ..ran(Tier::Exact) })
+    }
+
+    /// Returns the protocols that need not be counted: the change reaches others, and leaves their committed counts as they were.
+    fn unreached_with_same_counts(&self, head: &ExactValues, base: Option<&ExactValues>) -> Vec<String> {
+        let Some((reached, base)) = self.reached.as_ref().filter(|reached| !reached.is_empty()).zip(base)
+        else {
+            return Vec::new();
+        };
+        let has_same_counts = |name: &String| {
+            let mut rows = head.rows().chain(base.rows()).filter(|row| is_row_of(row, name)).peekable();
+            rows.peek().is_some()
+                && rows.all(|row| head.row(row) == base.row(row) && head.task(row) == base.task(row))
+        };
+        let names = self.suite.all().iter().map(|one| one.name.clone());
+        names.filter(|name| !reached.contains(name) && has_same_counts(name)).collect()
     }
 
     /// Without the rows of other protocols. Under a scenario with reads, a protocol runs under one name for each way of
@@ -79,6 +105,14 @@ impl Gate<'_> {
         // An older base had another shape of the file; then nothing can have been declared beside it.
         ExactValues::parse(&path, &text).ok()
     }
+}
+
+/// Returns whether a row is of a protocol, under any of its ways of reading.
+fn is_row_of(row: &str, protocol: &str) -> bool {
+    row.split('/')
+        .nth(1)
+        .and_then(|name| name.strip_prefix(protocol))
+        .is_some_and(|way| way.is_empty() || way.starts_with(':'))
 }
 
 /// Rows that broke a promise, and those that did not come to their end; virtual time does not fail by chance.

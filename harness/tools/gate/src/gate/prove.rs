@@ -2,6 +2,7 @@
 //! how much" in place of "not worse", and both sides answer by their own programs, because a changed library is in no
 //! other.
 
+mod assertions;
 mod conformance;
 mod counts;
 mod library;
@@ -236,7 +237,11 @@ fn fill(
     if proof.breaks_a_promise() {
         return Ok(());
     }
-    schedules::run(proof, &built, registration, gate.options.policy.safety.schedules, progress)?;
+    let count = gate.options.policy.safety.schedules;
+    schedules::run(proof, &built, registration, count, progress)?;
+    if !proof.breaks_a_promise() {
+        assertions::run(proof, &gate.sides, registration, count, progress)?;
+    }
     if !proof.breaks_a_promise() {
         let (mut speed, noise_of_cpu_time) = gate.contest_with_noise(&built, progress)?;
         // Latency varies more than CPU time, which alone decides.

@@ -81,9 +81,7 @@ impl Change {
             changed.extend(self.package_of(file, head).map_err(|()| file.display().to_string())?);
         }
         let harness = built_from(head, |unit| unit.library.as_deref() == Some(HARNESS));
-        let code_of = |adapter: &Adapter<'_>| {
-            built_from(head, |unit| crates_in(adapter.path).any(|name| unit.library.as_deref() == Some(name)))
-        };
+        let code_of = |adapter: &Adapter<'_>| code_of(head, adapter.path);
         // The package of an adapter that uses the harness may also list the other protocols.
         let is_apart = |code: &BTreeSet<&str>| harness.is_empty() || !code.is_superset(&harness);
         let of_adapters = BTreeSet::from_iter(adapters.iter().map(code_of).filter(is_apart).flatten());
@@ -113,6 +111,10 @@ impl Change {
                 self.manifests.each_ref().map(|text| Some(split_manifest(text.as_deref()?)?.0));
             return if before.is_some() && before == now { Ok(None) } else { Err(()) };
         }
+        // Cargo unites the features of all members, so the graphs may not show one that a package turns on for all.
+        if file.ends_with("Cargo.toml") {
+            return Err(());
+        }
         let holders = graph.iter().filter_map(|(key, unit)| Some((key, unit.folder.as_ref()?)));
         let holders = holders.filter(|(_, folder)| file.starts_with(folder));
         match holders.max_by_key(|(_, folder)| folder.components().count()) {
@@ -121,6 +123,20 @@ impl Change {
             _ => Err(()),
         }
     }
+}
+
+/// Returns the names of the packages that an adapter's type is built from and the harness is not: the adapter and its library.
+pub(super) fn own_packages(graph: &Graph, adapter_type: &str) -> BTreeSet<String> {
+    let names = |keys: BTreeSet<&str>| {
+        BTreeSet::from_iter(keys.iter().flat_map(|key| key.split(' ').take(1)).map(String::from))
+    };
+    let harness = built_from(graph, |unit| unit.library.as_deref() == Some(HARNESS));
+    &names(code_of(graph, adapter_type)) - &names(harness)
+}
+
+/// Returns the packages that a type is built from.
+fn code_of<'a>(graph: &'a Graph, path: &str) -> BTreeSet<&'a str> {
+    built_from(graph, |unit| crates_in(path).any(|name| unit.library.as_deref() == Some(name)))
 }
 
 /// Returns a workspace's manifest without the tables that only choose packages, and the entries of those as package and text.
@@ -211,9 +227,14 @@ mod tests {
         }
         assert_eq!(of("w/contract/src/lib.rs").unwrap_err(), "the package contract");
         assert_eq!(of("w/suite/src/main.rs").unwrap_err(), "the package suite");
-        for file in ["w/ci/policy.toml", "w/.cargo/config.toml", "elsewhere/data.bin"] {
+        for file in ["w/ci/policy.toml", "w/.cargo/config.toml", "w/paxos/Cargo.toml", "elsewhere/data.bin"] {
             assert_eq!(of(file).unwrap_err(), file);
         }
+    }
+
+    #[test]
+    fn the_own_packages_of_an_adapter_are_those_that_the_harness_lacks() {
+        assert_eq!(Vec::from_iter(own_packages(&graph("lib 1"), "raft::Raft")), ["lib", "raft"]);
     }
 
     #[test]

@@ -212,6 +212,25 @@ impl Batch {
         self.run_within(|| Command::new(program), protocol, progress)
     }
 
+    /// The same, but only the first finding for which `counts` returns true is kept, and ends the batch.
+    pub(super) fn run_filtered<E: From<PartError>>(
+        self,
+        program: &Path,
+        protocol: &str,
+        progress: impl Fn(&str),
+        mut counts: impl FnMut(&explore::Finding) -> Result<bool, E>,
+    ) -> Result<Explored, E> {
+        self.run(protocol, progress, |asked| {
+            let mut explored = self.ask(Command::new(program), asked)?;
+            for found in std::mem::take(&mut explored.findings) {
+                if explored.findings.is_empty() && counts(&found)? {
+                    explored.findings.push(found);
+                }
+            }
+            Ok(explored)
+        })
+    }
+
     /// The same by a command that starts such a program.
     pub(super) fn run_within(
         self,
@@ -219,13 +238,17 @@ impl Batch {
         protocol: &str,
         progress: impl Fn(&str),
     ) -> Result<Explored, PartError> {
-        let program = PathBuf::from(command().get_program());
+        self.run(protocol, progress, |asked| self.ask(command(), asked))
+    }
+
+    fn ask(self, command: Command, asked: Schedules) -> Result<Explored, PartError> {
+        let program = PathBuf::from(command.get_program());
         let part = match self.series {
             Series::Plain => Part::Schedules,
             Series::Varied(_) => Part::VariedSchedules,
             Series::Wide(_) => Part::WideSchedules,
         };
-        self.run(protocol, progress, |asked| ask_within(command(), &program, &part(asked), HANGS))
+        ask_within(command, &program, &part(asked), HANGS)
     }
 
     /// Returns the row of a seed, and the command that repeats it.

@@ -56,6 +56,11 @@ pub(super) fn replay_committed(
         replayed.judged += 1;
         let row = format!("safety/{name}/{}", path.file_name().unwrap_or_default().to_string_lossy());
         let command = format!("explore --protocol {name} --replay {}", as_typed(&shown));
+        replayed.notes.extend(explained.other_situation.iter().map(|difference| {
+            printable(&format!(
+                "{shown} passes, but no longer reaches its situation: {difference}; `cargo consensus-bench {command}` says what to do"
+            ))
+        }));
         let found = finding_of(&row, &explained.violations, &command, effect);
         replayed.findings.extend(found.map(|found| with_lines(found, story_of(&explained))));
     }
@@ -114,6 +119,7 @@ pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration
         let case = search.shrink((&mut survey, 0), EFFORT, |_| ()).ok()??;
         let (explained, path) =
             (case.run(on).ok().filter(|ran| !ran.violations.is_empty())?, case.path_in(folder));
+        let case = case.with_situations_of(&explained);
         let files = match case
             .write(&path, &explained.violations)
             .and_then(|()| explained.write(&case, &path))

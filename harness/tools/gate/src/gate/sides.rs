@@ -12,7 +12,7 @@ use consensus_bench_data::store::Store;
 use super::error::GateError;
 use super::manifests;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_of};
-use super::reach::Change;
+use super::reach::{self, Change};
 use super::source::metadata::Metadata;
 use super::source::{self, Repository, Worktree, comments, dependencies};
 use crate::report::{Side, Tier};
@@ -247,6 +247,37 @@ impl<'a> Sides<'a> {
             }
         }
         target
+    }
+
+    /// Builds the program of a side with the debug assertions of an adapter and its library. Returns `None` without a base, or if
+    /// the adapter has no package of its own.
+    pub(super) fn build_with_assertions(
+        &self,
+        side: &str,
+        adapter_type: &str,
+        progress: &impl Fn(&str),
+    ) -> Result<Option<PathBuf>, GateError> {
+        let Some([base, head]) = &self.trees else { return Ok(None) };
+        let (tree, name) = (if side == BASE { base } else { head }, format!("{side} with debug assertions"));
+        let metadata = Metadata::of_host(&tree.folder)
+            .map_err(|output| source::SourceError::Build { name: name.clone(), output })?;
+        let packages = reach::own_packages(&metadata.graph(), adapter_type);
+        if packages.is_empty() {
+            return Ok(None);
+        }
+        let build = &self.options.policy.build;
+        let with_assertions =
+            |package| format!("--config=profile.release.package.{package}.debug-assertions=true");
+        let arguments =
+            Vec::from_iter(build.arguments.iter().cloned().chain(packages.iter().map(with_assertions)));
+        let built_one = |package: &str| progress(&format!("building {name}: {package}"));
+        Ok(Some(tree.build_with_progress(
+            &name,
+            &arguments,
+            &build.program,
+            &self.target(side),
+            &built_one,
+        )?))
     }
 
     /// The programs of both commits, each built in its own target folder; none without a base.

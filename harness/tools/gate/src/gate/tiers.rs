@@ -246,3 +246,24 @@ pub(super) fn broken_promise(tier: Tier, row: &str, reason: String, policy: &Pol
     };
     TierReport { judged: 1, findings: vec![finding], ..ran(tier) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::GateVerdict;
+
+    #[test]
+    fn a_tier_without_time_for_a_row_that_could_block_is_incomplete_and_no_pass() {
+        let verdict = |policy: &str, rows: &[String]| {
+            let policy = Policy::parse("p".as_ref(), policy).unwrap();
+            GateVerdict::of(&[TierReport {
+                status: status_without(Tier::Paired, rows, &policy),
+                judged: 1,
+                ..ran(Tier::Paired)
+            }])
+        };
+        let rows = ["commit/a".to_string()];
+        assert_eq!(verdict("", &rows), GateVerdict::ToolFailure);
+        assert_eq!([verdict("", &[]), verdict("[paired]\neffect = 'warn'", &rows)], [GateVerdict::Pass; 2]);
+    }
+}

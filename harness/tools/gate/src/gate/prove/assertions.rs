@@ -1,0 +1,106 @@
+//! The schedules of a proof again, with the debug assertions of the adapter and its library.
+//!
+//! A released library may fail one of its own assertions. So a failure counts only if the base has none like it.
+
+use std::path::PathBuf;
+
+use consensus_bench_explore::{ExploreError, Finding, Violation, are_alike};
+use consensus_bench_run::suite::Registration;
+
+use super::{Proof, ProveError, not_built};
+use crate::gate::error::GateError;
+use crate::gate::options::{BASE, HEAD};
+use crate::gate::safety::Batch;
+use crate::gate::sides::Sides;
+use crate::report::{Effect, FindingVerdict};
+
+/// Debug assertions are slow, so they get at most this many schedules of each kind.
+const MOST_SCHEDULES: u64 = 1_000;
+const HOW_TO_REPEAT: &str = " with CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true";
+
+/// Runs the first of `count` schedules of each kind, until one has a violation that the base lacks.
+pub(super) fn run(
+    proof: &mut Proof,
+    sides: &Sides<'_>,
+    registration: &Registration,
+    count: u64,
+    progress: &impl Fn(&str),
+) -> Result<(), ProveError> {
+    let (name, count) = (&registration.name, count.min(MOST_SCHEDULES));
+    let build = |side| {
+        sides.build_with_assertions(side, registration.protocol.adapter_type(), progress).map_err(not_built)
+    };
+    let Some(head) = build(HEAD)? else {
+        proof
+            .notes
+            .push(format!("no schedule ran with debug assertions, because `{name}` is in no library crate"));
+        return Ok(());
+    };
+    let progress = &|what: &str| progress(&format!("with debug assertions: {what}"));
+    let mut base = Base { build: &|| build(BASE), program: None, violations: Vec::new() };
+    let mut judged = 0;
+    for batch in
+        Batch::all(registration, count, count).map_err(|error| GateError::from(ExploreError::from(error)))?
+    {
+        let explored =
+            batch.run_filtered(&head, name, progress, |found| base.lacks(found, batch, name, progress))?;
+        judged += explored.schedules;
+        let mut findings = batch.findings(name, &explored, Effect::Block);
+        // The schedules without assertions have reported those that were cut off.
+        findings.retain(|one| one.verdict == FindingVerdict::Unsafe);
+        findings.iter_mut().flat_map(|one| &mut one.reason).for_each(|reason| *reason += HOW_TO_REPEAT);
+        proof.safety.iter_mut().for_each(|report| report.findings.append(&mut findings));
+        if !explored.findings.is_empty() {
+            break;
+        }
+    }
+    proof.notes.push(format!(
+        "{judged} of the schedules also ran with the debug assertions of the adapter and its library"
+    ));
+    proof.notes.extend(
+        base.violations.iter().map(|known| format!("not counted, because the base has it too: {known}")),
+    );
+    Ok(())
+}
+
+/// The base with debug assertions, which is built only when the head has failed one.
+struct Base<'a> {
+    build: &'a dyn Fn() -> Result<Option<PathBuf>, ProveError>,
+    program: Option<PathBuf>,
+    /// One of each kind that both sides have.
+    violations: Vec<Violation>,
+}
+
+impl Base<'_> {
+    /// Returns whether the base has no violation like the first one of a finding, under its seed or any other of the batch.
+    fn lacks(
+        &mut self,
+        found: &Finding,
+        batch: Batch,
+        name: &str,
+        progress: &dyn Fn(&str),
+    ) -> Result<bool, ProveError> {
+        let Some(violation) = found.violations.first() else { return Ok(false) };
+        if self.violations.iter().any(|known| are_alike(known, violation)) {
+            return Ok(false);
+        }
+        if self.program.is_none() {
+            self.program = (self.build)()?;
+        }
+        let Some(program) = &self.program else { return Ok(true) };
+        let is_alike = |other: &Finding| {
+            Ok::<_, ProveError>(other.violations.iter().any(|one| are_alike(one, violation)))
+        };
+        for seeds in [Batch { first_seed: found.seed, count: 1, ..batch }, batch] {
+            if !seeds
+                .run_filtered(program, name, |what| progress(&format!("base: {what}")), is_alike)?
+                .findings
+                .is_empty()
+            {
+                self.violations.push(violation.clone());
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
