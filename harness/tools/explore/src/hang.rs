@@ -61,9 +61,13 @@ pub fn with_watchdog<T>(
         let (_is_working, ended) = channel::<()>();
         scope.spawn(move || {
             // The load is looked up late, because it is lower before the schedules begin.
-            let is_too_long = |still| still >= LONGEST_STEP && still >= patient(LONGEST_STEP);
+            let hangs = |one: &Running| {
+                let still = one.look();
+                still >= LONGEST_STEP
+                    && still >= patient(LONGEST_STEP).max(LONGEST_STEP + one.wait_for_core())
+            };
             while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
-                if let Some(stuck) = running::all().iter().find(|one| is_too_long(one.look())) {
+                if let Some(stuck) = running::all().iter().find(|one| hangs(one)) {
                     std::process::exit(report(Hang::of(stuck, stack_of)).into());
                 }
             }

@@ -1,6 +1,7 @@
 //! The schedules that run now, as a watchdog on another thread sees them.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -31,8 +32,18 @@ pub(super) struct Running {
     pub(super) thread: String,
     /// Counts how often the simulation has returned, for adapters that tell the witness nothing.
     returns: AtomicU64,
-    /// The progress at the watchdog's last look, and for how long it has been the same.
-    seen: Mutex<Option<(Progress, Duration)>>,
+    /// The file in which Linux counts how long the thread has waited for a core.
+    schedstat: Option<PathBuf>,
+    seen: Mutex<Option<Standstill>>,
+}
+
+/// The progress at the watchdog's last look, and for how long it has been the same.
+#[derive(Clone, Copy)]
+struct Standstill {
+    progress: Progress,
+    length: Duration,
+    /// The thread's total wait for a core when the standstill began.
+    waited_before: Duration,
 }
 
 type Progress = (u64, (Time, ReplicaId));
@@ -45,6 +56,7 @@ impl Running {
             witness: witness.clone(),
             thread,
             returns: AtomicU64::new(0),
+            schedstat: Path::new("/proc/thread-self/schedstat").canonicalize().ok(),
             seen: Mutex::default(),
         }
     }
@@ -68,7 +80,23 @@ impl Running {
     pub(super) fn look(&self) -> Duration {
         let progress = (self.returns.load(Relaxed), self.witness.latest_round());
         let mut seen = locked(&self.seen);
-        let before = seen.filter(|(before, _)| *before == progress);
-        seen.insert((progress, before.map_or(Duration::ZERO, |(_, still)| still + LOOK_EVERY))).1
+        let now = match seen.filter(|before| before.progress == progress) {
+            Some(before) => Standstill { length: before.length + LOOK_EVERY, ..before },
+            None => {
+                Standstill { progress, length: Duration::ZERO, waited_before: self.total_wait_for_core() }
+            }
+        };
+        seen.insert(now).length
+    }
+
+    /// Returns the part of the standstill in which the thread had no core, as happens at a low priority.
+    pub(super) fn wait_for_core(&self) -> Duration {
+        locked(&self.seen)
+            .map_or(Duration::ZERO, |seen| self.total_wait_for_core().saturating_sub(seen.waited_before))
+    }
+
+    fn total_wait_for_core(&self) -> Duration {
+        let read = |path| std::fs::read_to_string(path).ok()?.split(' ').nth(1)?.parse().ok();
+        Duration::from_nanos(self.schedstat.as_ref().and_then(read).unwrap_or(0))
     }
 }
