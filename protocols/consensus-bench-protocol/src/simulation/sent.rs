@@ -1,4 +1,4 @@
-//! How many messages of each variant a simulated cluster sent, and how much it sent to replicas that were down.
+//! Counts of a simulated cluster's messages by variant, and of its traffic to replicas that were down.
 
 use crate::counters::Traffic;
 use crate::wire::{Message, MessageKind};

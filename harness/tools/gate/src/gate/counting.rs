@@ -103,8 +103,8 @@ impl Counted {
     }
 }
 
-/// What the policy asks to be counted of the built-in scenarios, some of them again under other seeds. A timeline is left
-/// out, because a scenario cannot hold it; [`Counted::all`] counts that too.
+/// Returns the built-in scenarios that the policy counts, some of them again under other seeds. A timeline is left out,
+/// because a scenario cannot hold it; [`Counted::all`] counts that too.
 pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
     let all = Plans::of_profile("quick")?;
     let plans = with_seeds(policy, |names| names.iter().map(|name| all.take(name)).collect())?;
