@@ -15,7 +15,7 @@ use std::ops::Sub;
 use protocol_core::ProcessUse;
 
 pub use own_clock::{OwnClock, fixed_computation_ns};
-pub use threads::{ThreadTimes, Threads};
+pub use threads::{ThreadTimes, Threads, parse_schedstat};
 
 /// CPU time spent, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]

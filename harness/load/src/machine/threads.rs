@@ -100,9 +100,8 @@ impl Watched {
     }
 }
 
-/// Time on a core and time waiting for one: the first two of a thread's scheduler statistics.
-#[cfg(target_os = "linux")]
-pub(super) fn parse_schedstat(text: &str) -> Option<(u64, u64)> {
+/// Returns the nanoseconds that a thread spent on a core and waiting for one, given the text of its `schedstat` file.
+pub fn parse_schedstat(text: &str) -> Option<(u64, u64)> {
     let mut numbers = text.split_ascii_whitespace().map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use consensus_bench_load::machine::parse_schedstat;
 use protocol_core::simulation::Witness;
 use protocol_core::{ReplicaId, Time, locked};
 
@@ -96,7 +97,7 @@ impl Running {
     }
 
     fn total_wait_for_core(&self) -> Duration {
-        let read = |path| std::fs::read_to_string(path).ok()?.split(' ').nth(1)?.parse().ok();
+        let read = |path| Some(parse_schedstat(&std::fs::read_to_string(path).ok()?)?.1);
         Duration::from_nanos(self.schedstat.as_ref().and_then(read).unwrap_or(0))
     }
 }
