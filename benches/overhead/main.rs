@@ -7,6 +7,7 @@
 mod bare_openraft;
 mod bare_raft_rs;
 mod driven;
+mod hosted;
 
 use std::process::ExitCode;
 
@@ -26,7 +27,12 @@ fn main() -> ExitCode {
         let bare = bare_openraft::Bare::launch(CLIENTS, PAYLOAD);
         Box::new(move |commands| bare.commit(commands))
     };
-    let sides =
-        [Bare { protocol: "raft-rs", launch: &raft_rs }, Bare { protocol: "openraft", launch: &openraft }];
-    overhead(&consensus_bench_suite::suite(), CLIENTS, &sides)
+    let sides = [
+        Bare { protocol: "raft-rs", launch: &raft_rs },
+        Bare { protocol: "openraft", launch: &openraft },
+        Bare { protocol: "openraft-on-host", launch: &openraft },
+    ];
+    let suite = consensus_bench_suite::suite();
+    let on_host = hosted::Hosted(suite.get("openraft").expect("it is in the suite").protocol.clone());
+    overhead(&suite.knowing("openraft-on-host", on_host), CLIENTS, &sides)
 }

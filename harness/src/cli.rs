@@ -288,6 +288,7 @@ fn run_command(
     definition: clap::Command,
 ) -> Result<ExitCode, Failure> {
     fit_terminal();
+    child::note_that_this_program_answers();
     let suite = &manifests::added_to(suite)?;
     names::settle(&mut command, suite);
     manifests::refuse_folders(names::protocols_of(&mut command), suite)?;

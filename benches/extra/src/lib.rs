@@ -1,5 +1,5 @@
-//! Simplex, HotStuff and gossipsub as a suite of the harness. They are apart from the other libraries because they bring
-//! 150 more crates, and Simplex needs a newer Rust. The log in redb is here for its build time too.
+//! Simplex, HotStuff, gossipsub and chitchat as a suite of the harness. They are apart from the other libraries because they
+//! bring 150 more crates, and Simplex needs a newer Rust. The log in redb is here for its build time too.
 
 mod redb_store;
 
@@ -17,15 +17,16 @@ pub use redb_store::Redb;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// The three, each after a protocol of the main suite that promises the same.
+/// Returns these libraries, each after a protocol of the main suite that promises the same.
 pub fn suite() -> Suite {
     use_command("cargo consensus-bench-extra");
-    let protocols: [Arc<dyn Protocol>; 5] = [
+    let protocols: [Arc<dyn Protocol>; 6] = [
         Arc::new(protocol_tendermint::Tendermint::SIGNATURES),
         Arc::new(protocol_simplex::Simplex),
         Arc::new(protocol_hotstuff::HotStuff),
         Arc::new(protocol_plumtree::Plumtree),
         Arc::new(protocol_gossipsub::Gossipsub),
+        Arc::new(protocol_chitchat::Chitchat),
     ];
     Suite::of(protocols)
         .unwrap_or_else(|error| unreachable!("the list names each protocol once: {error}"))

@@ -37,7 +37,9 @@ impl Failure {
 
     /// An error with what it is about in front.
     pub fn of(what: impl Display, error: impl ExitCode + Display) -> Failure {
-        Failure { message: format!("{what}: {error}"), code: error.exit_code() }
+        let (cause, code) = (error.to_string(), error.exit_code());
+        let names_it = cause.starts_with(&format!("{what} can't be simulated"));
+        Failure { message: if names_it { cause } else { format!("{what}: {cause}") }, code }
     }
 
     /// A run to show: one that is not there is a mistake on the command line, as nothing is compared with it.

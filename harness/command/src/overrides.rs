@@ -162,6 +162,10 @@ fn set_rate(plan: &mut Plan, rate_per_s: f64) {
         phase.rate_per_s *= factor;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= factor);
     }
+    if own.is_some() || matches!(plan.work, Work::Events { .. }) {
+        // The scenario's description usually names its own rate.
+        plan.scenario.about = format!("at {rate_per_s} requests/s, set by --rate");
+    }
     let name = plan.scenario.name.clone();
     plan.change_work(|work| match work {
         Work::Events { load, .. } => load.rate_per_s = rate_per_s,

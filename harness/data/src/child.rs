@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,8 @@ pub const VARIABLE: &str = "CONSENSUS_BENCH_PART";
 pub const QUICK: Duration = Duration::from_secs(20);
 /// How often a wait looks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+static ANSWERS: AtomicBool = AtomicBool::new(false);
 
 /// Why there is no answer.
 #[derive(Debug, Error)]
@@ -59,6 +62,18 @@ impl PartError {
             other => other.to_string(),
         }
     }
+}
+
+/// Notes that this program answers requests, as a suite's command line does and a test does not.
+pub fn note_that_this_program_answers() {
+    ANSWERS.store(true, Relaxed);
+}
+
+/// Returns this program, if it can be started as a child.
+pub fn own_program() -> Option<PathBuf> {
+    let program = std::env::current_exe().ok().filter(|_| ANSWERS.load(Relaxed))?;
+    // A build may have replaced the file meanwhile. Linux keeps the former one under this name.
+    Some(if program.exists() { program } else { format!("/proc/{}/exe", std::process::id()).into() })
 }
 
 /// The protocols that a program knows. A program that answers can also measure.

@@ -11,20 +11,19 @@ use std::process::{Command, Stdio};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
-use protocol_core::EXAMPLE;
 
 use self::language::{Language, make_example};
-use self::protocol::{add_protocol, file_of, protocol_source, type_of};
+use self::protocol::{Template, add_protocol, file_of, type_of};
 use self::source::Source;
 use super::failure::Failure;
 
 /// Files of a new package. `NAME`, `CRATE` and `SOURCE` are replaced.
 const FILES: [(&str, &str); 9] = [
-    ("Cargo.toml", include_str!("../../new/Cargo.toml.in")),
+    (MANIFEST, include_str!("../../new/Cargo.toml.in")),
     (README, include_str!("../../new/README.md")),
     ("src/lib.rs", include_str!("../../new/lib.rs")),
     ("src/main.rs", include_str!("../../new/main.rs")),
-    ("benches/low_load.rs", include_str!("../../new/low_load.rs")),
+    ("benches/overview.rs", include_str!("../../new/overview.rs")),
     (TESTS, include_str!("../../new/conformance.rs")),
     (".cargo/config.toml", include_str!("../../new/config.toml")),
     (POLICY, include_str!("../../new/policy.toml")),
@@ -36,6 +35,7 @@ const WORKFLOWS: [(&str, &str); 2] = [
     (".github/workflows/bench.yml", include_str!("../../new/bench.yml")),
     (".github/workflows/bench-comment.yml", include_str!("../../new/bench-comment.yml")),
 ];
+const MANIFEST: &str = "Cargo.toml";
 const README: &str = "README.md";
 const TESTS: &str = "tests/conformance.rs";
 const POLICY: &str = "ci/policy.toml";
@@ -43,7 +43,7 @@ const IGNORED: &str = ".gitignore";
 /// The protocol that every new package has.
 const FIRST: &str = "primary-backup";
 /// Names that cargo refuses for packages, or that hide a crate which the package needs.
-const TAKEN: [&str; 8] = [
+const TAKEN: [&str; 10] = [
     "test",
     "core",
     "alloc",
@@ -52,6 +52,8 @@ const TAKEN: [&str; 8] = [
     "bytes",
     "consensus-bench-protocol",
     "protocol-conformance",
+    "protocol-tokio",
+    "tokio",
 ];
 /// Crates that a module of the same name hides from the list of protocols.
 const HIDDEN: [&str; 3] = ["std", "consensus-bench", "protocol-core"];
@@ -70,6 +72,9 @@ pub(super) struct New {
     /// Adds a protocol of this name to the package in this folder
     #[arg(long, value_name = "NAME", conflicts_with_all = ["folder", "source"])]
     protocol: Option<String>,
+    /// Starts from the template for a library that spawns its own tasks on tokio
+    #[arg(long, conflicts_with = "language")]
+    tokio: bool,
     /// Writes a replica program in this language, with its manifest, instead of a Rust package
     #[arg(long, value_enum, conflicts_with = "protocol")]
     language: Option<Language>,
@@ -84,14 +89,15 @@ impl New {
         if let (Some(language), Some(folder)) = (self.language, &self.folder) {
             return make_example(folder, language, self.source.as_deref()).map(|()| EXIT_OK);
         }
+        let template = if self.tokio { Template::Tokio } else { Template::StateMachine };
         match (&self.protocol, &self.folder) {
             (Some(name), _) => {
-                add_protocol(Path::new(""), name)?;
+                add_protocol(Path::new(""), name, template)?;
                 // Only what is new is formatted.
                 settle(Path::new("."), &["rustfmt", "--edition=2024", &format!("src/{}", file_of(name))]);
             }
             (None, Some(folder)) => {
-                make_package(folder, self.source.as_deref())?;
+                make_package(folder, self.source.as_deref(), template)?;
                 // The lock file keeps all versions: a commit before the first build would otherwise contain one that the
                 // gate can't build with. A build does the same, and says why it can't.
                 settle(folder, &["cargo", "update", "--workspace", "--quiet"]);
@@ -103,7 +109,7 @@ impl New {
     }
 }
 
-fn make_package(asked: &Path, source: Option<&str>) -> Result<(), Failure> {
+fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Result<(), Failure> {
     let folder = settled(asked);
     let name = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     check("package", &name)?;
@@ -116,12 +122,15 @@ fn make_package(asked: &Path, source: Option<&str>) -> Result<(), Failure> {
     let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
     let workflows = WORKFLOWS.map(|(file, text)| (top.join(file), placed(text, &place)));
     let mut files: Vec<(PathBuf, String)> = texts.into_iter().chain(workflows).collect();
-    for (_, text) in &mut files {
+    for (file, text) in &mut files {
         // The reader of a README knows what NAME is in an example.
         *text = text.replace("--protocol NAME", "--protocol \0").replace("NAME", &name).replace('\0', "NAME");
         *text = text.replace("CRATE", &name.replace('-', "_"));
+        if file.ends_with(MANIFEST) {
+            *text = template.add_dependencies(text).unwrap_or_else(|| text.clone());
+        }
     }
-    files.push((folder.join(example), protocol_source(FIRST)));
+    files.push((folder.join(example), template.source(FIRST)));
     files.extend(source.lock().map(|lock| (folder.join("Cargo.lock"), lock)));
     write_files(files, (&folder, top), &["target"], &format!("{name} with the protocol `{FIRST}`"))?;
     if let Source::Folder(clone) = &source
@@ -247,8 +256,7 @@ fn check(what: &str, name: &str) -> Result<(), Failure> {
     }
     let is_taken = match what {
         "package" => TAKEN.contains(&name),
-        // Types that the example has already.
-        _ => name != FIRST && EXAMPLE.split(|c: char| !c.is_alphanumeric()).any(|word| word == type_of(name)),
+        _ => name != FIRST && Template::any_has_word(&type_of(name)),
     };
     match is_taken || HIDDEN.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name) {
         true => Err(Failure::usage(format!(
@@ -280,10 +288,26 @@ mod tests {
     }
 
     #[test]
+    fn the_template_on_tokio_brings_its_dependencies_once() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, first) in [("at-once", Template::Tokio), ("later", Template::StateMachine)] {
+            let package = folder.path().join(name);
+            make_package(&package, None, first).unwrap();
+            assert_eq!(read(package.join(MANIFEST)).contains("tokio"), name == "at-once");
+            add_protocol(&package, "second", Template::Tokio).unwrap();
+            assert!(read(package.join("src/second.rs")).contains("protocol_tokio::replicas("));
+            let manifest: toml::Table = read(package.join(MANIFEST)).parse().unwrap();
+            let host = manifest["dependencies"]["protocol-tokio"]["path"].as_str().unwrap();
+            assert!(read(Path::new(host).join(MANIFEST)).contains("name = \"protocol-tokio\""));
+            assert!(manifest["dependencies"].get("tokio").is_some());
+        }
+    }
+
+    #[test]
     fn a_package_is_made_and_a_protocol_added_to_it() {
         let folder = tempfile::tempdir().unwrap();
         let package = folder.path().join("my-suite");
-        make_package(&package, None).unwrap();
+        make_package(&package, None, Template::StateMachine).unwrap();
         for (file, _) in FILES.iter().chain(&WORKFLOWS) {
             let text = read(package.join(file));
             let left = ["SOURCE", "CRATE", "PLACE", "NAME\""].iter().find(|word| text.contains(**word));
@@ -291,7 +315,7 @@ mod tests {
         }
         assert!(read(package.join("Cargo.toml")).contains("name = \"my-suite\""));
         assert!(read(package.join("src/main.rs")).contains("my_suite::suite()"));
-        add_protocol(&package, "two-words").unwrap();
+        add_protocol(&package, "two-words", Template::StateMachine).unwrap();
         let list = read(package.join("src/lib.rs"));
         assert!(list.contains("\npub mod primary_backup;\npub mod two_words;\n"), "{list}");
         assert!(list.contains("Arc::new(two_words::TwoWords)"), "{list}");
@@ -302,11 +326,17 @@ mod tests {
             "{tests}"
         );
         let refused = |made: Result<(), Failure>| made.unwrap_err().message;
-        assert!(refused(add_protocol(&package, "two-words")).contains("is there already"));
+        assert!(
+            refused(add_protocol(&package, "two-words", Template::StateMachine)).contains("is there already")
+        );
         for name in ["std", "move", "protocol"] {
-            assert!(refused(add_protocol(&package, name)).contains("has a meaning of its own"), "{name}");
+            assert!(
+                refused(add_protocol(&package, name, Template::StateMachine))
+                    .contains("has a meaning of its own"),
+                "{name}"
+            );
         }
-        assert!(refused(make_package(&package, None)).contains("is there already"));
+        assert!(refused(make_package(&package, None, Template::StateMachine)).contains("is there already"));
     }
 
     #[test]
@@ -316,12 +346,12 @@ mod tests {
         write(&package.join(".git/HEAD"), "").unwrap();
         write(&package.join(README), "mine").unwrap();
         write(&package.join(IGNORED), "*.log").unwrap();
-        make_package(&package, None).unwrap();
+        make_package(&package, None, Template::StateMachine).unwrap();
         assert_eq!([README, IGNORED].map(|file| read(package.join(file))), ["mine", "*.log\n/target\n"]);
 
         let other = folder.path().join("other");
         write(&other.join("src/main.rs"), "mine").unwrap();
-        let error = make_package(&other, None).unwrap_err().to_string();
+        let error = make_package(&other, None, Template::StateMachine).unwrap_err().to_string();
         assert!(error.ends_with("other/src/main.rs is there already; choose another name"), "{error}");
         assert_eq!(other.read_dir().unwrap().count(), 1);
     }
@@ -331,8 +361,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let [alone, within] = ["alone", "library/of mine/bench"].map(|name| folder.path().join(name));
         write(&folder.path().join("library/.git"), "gitdir: elsewhere").unwrap();
-        make_package(&alone, None).unwrap();
-        make_package(&within, None).unwrap();
+        make_package(&alone, None, Template::StateMachine).unwrap();
+        make_package(&within, None, Template::StateMachine).unwrap();
         let workflow = WORKFLOWS[0].0;
         let (alone, within) =
             (read(alone.join(workflow)), read(folder.path().join("library").join(workflow)));
@@ -344,7 +374,7 @@ mod tests {
         let (other, shared) =
             (folder.path().join("library/other"), folder.path().join("library").join(workflow));
         write(&shared, "mine").unwrap();
-        make_package(&other, None).unwrap();
+        make_package(&other, None, Template::StateMachine).unwrap();
         assert_eq!(read(shared), "mine");
         assert!([alone, within].iter().all(|text| text.contains("    steps:\n") && text.contains("Gate")));
     }
@@ -353,13 +383,15 @@ mod tests {
     fn names_and_sources_that_can_t_be_used_are_refused_before_anything_is_written() {
         let folder = tempfile::tempdir().unwrap();
         for name in ["My-Suite", "1st", "a b", "-x", "x-", "a--b", "é", "consensus-bench", "loop"] {
-            let error = make_package(&folder.path().join(name), None).unwrap_err().message;
+            let error =
+                make_package(&folder.path().join(name), None, Template::StateMachine).unwrap_err().message;
             let reasons = ["can't be the name of a package", "has a meaning of its own"];
             assert!(reasons.iter().any(|reason| error.contains(reason)), "{name}: {error}");
         }
-        let error = make_package(&folder.path().join("fine"), Some("/no/such")).unwrap_err();
+        let error =
+            make_package(&folder.path().join("fine"), Some("/no/such"), Template::StateMachine).unwrap_err();
         assert!(error.message.starts_with("consensus-bench is not at /no/such"), "{error}");
-        let error = add_protocol(folder.path(), "fine").unwrap_err();
+        let error = add_protocol(folder.path(), "fine", Template::StateMachine).unwrap_err();
         assert!(error.message.starts_with("there is no src/lib.rs here"), "{error}");
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);
     }

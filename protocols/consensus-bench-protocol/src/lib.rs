@@ -1,17 +1,18 @@
 //! The contract between consensus protocols and consensus-bench: everything an adapter author
 //! reads, and nothing else.
 //!
-//! # Two ways in
+//! # Three ways in
 //!
 //! - A library that is a pure state machine becomes a [`Replica`]: time, messages and commands go
 //!   in, [`Effects`] come out. [`ReplicaCluster`] then drives it, and owns sockets, logs, clients
 //!   and faults.
-//! - A library that owns its runtime, or a live server, implements [`Cluster`] itself, with the
+//! - A library that spawns tasks on tokio becomes a [`Replica`] through the crate `protocol-tokio`.
+//! - A library with another runtime, or a live server, implements [`Cluster`] itself, with the
 //!   pieces that [`ReplicaCluster`] is made of: [`Network`], [`Wal`], [`SharedClient`],
 //!   [`Application`]. In virtual time it implements [`Simulation`], with the pieces of
 //!   [`simulation`].
 //!
-//! Either way a [`Protocol`] describes it, and says how replicas are [made](Protocol::replicas) or the cluster is
+//! In each case a [`Protocol`] describes it, and says how replicas are [made](Protocol::replicas) or the cluster is
 //! [launched](Protocol::launch). Replicas may also have a process each: [`ReplicaCluster`] does so by
 //! itself, and a [`Cluster`] made of its pieces starts only the replicas for which [`Seat::is_here`] says yes.
 //!
@@ -89,6 +90,8 @@ mod mempool;
 mod network;
 mod on_store;
 mod operation;
+#[doc(hidden)]
+pub mod panics;
 mod patience;
 mod phases;
 mod poller;

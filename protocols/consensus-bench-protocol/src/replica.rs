@@ -176,6 +176,11 @@ pub trait Replica: Send + Sized + 'static {
     /// old ones arrives any more. At the launch all links are up, without a notification.
     const FIFO: bool = false;
 
+    /// Whether the replica only queues commands in the round that brings them, and proposes them in a later one. The real-time
+    /// driver then waits for that round before it ends a command's phase of replication.
+    #[doc(hidden)]
+    const PROPOSES_LATER: bool = false;
+
     /// Takes one input.
     fn step(&mut self, now: Time, input: Input<Self::Message>, effects: &mut Effects<Self>);
 
@@ -283,8 +288,10 @@ pub struct EffectQueues<Message, Record> {
     /// Peers, and whether they are now held to have failed.
     pub(crate) suspicions: Vec<(ReplicaId, bool)>,
     pub(crate) proposals: u64,
+    /// Commands of this round that the replica has neither proposed nor rejected in the step that brought them.
+    unproposed: u64,
     /// Proposals that the replica put together by itself, and the commands in them.
-    pub(crate) batches: [u64; 2],
+    batches: [u64; 2],
     /// Signatures made, signatures checked, authentication codes made or checked.
     pub(crate) cryptography: [u64; 3],
 }
@@ -307,6 +314,7 @@ impl<Message, Record> Default for EffectQueues<Message, Record> {
             misbehaviour: Vec::new(),
             suspicions: Vec::new(),
             proposals: 0,
+            unproposed: 0,
             batches: [0; 2],
             cryptography: [0; 3],
         }
@@ -428,9 +436,29 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         self.suspicions.push((peer, false));
     }
 
-    /// Counts one proposal (one consensus instance, append or block), however many commands it holds.
+    /// Counts one proposal (one consensus instance, append or block), however many commands it holds. Its commands are those
+    /// that the replica has been given in this round, and has not rejected.
     pub fn proposed(&mut self) {
         self.proposals += 1;
+    }
+
+    /// Ends a step that has brought this many commands. `proposals_before` is the number of proposals before that step.
+    pub(crate) fn end_requests(&mut self, commands: usize, proposals_before: u64) {
+        let accepted = commands.saturating_sub(self.rejections.len()) as u64;
+        match std::mem::replace(&mut self.proposals, proposals_before) - proposals_before {
+            0 => self.unproposed += accepted,
+            made => self.batches = [self.batches[0] + made, self.batches[1] + accepted],
+        }
+    }
+
+    /// Ends a round, and returns its proposals and the commands in them.
+    pub(crate) fn take_proposals(&mut self) -> [u64; 2] {
+        let ([proposals, commands], unproposed) =
+            (std::mem::take(&mut self.batches), std::mem::take(&mut self.unproposed));
+        match std::mem::take(&mut self.proposals) {
+            0 => [proposals, commands],
+            late => [proposals + late, commands + unproposed],
+        }
     }
 
     /// Counts one proposal of this many commands, by a replica that keeps commands and makes its own batches

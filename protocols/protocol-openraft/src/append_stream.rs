@@ -12,61 +12,61 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
 use openraft::alias::{InstantOf, SleepOf};
+use openraft::async_runtime::AsyncRuntime;
 use openraft::base::BoxStream;
 use openraft::errors::NetworkError;
+use openraft::impls::TokioRuntime;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use openraft::type_config::TypeConfigExt;
 use openraft::{Instant, OptionalSend, RPCTypes};
 use protocol_core::ReplicaId;
 use tokio::sync::mpsc;
 
-use crate::environment::Environment;
 use crate::network::{CallError, Endpoint, timed_out};
 use crate::types::{Raft, Rpc, TypeConfig};
 
-type Request<E> = AppendEntriesRequest<TypeConfig<E>>;
-type AppendResult<E> = StreamAppendResult<TypeConfig<E>>;
-type Moment<E> = InstantOf<TypeConfig<E>>;
-type Sleep<E> = SleepOf<TypeConfig<E>>;
+type Request = AppendEntriesRequest<TypeConfig>;
+type AppendResult = StreamAppendResult<TypeConfig>;
+type Moment = InstantOf<TypeConfig>;
+type Sleep = SleepOf<TypeConfig>;
 
 /// Requests that may overtake a missing one before it counts as lost.
 const HELD_BACK: usize = 16;
 
 /// What comes back to the sender of a stream.
-pub(crate) enum Reply<E: Environment> {
+pub(crate) enum Reply {
     /// The result of one request.
-    Result(u64, AppendResult<E>),
+    Result(u64, AppendResult),
     /// The receiver misses a request.
     Broken,
 }
 
 /// The sender's end.
-pub(crate) struct Outgoing<E: Environment, S> {
-    endpoint: Arc<Endpoint<E>>,
+pub(crate) struct Outgoing<S> {
+    endpoint: Arc<Endpoint>,
     to: ReplicaId,
     stream: u64,
     input: S,
     input_ended: bool,
-    replies: mpsc::UnboundedReceiver<Reply<E>>,
+    replies: mpsc::UnboundedReceiver<Reply>,
     /// Requests sent, and how many of them are answered.
     sent: u64,
     answered: u64,
     /// When the oldest unanswered request was sent, or the latest answer came.
-    progress: Moment<E>,
-    alarm: Pin<Box<Sleep<E>>>,
+    progress: Moment,
+    alarm: Pin<Box<Sleep>>,
 }
 
-impl<E, S> Outgoing<E, S>
+impl<S> Outgoing<S>
 where
-    E: Environment,
-    S: Stream<Item = Request<E>> + OptionalSend + Unpin + 'static,
+    S: Stream<Item = Request> + OptionalSend + Unpin + 'static,
 {
     /// Sends the requests as they come, and yields their results.
     pub(crate) fn start(
-        endpoint: Arc<Endpoint<E>>,
+        endpoint: Arc<Endpoint>,
         to: ReplicaId,
         input: S,
-    ) -> BoxStream<'static, Result<AppendResult<E>, CallError<E>>> {
+    ) -> BoxStream<'static, Result<AppendResult, CallError>> {
         let (stream, replies) = endpoint.open_stream();
         let outgoing = Outgoing {
             endpoint,
@@ -77,8 +77,8 @@ where
             replies,
             sent: 0,
             answered: 0,
-            progress: TypeConfig::<E>::now(),
-            alarm: Box::pin(TypeConfig::<E>::sleep(Duration::ZERO)),
+            progress: <TypeConfig>::now(),
+            alarm: Box::pin(<TypeConfig>::sleep(Duration::ZERO)),
         };
         Box::pin(stream::unfold(Some(outgoing), async |outgoing| {
             let mut outgoing = outgoing?;
@@ -89,7 +89,7 @@ where
         }))
     }
 
-    async fn next_result(&mut self) -> Option<Result<AppendResult<E>, CallError<E>>> {
+    async fn next_result(&mut self) -> Option<Result<AppendResult, CallError>> {
         loop {
             let waiting = self.sent - self.answered;
             if waiting == 0 && self.input_ended {
@@ -103,7 +103,7 @@ where
                     Reply::Result(sequence, _) if sequence < self.answered => {}
                     Reply::Result(sequence, result) => {
                         self.answered = sequence + 1;
-                        self.progress = TypeConfig::<E>::now();
+                        self.progress = <TypeConfig>::now();
                         return Some(Ok(result));
                     }
                     Reply::Broken => {
@@ -123,16 +123,17 @@ where
                         let timeout = timed_out(self.endpoint.id, self.to, RPCTypes::AppendEntries, patience);
                         return Some(Err(timeout.into()));
                     }
-                    // Moved only when it rings, because tokio's timers are dear to move.
-                    self.alarm.set(TypeConfig::<E>::sleep_until(self.progress + patience));
+                    // Moved only when it rings, because tokio's timers are costly to move. `GatedRuntime` would skip
+                    // a very short sleep in virtual time, and this loop would never end.
+                    self.alarm.set(TokioRuntime::sleep_until(self.progress + patience));
                 }
             }
         }
     }
 
-    fn send(&mut self, request: Request<E>) {
+    fn send(&mut self, request: Request) {
         if self.sent == self.answered {
-            self.progress = TypeConfig::<E>::now();
+            self.progress = <TypeConfig>::now();
         }
         let sequence = self.sent;
         self.sent += 1;
@@ -141,23 +142,23 @@ where
     }
 }
 
-impl<E: Environment, S> Drop for Outgoing<E, S> {
+impl<S> Drop for Outgoing<S> {
     fn drop(&mut self) {
         self.endpoint.close_stream(self.stream);
     }
 }
 
 /// The receiver's end. A later stream of the same sender takes its place.
-pub(crate) struct Incoming<E: Environment> {
+pub(crate) struct Incoming {
     pub(crate) stream: u64,
     next: u64,
-    ahead: BTreeMap<u64, Request<E>>,
-    requests: mpsc::UnboundedSender<Request<E>>,
+    ahead: BTreeMap<u64, Request>,
+    requests: mpsc::UnboundedSender<Request>,
 }
 
-impl<E: Environment> Incoming<E> {
+impl Incoming {
     /// Feeds requests to the library, and sends its results back.
-    pub(crate) fn start(endpoint: &Arc<Endpoint<E>>, from: ReplicaId, stream: u64, raft: &Raft<E>) -> Self {
+    pub(crate) fn start(endpoint: &Arc<Endpoint>, from: ReplicaId, stream: u64, raft: &Raft) -> Self {
         let (sender, requests) = mpsc::unbounded_channel();
         let requests = stream::unfold(requests, async |mut requests| {
             let request = requests.recv().await?;
@@ -175,7 +176,7 @@ impl<E: Environment> Incoming<E> {
     }
 
     /// Takes a request that arrived; false when one before it must be lost.
-    pub(crate) fn take(&mut self, sequence: u64, request: Request<E>) -> bool {
+    pub(crate) fn take(&mut self, sequence: u64, request: Request) -> bool {
         if sequence != self.next {
             if sequence > self.next {
                 self.ahead.insert(sequence, request);
@@ -189,7 +190,7 @@ impl<E: Environment> Incoming<E> {
         true
     }
 
-    fn feed(&mut self, request: Request<E>) {
+    fn feed(&mut self, request: Request) {
         self.next += 1;
         // The library gives up a stream after anything but a success, and so will the sender.
         self.requests.send(request).ok();
@@ -204,21 +205,20 @@ mod tests {
     use protocol_core::{CounterCell, Inbox, Network, NetworkSpec};
 
     use super::*;
-    use crate::environment::RealTime;
     use crate::gate::GatedTasks;
-    use crate::network::Carriage;
+    use crate::network::{Carriage, Carrier};
     use crate::types::{LogId, Vote};
 
     fn log_id(index: u64) -> LogId {
         LogId { leader_id: openraft::vote::leader_id_std::CommittedLeaderId::new(1), index }
     }
 
-    fn request(index: u64) -> Request<RealTime> {
+    fn request(index: u64) -> Request {
         let vote = Vote::new_committed(1, 0);
         Request { vote, prev_log_id: Some(log_id(index)), entries: Vec::new(), leader_commit: None }
     }
 
-    fn indices(requests: &mut mpsc::UnboundedReceiver<Request<RealTime>>) -> Vec<u64> {
+    fn indices(requests: &mut mpsc::UnboundedReceiver<Request>) -> Vec<u64> {
         std::iter::from_fn(|| requests.try_recv().ok()?.prev_log_id).map(|id| id.index).collect()
     }
 
@@ -240,7 +240,7 @@ mod tests {
     type Sent = mpsc::UnboundedReceiver<Rpc>;
 
     /// A leader's endpoint, and what it sends to a peer that answers only when the test does.
-    async fn endpoint(patience: Duration) -> (Arc<Endpoint<RealTime>>, Sent) {
+    async fn endpoint(patience: Duration) -> (Arc<Endpoint>, Sent) {
         let (sender, sent) = mpsc::unbounded_channel();
         let nobody: Inbox<Rpc> = Box::new(|_, _| {});
         let peer: Inbox<Rpc> = Box::new(move |_, message| drop(sender.send(message)));
@@ -253,7 +253,15 @@ mod tests {
             bandwidth: None,
             numbers: Arc::new(AtomicU64::new(1)),
         };
-        (Arc::new(Endpoint::new(ReplicaId(0), network, GatedTasks::on_current_runtime(), carriage)), sent)
+        (
+            Arc::new(Endpoint::new(
+                ReplicaId(0),
+                Carrier::Network(network),
+                GatedTasks::on_current_runtime(),
+                carriage,
+            )),
+            sent,
+        )
     }
 
     async fn next_sent(sent: &mut Sent) -> (u64, u64) {
@@ -263,7 +271,7 @@ mod tests {
         }
     }
 
-    fn endless() -> impl Stream<Item = Request<RealTime>> + Send + Unpin {
+    fn endless() -> impl Stream<Item = Request> + Send + Unpin {
         stream::iter((0..).map(request))
     }
 

@@ -8,7 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use protocol_core::{Application, Change, Settings};
 use tokio::sync::Semaphore;
 
-use crate::environment::{Environment, Tasks};
+use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
 use crate::types::Raft;
 
@@ -21,22 +21,17 @@ const COMPACTING: Duration = Duration::from_secs(120);
 
 /// Carries out the changes of one life of a replica.
 #[derive(Clone)]
-pub(crate) struct Changes<E: Environment> {
-    raft: Raft<E>,
+pub(crate) struct Changes {
+    raft: Raft,
     application: Application,
-    log: LogStore<E>,
+    log: LogStore,
     /// One change of members at a time, and one compaction, however often they are asked for.
     turns: Arc<[Semaphore; 2]>,
     keeps_learners: bool,
 }
 
-impl<E: Environment> Changes<E> {
-    pub(crate) fn new(
-        raft: Raft<E>,
-        application: Application,
-        log: LogStore<E>,
-        settings: &Settings,
-    ) -> Self {
+impl Changes {
+    pub(crate) fn new(raft: Raft, application: Application, log: LogStore, settings: &Settings) -> Self {
         let turns = Arc::new([Semaphore::new(1), Semaphore::new(1)]);
         Changes {
             raft,
@@ -48,7 +43,7 @@ impl<E: Environment> Changes<E> {
     }
 
     /// Asks for a snapshot whenever a log on disk has grown by this many bytes: the library's own policy counts entries.
-    pub(crate) fn compact_every(&self, bytes: usize, tasks: &E::Tasks) {
+    pub(crate) fn compact_every(&self, bytes: usize, tasks: &GatedTasks) {
         let Some(watcher) = self.log.compact_every(bytes) else { return };
         let (raft, log) = (self.raft.clone(), self.log.clone());
         tasks.spawn(async move {
@@ -62,8 +57,7 @@ impl<E: Environment> Changes<E> {
     }
 
     /// Begins a change. The operator sees that one has failed, and asks again.
-    pub(crate) fn begin(&self, change: Change, tasks: &E::Tasks) {
-        self.application.prepare(&change);
+    pub(crate) fn begin(&self, change: Change, tasks: &GatedTasks) {
         let this = self.clone();
         tasks.spawn(async move {
             match change {

@@ -11,13 +11,17 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime;
+use openraft::{Instant, OptionalSend};
 use protocol_core::locked;
+use protocol_tokio::is_virtual_time;
+use rand_gossip::SeedableRng;
+use rand_gossip::rngs::{StdRng, SysRng};
 use tokio::runtime::Handle;
 
-use crate::environment::Tasks;
+/// The time within which the library batches the reports of its log.
+const SHORTEST_SLEEP: Duration = Duration::from_micros(1);
 
 tokio::task_local! {
     static GATE: Arc<Gate>;
@@ -94,10 +98,8 @@ impl GatedTasks {
     pub(crate) fn on_current_runtime() -> Self {
         GatedTasks { runtime: Handle::current(), gate: Arc::default() }
     }
-}
 
-impl Tasks for GatedTasks {
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(self.gate.guard(Box::pin(task)));
     }
 }
@@ -113,7 +115,7 @@ impl AsyncRuntime for GatedRuntime {
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
+    type ThreadLocalRng = StdRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
@@ -127,7 +129,7 @@ impl AsyncRuntime for GatedRuntime {
         let future: BoxFuture<'static, _> = Box::pin(future);
         match GATE.try_with(Arc::clone) {
             Ok(gate) => TokioRuntime::spawn(gate.guard(future)),
-            // The bare library is not paused.
+            // The bare library is not paused, and the host pauses a replica by itself.
             Err(_) => TokioRuntime::spawn(future),
         }
     }
@@ -137,6 +139,11 @@ impl AsyncRuntime for GatedRuntime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
+        // Tokio rounds a sleep up to the next millisecond. Real work takes longer than a microsecond, so the library rarely asks
+        // for such a sleep; simulated work takes no time, and would pay for it at every other flush.
+        if is_virtual_time() && deadline <= Self::Instant::now() + SHORTEST_SLEEP {
+            return TokioRuntime::sleep_until(deadline - Duration::from_millis(2));
+        }
         TokioRuntime::sleep_until(deadline)
     }
 
@@ -159,7 +166,9 @@ impl AsyncRuntime for GatedRuntime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        TokioRuntime::thread_rng()
+        // The thread's generator would carry state from one simulation to the next, whereas the host derives the system's from the seed.
+        let seeded = is_virtual_time().then(|| StdRng::try_from_rng(&mut SysRng).ok()).flatten();
+        seeded.unwrap_or_else(|| StdRng::from_rng(&mut TokioRuntime::thread_rng()))
     }
 
     fn new(threads: usize) -> Self {

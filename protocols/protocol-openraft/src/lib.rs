@@ -1,9 +1,9 @@
 //! `openraft` as a protocol of consensus-bench.
 //!
-//! The library owns its tasks and timers, so this crate implements [`Cluster`] itself, from the same
+//! The library owns its tasks and timers, so in real time this crate implements [`Cluster`] itself, from the same
 //! pieces that drive every other protocol: the shared [`Network`](protocol_core::Network) carries its
 //! calls, the shared [`SharedClient`](protocol_core::SharedClient) its commands, a
-//! [`Wal`](protocol_core::Wal) its log. In virtual time all this stands on a simulated world instead. See
+//! [`Wal`](protocol_core::Wal) its log. In virtual time it runs on the tokio host instead. See
 //! the README for upstream version, settings and limits.
 //!
 //! [`TypeConfig`], [`LogStore`] and [`StateMachine`] are public so that the bare library can be
@@ -12,15 +12,16 @@
 mod append_stream;
 mod changes;
 mod cluster;
+mod disk;
 mod environment;
 mod gate;
+mod hosted;
 mod log_store;
 mod marks;
 mod network;
 mod reads;
 mod replica;
 mod responder;
-mod simulation;
 mod state_machine;
 mod types;
 
@@ -31,9 +32,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use protocol_core::{
-    Application, Change, Cluster, Constraint, Descriptor, Family, Floors, LaunchError, LaunchSpec, Operation,
-    Particulars, Protocol, Quorums, Role, Seat, Settings, Simulation, SimulationSpec, Situation, StorageSpec,
-    Timing, Tunable, check_size,
+    Application, Change, Cluster, ClusterSpec, Constraint, Descriptor, Family, Floors, LaunchError,
+    LaunchSpec, Operation, Particulars, Protocol, Quorums, Replicas, Role, Seat, Settings, Simulation,
+    SimulationSpec, Situation, StorageSpec, Timing, Tunable, check_size,
 };
 
 use network::Carriage;
@@ -167,7 +168,13 @@ impl Protocol for Openraft {
         let config = configure(spec.timing, &spec.settings, slowest)?;
         let bandwidth = links().filter_map(|link| link.bandwidth).min_by(f64::total_cmp);
         let carriage = carriage(spec.timing, &spec.settings, bandwidth);
-        Ok(Box::new(simulation::OpenraftSimulation::launch(spec, config, carriage)?))
+        hosted::replicas(&spec.into(), config, carriage)?.simulate(spec)
+    }
+
+    // `launch` and `simulate` also know the links, and check the times against them.
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let config = configure(spec.timing, &spec.settings, Duration::ZERO)?;
+        hosted::replicas(&spec, config, carriage(spec.timing, &spec.settings, None))
     }
 }
 

@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
+use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,7 +21,9 @@ use protocol_core::{
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
-use crate::environment::{Environment, Journal, RealTime};
+use crate::disk::Disk;
+use crate::environment::{Environment, RealTime};
+use crate::hosted::Port;
 use crate::marks::Marks;
 use crate::types::{Entry, LogId, SnapshotMeta, TypeConfig, Vote, decode, encode, entries_len, serde_len};
 
@@ -62,13 +65,14 @@ impl Wire for Record {
 #[derive(Clone)]
 pub struct LogStore<E: Environment = RealTime> {
     id: u64,
-    counters: Arc<CounterCell>,
-    log: Arc<Mutex<Log<E>>>,
+    log: Arc<Mutex<Log>>,
     /// Entries that this replica appended as leader and that are durable.
     flushed: Arc<Marks>,
+    environment: PhantomData<E>,
 }
 
-struct Log<E: Environment> {
+#[derive(Default)]
+struct Log {
     entries: VecDeque<Entry>,
     /// How many entries at the front are purged already. They are freed a few with each append:
     /// thousands at once would show as a pause of the replica, and one of ours.
@@ -76,7 +80,7 @@ struct Log<E: Environment> {
     purged: Option<LogId>,
     vote: Option<Vote>,
     snapshot: Option<SavedSnapshot>,
-    disk: Disk<E::Journal>,
+    disk: Disk,
     /// Bytes of entries written since the log on disk was last rewritten, and how many make it due again.
     appended_bytes: usize,
     compaction_bytes: usize,
@@ -84,33 +88,10 @@ struct Log<E: Environment> {
     watcher: Option<Arc<Notify>>,
 }
 
-impl<E: Environment> Default for Log<E> {
-    fn default() -> Self {
-        Log {
-            entries: VecDeque::new(),
-            doomed: 0,
-            purged: None,
-            vote: None,
-            snapshot: None,
-            disk: Disk::Memory,
-            appended_bytes: 0,
-            compaction_bytes: 0,
-            watcher: None,
-        }
-    }
-}
-
-enum Disk<J> {
-    Memory,
-    Wal(J),
-    /// The replica crashed. What the library still writes is lost.
-    Closed,
-}
-
 impl LogStore {
     /// A log that forgets everything in a crash. `counters` count what would have been written.
     pub fn in_memory(id: ReplicaId, counters: Arc<CounterCell>) -> Self {
-        LogStore::forgetful(id, counters)
+        LogStore::of(id, Log { disk: Disk::Memory(counters), ..Log::default() })
     }
 
     /// Opens or creates the write-ahead log at `path`, and recovers what it holds.
@@ -126,38 +107,39 @@ impl LogStore {
         path: &Path,
     ) -> io::Result<Self> {
         let (wal, Recovered { records, .. }) = Wal::open_on(disk, path)?;
-        LogStore::recovered(id, counters, wal, records)
+        LogStore::recovered(id, Disk::Wal(wal, counters), records)
+    }
+
+    /// Returns the log of a replica on the host.
+    pub(crate) fn on_host(
+        id: ReplicaId,
+        port: Port,
+        is_durable: bool,
+        records: Vec<Record>,
+    ) -> io::Result<Self> {
+        LogStore::recovered(id, Disk::Host { port, is_durable }, records)
+    }
+
+    fn recovered(id: ReplicaId, disk: Disk, records: Vec<Record>) -> io::Result<Self> {
+        let mut log = Log { disk, ..Log::default() };
+        records.into_iter().try_for_each(|record| log.replay(record))?;
+        Ok(LogStore::of(id, log))
+    }
+
+    fn of(id: ReplicaId, log: Log) -> Self {
+        let log = Arc::new(Mutex::new(log));
+        LogStore { id: id.0.into(), log, flushed: Arc::default(), environment: PhantomData }
     }
 
     /// Whether appends that queue up behind a flush share the next one; nothing in memory.
     pub fn commit_in_groups(&self, group: bool) {
-        if let Disk::Wal(wal) = &self.log().disk {
+        if let Disk::Wal(wal, _) = &self.log().disk {
             wal.commit_in_groups(group);
         }
     }
 }
 
 impl<E: Environment> LogStore<E> {
-    pub(crate) fn forgetful(id: ReplicaId, counters: Arc<CounterCell>) -> Self {
-        LogStore { id: u64::from(id.0), counters, log: Arc::default(), flushed: Arc::default() }
-    }
-
-    /// The log that a journal held.
-    pub(crate) fn recovered(
-        id: ReplicaId,
-        counters: Arc<CounterCell>,
-        journal: E::Journal,
-        records: Vec<Record>,
-    ) -> io::Result<Self> {
-        let mut log = Log::default();
-        for record in records {
-            log.replay(record)?;
-        }
-        log.disk = Disk::Wal(journal);
-        let (id, log) = (u64::from(id.0), Arc::new(Mutex::new(log)));
-        Ok(LogStore { id, counters, log, flushed: Arc::default() })
-    }
-
     /// Whether the log holds nothing, as before a cluster's first launch.
     pub(crate) fn is_pristine(&self) -> bool {
         let log = self.log();
@@ -166,7 +148,7 @@ impl<E: Environment> LogStore<E> {
 
     /// When entries were durable, if the log is on disk.
     pub(crate) fn flushed(&self) -> Option<Arc<Marks>> {
-        matches!(self.log().disk, Disk::Wal(_)).then(|| self.flushed.clone())
+        self.log().disk.is_durable().then(|| self.flushed.clone())
     }
 
     /// Closes the write-ahead log once it wrote what it was given; later writes are lost.
@@ -177,12 +159,16 @@ impl<E: Environment> LogStore<E> {
         self.log().wake_watcher();
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        matches!(self.log().disk, Disk::Closed)
+    }
+
     /// Has a log on disk rewritten only after this many bytes, and not whenever it can be shortened. Returns what is told when
     /// that [is due](LogStore::needs_snapshot); none in memory.
     pub(crate) fn compact_every(&self, bytes: usize) -> Option<Arc<Notify>> {
         let mut log = self.log();
         log.compaction_bytes = bytes;
-        log.watcher = matches!(log.disk, Disk::Wal(_)).then(Arc::default);
+        log.watcher = log.disk.is_durable().then(Arc::default);
         log.watcher.clone()
     }
 
@@ -195,7 +181,7 @@ impl<E: Environment> LogStore<E> {
     /// Whether the log on disk waits for a snapshot to be rewritten with; none once it is closed.
     pub(crate) fn needs_snapshot(&self) -> Option<bool> {
         let log = self.log();
-        matches!(log.disk, Disk::Wal(_)).then(|| log.is_due())
+        log.disk.is_durable().then(|| log.is_due())
     }
 
     pub(crate) fn snapshot(&self) -> Option<SavedSnapshot> {
@@ -233,61 +219,37 @@ impl<E: Environment> LogStore<E> {
             }
             log.snapshot = Some(snapshot.clone());
             if built_here && log.is_due() {
-                self.rewrite(&mut log, snapshot.meta.last_log_id);
+                log.rewrite(snapshot.meta.last_log_id);
             } else {
-                self.write(&log, Record::Snapshot(snapshot));
+                log.disk.append(|| Record::Snapshot(snapshot));
             }
         }
         self.sync().await
     }
 
-    /// Writes the log on disk anew, without the entries up to `covered`. Only that gives their space back.
-    fn rewrite(&self, log: &mut Log<E>, covered: Option<LogId>) {
-        if let Disk::Wal(wal) = &log.disk {
-            self.counters.logged(wal.replace(log.records(covered)));
-            log.appended_bytes = 0;
-        }
-    }
-
     async fn sync(&self) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
-        {
-            let log = self.log();
-            self.counters.synced();
-            match &log.disk {
-                Disk::Memory => return Ok(()),
-                Disk::Wal(wal) => wal.sync(move |result| drop(done.send(result))),
-                Disk::Closed => return Err(closed()),
-            }
-        }
-        durable.await.unwrap_or_else(|_| Err(closed()))
-    }
-
-    fn write(&self, log: &Log<E>, record: Record) {
-        match &log.disk {
-            // Nothing is written, so nothing is counted.
-            Disk::Memory | Disk::Closed => {}
-            Disk::Wal(wal) => self.counters.logged(wal.append(record)),
-        }
+        self.log().disk.sync(move |result| drop(done.send(result)));
+        durable.await.unwrap_or_else(|_| Err(Disk::closed()))
     }
 
     /// Counts the commands of an append that this replica makes as leader. Returns the last entry of
     /// such an append.
     fn count_proposal<'a>(
         &self,
-        vote: Option<&Vote>,
+        log: &Log,
         mut entries: impl DoubleEndedIterator<Item = &'a Entry> + Clone,
     ) -> Option<LogId> {
-        vote.filter(|vote| vote.committed && vote.leader_id.voted_for == self.id)?;
+        log.vote.filter(|vote| vote.committed && vote.leader_id.voted_for == self.id)?;
         let is_command = |entry: &&Entry| matches!(entry.payload, EntryPayload::Normal(_));
         let commands = entries.clone().filter(is_command).count();
         if commands > 0 {
-            self.counters.proposed(1, commands as u64);
+            log.disk.count_proposal(commands as u64);
         }
         entries.next_back().map(|entry| entry.log_id)
     }
 
-    fn log(&self) -> MutexGuard<'_, Log<E>> {
+    fn log(&self) -> MutexGuard<'_, Log> {
         locked(&self.log)
     }
 }
@@ -298,11 +260,7 @@ impl<E: Environment> Debug for LogStore<E> {
     }
 }
 
-fn closed() -> io::Error {
-    io::Error::other("the log was closed by a crash of its replica")
-}
-
-impl<E: Environment> Log<E> {
+impl Log {
     /// Index of the first entry that is kept, or would be.
     fn first_index(&self) -> u64 {
         match self.entries.get(self.doomed) {
@@ -393,6 +351,12 @@ impl<E: Environment> Log<E> {
         }
     }
 
+    /// Writes the log on disk anew, without the entries up to `covered`. Only that gives their space back.
+    fn rewrite(&mut self, covered: Option<LogId>) {
+        self.disk.replace(|| self.records(covered));
+        self.appended_bytes = 0;
+    }
+
     /// The records that a restart needs, if the snapshot covers the entries up to this one.
     fn records(&self, covered: Option<LogId>) -> Vec<Record> {
         let vote = self.vote.map(Record::Vote);
@@ -436,7 +400,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
         {
             let mut log = self.log();
             log.vote = Some(*vote);
-            self.write(&log, Record::Vote(*vote));
+            log.disk.append(|| Record::Vote(*vote));
         }
         self.sync().await
     }
@@ -451,27 +415,15 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
             Ok(added) => log.entries.range(added),
             Err((last, first)) => unreachable!("the library appends entry {first} after entry {last}"),
         };
-        let proposed = self.count_proposal(log.vote.as_ref(), added.clone());
-        self.counters.synced();
-        match &log.disk {
-            Disk::Memory => {
-                drop(log);
-                callback.io_completed(Ok(()));
-            }
-            Disk::Wal(wal) => {
-                let bytes = wal.append(Record::Entries(added.cloned().collect()));
-                self.counters.logged(bytes);
-                let flushed = self.flushed.clone();
-                wal.sync(move |result| {
-                    if let (true, Some(last)) = (E::NOTES_PHASES, proposed) {
-                        flushed.passed(last);
-                    }
-                    callback.io_completed(result);
-                });
-                log.grew(bytes);
-            }
-            Disk::Closed => callback.io_completed(Err(closed())),
-        }
+        let proposed = self.count_proposal(&log, added.clone());
+        let bytes = log.disk.append(|| Record::Entries(added.cloned().collect()));
+        let mark =
+            proposed.filter(|_| matches!(log.disk, Disk::Wal(..))).map(|last| (self.flushed.clone(), last));
+        log.disk.sync(move |result| {
+            mark.iter().for_each(|(flushed, last)| flushed.passed(*last));
+            callback.io_completed(result);
+        });
+        log.grew(bytes);
         Ok(())
     }
 
@@ -479,7 +431,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
         let mut log = self.log();
         log.truncate_after(last);
         // Not flushed: should this be lost in a crash, the entries come back and are truncated again.
-        self.write(&log, Record::TruncateAfter(last));
+        log.disk.append(|| Record::TruncateAfter(last));
         Ok(())
     }
 
@@ -488,9 +440,9 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
         log.purge(upto);
         // A log that is watched is rewritten with a snapshot, which covers more than a purge does.
         if log.watcher.is_none() {
-            self.rewrite(&mut log, None);
+            log.rewrite(None);
         } else {
-            self.write(&log, Record::Purge(upto));
+            log.disk.append(|| Record::Purge(upto));
         }
         Ok(())
     }

@@ -20,18 +20,19 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, OptionalSend, RPCTypes};
-use protocol_core::{ReplicaId, locked};
+use protocol_core::{Network, ReplicaId, locked};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::append_stream::{Incoming, Outgoing, Reply};
-use crate::environment::{Carrier, Environment, RealTime, Tasks};
+use crate::gate::{GatedRuntime, GatedTasks};
+use crate::hosted::Port;
 use crate::marks::Marks;
 use crate::types::{Answer, Question, Raft, Rpc, Snapshot, TypeConfig};
 
 /// A follower answers a snapshot when it has saved it, at least as fast as this.
 const SLOW_DISK_BYTES_PER_S: u64 = 10_000_000;
 
-pub(crate) type CallError<E> = RPCError<TypeConfig<E>>;
+pub(crate) type CallError = RPCError<TypeConfig>;
 
 /// How the library's calls are carried; the same for all replicas.
 #[derive(Clone, Debug)]
@@ -49,30 +50,36 @@ pub(crate) struct Carriage {
     pub(crate) numbers: Arc<AtomicU64>,
 }
 
+/// Carries messages one way; they may be lost.
+pub(crate) enum Carrier {
+    Network(Network<Rpc>),
+    Host(Port),
+}
+
 /// One life of one replica on the network.
-pub(crate) struct Endpoint<E: Environment> {
+pub(crate) struct Endpoint {
     pub(crate) id: ReplicaId,
-    network: E::Network,
+    carrier: Carrier,
     pub(crate) carriage: Carriage,
-    pub(crate) tasks: E::Tasks,
+    pub(crate) tasks: GatedTasks,
     /// Whether messages wait, because the replica stands still or has yet to handle those before.
     waits: AtomicBool,
-    backlog: Mutex<VecDeque<(ReplicaId, Rpc<E>)>>,
-    raft: OnceLock<Raft<E>>,
+    backlog: Mutex<VecDeque<(ReplicaId, Rpc)>>,
+    raft: OnceLock<Raft>,
     /// Entries that were sent to a first peer.
     pub(crate) sent: Arc<Marks>,
     open: AtomicBool,
-    asked: Mutex<BTreeMap<u64, oneshot::Sender<Answer<E>>>>,
-    outgoing: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Reply<E>>>>,
-    incoming: Mutex<BTreeMap<ReplicaId, Incoming<E>>>,
+    asked: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    outgoing: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Reply>>>,
+    incoming: Mutex<BTreeMap<ReplicaId, Incoming>>,
 }
 
-impl<E: Environment> Endpoint<E> {
+impl Endpoint {
     /// An endpoint for a replica that has yet to be built on it.
-    pub(crate) fn new(id: ReplicaId, network: E::Network, tasks: E::Tasks, carriage: Carriage) -> Self {
+    pub(crate) fn new(id: ReplicaId, carrier: Carrier, tasks: GatedTasks, carriage: Carriage) -> Self {
         Endpoint {
             id,
-            network,
+            carrier,
             carriage,
             tasks,
             waits: AtomicBool::new(false),
@@ -87,7 +94,7 @@ impl<E: Environment> Endpoint<E> {
     }
 
     /// Serves calls by this replica from now on.
-    pub(crate) fn serve_with(&self, raft: Raft<E>) {
+    pub(crate) fn serve_with(&self, raft: Raft) {
         self.raft.set(raft).ok();
     }
 
@@ -105,15 +112,17 @@ impl<E: Environment> Endpoint<E> {
         self.tasks.spawn(task);
     }
 
-    pub(crate) fn send(&self, to: ReplicaId, message: Rpc<E>) {
-        if self.open.load(Relaxed) {
-            self.network.send(self.id, to, message);
+    pub(crate) fn send(&self, to: ReplicaId, message: Rpc) {
+        match &self.carrier {
+            _ if !self.open.load(Relaxed) => {}
+            Carrier::Network(network) => network.send(self.id, to, message),
+            Carrier::Host(port) => port.send(to, message),
         }
     }
 
     /// To be called before a request to append is sent, so that no answer to it is earlier.
-    pub(crate) fn note_sent(&self, request: &AppendEntriesRequest<TypeConfig<E>>) {
-        if let (true, Some(last)) = (E::NOTES_PHASES, request.entries.last()) {
+    pub(crate) fn note_sent(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        if let (Carrier::Network(_), Some(last)) = (&self.carrier, request.entries.last()) {
             self.sent.passed(last.log_id);
         }
     }
@@ -123,7 +132,7 @@ impl<E: Environment> Endpoint<E> {
     }
 
     /// Takes a message. Called on the network's tasks and threads.
-    pub(crate) fn receive(self: &Arc<Self>, from: ReplicaId, message: Rpc<E>) {
+    pub(crate) fn receive(self: &Arc<Self>, from: ReplicaId, message: Rpc) {
         if self.waits.load(Relaxed) {
             let mut backlog = locked(&self.backlog);
             if self.waits.load(Relaxed) {
@@ -134,7 +143,7 @@ impl<E: Environment> Endpoint<E> {
         self.handle(from, message);
     }
 
-    fn handle(self: &Arc<Self>, from: ReplicaId, message: Rpc<E>) {
+    fn handle(self: &Arc<Self>, from: ReplicaId, message: Rpc) {
         // Locks are released before anything is sent: on the channel network that runs the
         // receiver's `receive` within ours.
         match message {
@@ -168,7 +177,7 @@ impl<E: Environment> Endpoint<E> {
         from: ReplicaId,
         stream: u64,
         sequence: u64,
-        request: AppendEntriesRequest<TypeConfig<E>>,
+        request: AppendEntriesRequest<TypeConfig>,
     ) {
         let Some(raft) = self.raft.get() else { return };
         let unbroken = {
@@ -187,13 +196,13 @@ impl<E: Environment> Endpoint<E> {
         }
     }
 
-    fn pass_to_stream(&self, stream: u64, reply: Reply<E>) {
+    fn pass_to_stream(&self, stream: u64, reply: Reply) {
         if let Some(waiting) = locked(&self.outgoing).get(&stream) {
             waiting.send(reply).ok();
         }
     }
 
-    async fn answer(&self, question: Question<E>) -> Option<Answer<E>> {
+    async fn answer(&self, question: Question) -> Option<Answer> {
         let raft = self.raft.get()?;
         Some(match question {
             Question::Heartbeat(request) => Answer::Heartbeat(raft.append_entries(request).await.ok()?),
@@ -212,7 +221,7 @@ impl<E: Environment> Endpoint<E> {
     }
 
     /// Registers a replication stream; its replies come through the channel.
-    pub(crate) fn open_stream(&self) -> (u64, mpsc::UnboundedReceiver<Reply<E>>) {
+    pub(crate) fn open_stream(&self) -> (u64, mpsc::UnboundedReceiver<Reply>) {
         let (sender, replies) = mpsc::unbounded_channel();
         let stream = self.next_number();
         if self.open.load(Relaxed) {
@@ -224,9 +233,7 @@ impl<E: Environment> Endpoint<E> {
     pub(crate) fn close_stream(&self, stream: u64) {
         locked(&self.outgoing).remove(&stream);
     }
-}
 
-impl Endpoint<RealTime> {
     /// The replica stands still; false when it does already.
     pub(crate) fn pause(&self) -> bool {
         let pauses = !self.tasks.gate.is_closed();
@@ -259,31 +266,31 @@ impl Endpoint<RealTime> {
 
 /// Makes the links of one replica to its peers.
 #[derive(Clone)]
-pub(crate) struct Links<E: Environment>(pub(crate) Arc<Endpoint<E>>);
+pub(crate) struct Links(pub(crate) Arc<Endpoint>);
 
-impl<E: Environment> RaftNetworkFactory<TypeConfig<E>> for Links<E> {
-    type Network = Link<E>;
+impl RaftNetworkFactory<TypeConfig> for Links {
+    type Network = Link;
 
-    async fn new_client(&mut self, target: u64, _: &()) -> Link<E> {
+    async fn new_client(&mut self, target: u64, _: &()) -> Link {
         Link { endpoint: self.0.clone(), to: ReplicaId(target as u32) }
     }
 }
 
 /// The way from one replica to another.
-pub(crate) struct Link<E: Environment> {
-    endpoint: Arc<Endpoint<E>>,
+pub(crate) struct Link {
+    endpoint: Arc<Endpoint>,
     to: ReplicaId,
 }
 
-impl<E: Environment> Link<E> {
+impl Link {
     /// Asks and waits for the answer, at most `patience`.
     async fn ask<T>(
         &self,
-        question: Question<E>,
+        question: Question,
         action: RPCTypes,
         patience: Duration,
-        expected: impl FnOnce(Answer<E>) -> Option<T>,
-    ) -> Result<T, CallError<E>> {
+        expected: impl FnOnce(Answer) -> Option<T>,
+    ) -> Result<T, CallError> {
         let endpoint = &self.endpoint;
         let number = endpoint.next_number();
         let (asker, answer) = oneshot::channel();
@@ -291,7 +298,7 @@ impl<E: Environment> Link<E> {
         // The library drops calls that it lost interest in.
         let _forget = Forget { endpoint, number };
         endpoint.send(self.to, Rpc::Ask { number, question });
-        match E::Runtime::timeout(patience, answer).await {
+        match GatedRuntime::timeout(patience, answer).await {
             Ok(Ok(answer)) => expected(answer)
                 .ok_or_else(|| NetworkError::from_string("an answer to another question").into()),
             Ok(Err(_)) => Err(NetworkError::from_string("the replica crashed").into()),
@@ -301,9 +308,9 @@ impl<E: Environment> Link<E> {
 
     async fn heartbeat(
         &self,
-        request: AppendEntriesRequest<TypeConfig<E>>,
+        request: AppendEntriesRequest<TypeConfig>,
         patience: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig<E>>, CallError<E>> {
+    ) -> Result<StreamAppendResult<TypeConfig>, CallError> {
         let known = request.prev_log_id;
         let expected = |answer| match answer {
             Answer::Heartbeat(response) => Some(response.into_stream_result(known, known)),
@@ -313,34 +320,34 @@ impl<E: Environment> Link<E> {
     }
 }
 
-pub(crate) fn timed_out<E: Environment>(
+pub(crate) fn timed_out(
     from: ReplicaId,
     to: ReplicaId,
     action: RPCTypes,
     timeout: Duration,
-) -> Timeout<TypeConfig<E>> {
+) -> Timeout<TypeConfig> {
     Timeout { action, id: u64::from(from.0), target: u64::from(to.0), timeout }
 }
 
-struct Forget<'a, E: Environment> {
-    endpoint: &'a Endpoint<E>,
+struct Forget<'a> {
+    endpoint: &'a Endpoint,
     number: u64,
 }
 
-impl<E: Environment> Drop for Forget<'_, E> {
+impl Drop for Forget<'_> {
     fn drop(&mut self) {
         locked(&self.endpoint.asked).remove(&self.number);
     }
 }
 
-impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
+impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = Bytes;
 
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<TypeConfig<E>>,
+        request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig<E>>, CallError<E>> {
+    ) -> Result<AppendEntriesResponse<TypeConfig>, CallError> {
         let expected = |answer| match answer {
             Answer::Append(response) => Some(response),
             _ => None,
@@ -354,14 +361,11 @@ impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<
-        's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig<E>>, CallError<E>>>, CallError<E>>,
-    >
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, CallError>>, CallError>>
     where
-        S: Stream<Item = AppendEntriesRequest<TypeConfig<E>>> + OptionalSend + Unpin + 'static,
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let link: &'s Link<E> = self;
+        let link: &'s Link = self;
         // The library's heartbeats are streams that say they hold one request; its replication
         // streams can't know how many they will hold.
         let results: BoxStream<'s, _> = if input.size_hint() == (1, Some(1)) {
@@ -375,28 +379,28 @@ impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
 
     async fn vote(
         &mut self,
-        request: VoteRequest<TypeConfig<E>>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig<E>>, CallError<E>> {
+    ) -> Result<VoteResponse<TypeConfig>, CallError> {
         // Its own limit is the shortest election time-out, in which the voter's disk has to have the vote too.
         self.ask(Question::Vote(request), RPCTypes::Vote, option.hard_ttl(), vote_in).await
     }
 
     async fn pre_vote(
         &mut self,
-        request: VoteRequest<TypeConfig<E>>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig<E>>, CallError<E>> {
+    ) -> Result<VoteResponse<TypeConfig>, CallError> {
         self.ask(Question::PreVote(request), RPCTypes::Vote, option.hard_ttl(), vote_in).await
     }
 
     async fn full_snapshot(
         &mut self,
-        vote: VoteOf<TypeConfig<E>>,
-        snapshot: SnapshotOf<TypeConfig<E>, Bytes>,
+        vote: VoteOf<TypeConfig>,
+        snapshot: SnapshotOf<TypeConfig, Bytes>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
-    ) -> Result<SnapshotResponse<TypeConfig<E>>, StreamingError<TypeConfig<E>>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let Snapshot { meta, snapshot: state } = snapshot;
         // Twice, because replication uses the same link.
         let transfer = match self.endpoint.carriage.bandwidth {
@@ -425,9 +429,9 @@ impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
 
     async fn transfer_leader(
         &mut self,
-        request: TransferLeaderRequest<TypeConfig<E>>,
+        request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<TypeConfig<E>>, CallError<E>> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, CallError> {
         let expected = |answer| match answer {
             Answer::TransferLeader(response) => Some(response),
             _ => None,
@@ -441,7 +445,7 @@ impl<E: Environment> RaftNetworkV2<TypeConfig<E>> for Link<E> {
     }
 }
 
-fn vote_in<E: Environment>(answer: Answer<E>) -> Option<VoteResponse<TypeConfig<E>>> {
+fn vote_in(answer: Answer) -> Option<VoteResponse<TypeConfig>> {
     match answer {
         Answer::Vote(response) => Some(response),
         _ => None,

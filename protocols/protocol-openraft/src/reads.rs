@@ -6,7 +6,8 @@ use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use protocol_core::{Application, ClientRule, CommandId, Mix, Operation, ReplicaId, Settings};
 
-use crate::environment::{Environment, Ticket};
+use crate::environment::Ticket;
+use crate::responder::RequestTicket;
 use crate::types::Raft;
 
 /// How long a read waits for a slow state machine beyond two of its delays. The library wakes every waiting read at each of its
@@ -49,11 +50,11 @@ impl Reads {
 
     /// Answers reads that came at once. They share one question to the library, and go back to the client where it does not
     /// lead.
-    pub(crate) fn answer<E: Environment>(
+    pub(crate) fn answer(
         &self,
-        raft: Raft<E>,
-        reads: Vec<E::Ticket>,
-    ) -> impl Future<Output = ()> + Send + 'static {
+        raft: Raft,
+        reads: Vec<RequestTicket>,
+    ) -> impl Future<Output = ()> + Send + use<> {
         let (policy, patience) = (self.policy.clone().unwrap_or(ReadPolicy::ReadIndex), self.patience);
         async move {
             let linearizer = match raft.get_read_linearizer(policy).await {

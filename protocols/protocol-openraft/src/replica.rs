@@ -1,4 +1,4 @@
-//! One replica: what outsiders know of it, and its life from boot to crash.
+//! One replica of the real-time cluster: what outsiders know of it, and its life from boot to crash.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -17,10 +17,9 @@ use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
 use crate::changes::Changes;
-use crate::environment::{RealTime, Tasks};
 use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
-use crate::network::{Carriage, Endpoint, Links};
+use crate::network::{Carriage, Carrier, Endpoint, Links};
 use crate::reads::Reads;
 use crate::responder::Waiting;
 use crate::state_machine::StateMachine;
@@ -39,9 +38,9 @@ pub(crate) struct Node {
     pub(crate) live: AtomicBool,
     starts: AtomicU64,
     requests: Mutex<Option<mpsc::UnboundedSender<Request>>>,
-    endpoint: Mutex<Option<Arc<Endpoint<RealTime>>>>,
+    endpoint: Mutex<Option<Arc<Endpoint>>>,
     raft: Mutex<Option<Raft>>,
-    changes: Mutex<Option<Changes<RealTime>>>,
+    changes: Mutex<Option<Changes>>,
     application: Mutex<Application>,
     failure: Mutex<Option<String>>,
 }
@@ -61,6 +60,7 @@ impl Node {
     /// Begins a change; none when the replica is down.
     pub(crate) fn change(&self, change: Change) -> Option<()> {
         let endpoint = locked(&self.endpoint).clone()?;
+        self.application().prepare(&change);
         locked(&self.changes).as_ref()?.begin(change, &endpoint.tasks);
         Some(())
     }
@@ -136,7 +136,7 @@ pub(crate) struct Life {
     pub(crate) new: bool,
     log: LogStore,
     node: Arc<Node>,
-    endpoint: Arc<Endpoint<RealTime>>,
+    endpoint: Arc<Endpoint>,
     waiting: Arc<Waiting>,
     take_up: JoinHandle<()>,
     look_after: JoinHandle<()>,
@@ -160,8 +160,12 @@ impl Life {
         let application = origin.reads.application();
         let machine = StateMachine::new(application.clone(), log.clone()).slowed(&origin.settings);
         let tasks = GatedTasks::on_current_runtime();
-        let endpoint =
-            Arc::new(Endpoint::<RealTime>::new(id, origin.network.clone(), tasks, origin.carriage.clone()));
+        let endpoint = Arc::new(Endpoint::new(
+            id,
+            Carrier::Network(origin.network.clone()),
+            tasks,
+            origin.carriage.clone(),
+        ));
         let links = Links(endpoint.clone());
         let (config, logged) = (origin.config.clone(), log.clone());
         let built = endpoint.tasks.gate.guard(Box::pin(async {
@@ -252,7 +256,7 @@ async fn take_up(
     raft: Raft,
     waiting: Arc<Waiting>,
     reads: Reads,
-    endpoint: Arc<Endpoint<RealTime>>,
+    endpoint: Arc<Endpoint>,
     mut queue: mpsc::UnboundedReceiver<Request>,
 ) {
     let mut requests = Vec::with_capacity(TAKE_UP);
@@ -307,7 +311,7 @@ impl LookAfter {
                 changed = metrics.changed() => if changed.is_err() { break },
                 _ = interval.tick() => {
                     self.waiting.expire();
-                    if leads && self.lost_its_quorum() {
+                    if leads && has_lost_its_quorum(&self.raft, self.lease) {
                         self.waiting.hand_back_all(None);
                     }
                 }
@@ -325,24 +329,25 @@ impl LookAfter {
         }
     }
 
-    /// The library then refuses new commands but keeps those it has until it hears of another
-    /// leader, which a replica that is cut off never does.
-    fn lost_its_quorum(&self) -> bool {
-        let metrics = self.raft.data_metrics();
-        let acknowledged = metrics.borrow_watched().last_quorum_acked;
-        // A replica alone needs no acknowledgement, and has none.
-        acknowledged.is_some_and(|acknowledged| acknowledged.elapsed() > self.lease)
-    }
-
-    /// The library stops by itself when its log or the application fails it.
     fn stopped_by_itself(&self) {
-        let metrics = self.raft.metrics();
-        let failure = match &metrics.borrow_watched().running_state {
-            Err(Fatal::Stopped) | Ok(()) => "the library stopped".to_string(),
-            Err(fatal) => fatal.to_string(),
-        };
         self.node.shut();
-        *locked(&self.node.failure) = Some(failure);
+        *locked(&self.node.failure) = Some(failure_of(&self.raft));
         self.waiting.hand_back_all(None);
+    }
+}
+
+/// Returns whether no quorum has acknowledged this leader for the length of a lease. The library then refuses new commands, but
+/// keeps those that it has until it hears of another leader, which a replica that is cut off never does.
+pub(crate) fn has_lost_its_quorum(raft: &Raft, lease: Duration) -> bool {
+    let acknowledged = raft.data_metrics().borrow_watched().last_quorum_acked;
+    // A replica alone needs no acknowledgement, and has none.
+    acknowledged.is_some_and(|acknowledged| acknowledged.elapsed() > lease)
+}
+
+/// Returns why the library has stopped. It stops by itself when its log or the application fails.
+pub(crate) fn failure_of(raft: &Raft) -> String {
+    match &raft.metrics().borrow_watched().running_state {
+        Err(Fatal::Stopped) | Ok(()) => "the library stopped".to_string(),
+        Err(fatal) => fatal.to_string(),
     }
 }

@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 
 use openraft::OptionalSend;
 use openraft::errors::ClientWriteError;
-use openraft::raft::ClientWriteResult;
+use openraft::raft::{ClientWriteResponse, ClientWriteResult};
 use protocol_core::{
-    Application, Committed, Flush, Milestones, ReplicaId, Request, SharedClient, Slot, SubmitError, locked,
+    Application, CommandId, Committed, Flush, Milestones, ReplicaId, Request, SharedClient, Slot,
+    SubmitError, locked,
 };
 
 use crate::environment::{Environment, RealTime, Ticket};
+use crate::hosted::Port;
 use crate::marks::Marks;
 use crate::types::{LogId, Proposal, TypeConfig};
 
@@ -78,7 +80,7 @@ impl Waiting {
         for request in requests.drain(..) {
             let proposal = Proposal(request.command.clone());
             let key = table.insert(Waiter { request, taken_up });
-            let ticket = RequestTicket { waiting: self.clone(), key: Some(key), committed: None };
+            let ticket = self.ticket(key);
             proposals.push((proposal, Responder::of(ticket)));
         }
     }
@@ -91,7 +93,11 @@ impl Waiting {
         let taken_up = Instant::now();
         let mut table = self.table();
         let keys = reads.map(|request| table.insert(Waiter { request, taken_up }));
-        keys.map(|key| RequestTicket { waiting: self.clone(), key: Some(key), committed: None }).collect()
+        keys.map(|key| self.ticket(key)).collect()
+    }
+
+    fn ticket(self: &Arc<Self>, key: Key) -> RequestTicket {
+        RequestTicket::Waiting(WaitingTicket { waiting: self.clone(), key: Some(key), committed: None })
     }
 
     /// Gives all requests back to the client, which tries elsewhere.
@@ -198,43 +204,86 @@ impl<T, E: Environment> std::fmt::Debug for Responder<T, E> {
     }
 }
 
-/// The right to answer one request. Dropped unused (the library stopped), it hands the request back.
-pub struct RequestTicket {
+/// The right to answer one request.
+#[expect(private_interfaces, reason = "other crates can't name this type")]
+pub enum RequestTicket {
+    /// A request of the real-time cluster.
+    Waiting(WaitingTicket),
+    /// A command on the host, until it is answered.
+    Hosted(Option<(Port, CommandId)>),
+}
+
+impl Ticket<RealTime> for RequestTicket {
+    fn committed(&mut self) {
+        if let RequestTicket::Waiting(ticket) = self {
+            ticket.committed = Some(Instant::now());
+        }
+    }
+
+    fn complete(mut self, result: ClientWriteResult<TypeConfig>) {
+        match (result, &mut self) {
+            (Ok(written), RequestTicket::Waiting(ticket)) => ticket.answer(&written),
+            // The delivery has answered the client.
+            (Ok(_), RequestTicket::Hosted(command)) => *command = None,
+            (Err(ClientWriteError::ForwardToLeader(to) | ClientWriteError::LogEntryDiscarded(to)), _) => {
+                self.refuse(to.leader_id.map(|leader| ReplicaId(leader as u32)));
+            }
+            (Err(_), _) => self.refuse(None),
+        }
+    }
+
+    fn read(mut self) {
+        match &mut self {
+            RequestTicket::Waiting(ticket) => ticket.answer_read(),
+            RequestTicket::Hosted(read) => read.take().iter().for_each(|(port, id)| port.answer_read(*id)),
+        }
+    }
+
+    fn refuse(mut self, leader: Option<ReplicaId>) {
+        self.refuse_if_open(leader);
+    }
+}
+
+impl RequestTicket {
+    fn refuse_if_open(&mut self, leader: Option<ReplicaId>) {
+        match self {
+            RequestTicket::Waiting(ticket) => {
+                if let Some(waiter) = ticket.claim() {
+                    ticket.waiting.client.refused(ticket.waiting.id, waiter.request, leader);
+                }
+            }
+            RequestTicket::Hosted(command) => {
+                command.take().iter().for_each(|(port, id)| port.reject(*id, leader))
+            }
+        }
+    }
+}
+
+impl Drop for RequestTicket {
+    fn drop(&mut self) {
+        self.refuse_if_open(None);
+    }
+}
+
+/// The place of a request among those that wait.
+pub(crate) struct WaitingTicket {
     waiting: Arc<Waiting>,
     key: Option<Key>,
     committed: Option<Instant>,
 }
 
-impl Ticket<RealTime> for RequestTicket {
-    fn committed(&mut self) {
-        self.committed = Some(Instant::now());
-    }
-
-    fn complete(mut self, result: ClientWriteResult<TypeConfig>) {
-        let committed = self.committed;
+impl WaitingTicket {
+    fn answer(&mut self, written: &ClientWriteResponse<TypeConfig>) {
         let Some(waiter) = self.claim() else { return };
-        match result {
-            Ok(written) => {
-                let applied = written.data.time.unwrap_or_else(Instant::now);
-                let committed = committed.unwrap_or(applied);
-                let milestones = self.waiting.milestones(&waiter, written.log_id, committed, applied);
-                let (slot, phases) = (Slot(written.log_id.index), milestones.phases());
-                let output = self.waiting.application.log().output(waiter.request.command.id());
-                waiter.request.reply.answer(Ok(Committed { slot, output, phases }));
-            }
-            Err(error) => {
-                let leader = match error {
-                    ClientWriteError::ForwardToLeader(forward)
-                    | ClientWriteError::LogEntryDiscarded(forward) => forward.leader_id,
-                    _ => None,
-                };
-                let leader = leader.map(|leader| ReplicaId(leader as u32));
-                self.waiting.client.refused(self.waiting.id, waiter.request, leader);
-            }
-        }
+        let applied = written.data.time.unwrap_or_else(Instant::now);
+        let committed = self.committed.unwrap_or(applied);
+        let milestones = self.waiting.milestones(&waiter, written.log_id, committed, applied);
+        let (slot, phases) = (Slot(written.log_id.index), milestones.phases());
+        let output = self.waiting.application.log().output(waiter.request.command.id());
+        waiter.request.reply.answer(Ok(Committed { slot, output, phases }));
     }
 
-    fn read(mut self) {
+    fn answer_read(&mut self) {
         let Some(waiter) = self.claim() else { return };
         let (slot, output) = self.waiting.application.log().read_now(waiter.request.command.id());
         let since_sent = |at: Instant| nanos(at.saturating_duration_since(waiter.request.sent));
@@ -251,24 +300,8 @@ impl Ticket<RealTime> for RequestTicket {
         waiter.request.reply.answer(Ok(Committed { slot, output, phases: milestones.phases() }));
     }
 
-    fn refuse(mut self, leader: Option<ReplicaId>) {
-        if let Some(waiter) = self.claim() {
-            self.waiting.client.refused(self.waiting.id, waiter.request, leader);
-        }
-    }
-}
-
-impl RequestTicket {
     fn claim(&mut self) -> Option<Waiter> {
         self.waiting.table().remove(self.key.take()?)
-    }
-}
-
-impl Drop for RequestTicket {
-    fn drop(&mut self) {
-        if let Some(waiter) = self.claim() {
-            self.waiting.client.refused(self.waiting.id, waiter.request, None);
-        }
     }
 }
 
@@ -278,7 +311,6 @@ fn nanos(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use openraft::raft::ClientWriteResponse;
     use openraft::raft::responder::Responder as _;
     use protocol_core::{Answers, ClientRule, Command, CommandId, Reply};
     use tokio::sync::mpsc;

@@ -7,18 +7,20 @@ use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{AsyncRuntime, EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use protocol_core::simulation::Step;
 use protocol_core::{Application, ReplicaId, Settings, Slot};
 
 use crate::environment::{Environment, RealTime};
+use crate::hosted::Port;
 use crate::log_store::{LogStore, SavedSnapshot};
-use crate::types::{AppliedAt, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{AppliedAt, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// Applies committed entries to an [`Application`]. It keeps nothing durable but snapshots, in the
 /// replica's log; after a restart the library delivers the entries behind the snapshot again.
 #[derive(Debug)]
 pub struct StateMachine<E: Environment = RealTime> {
     application: Application,
+    /// On the host, the application is changed through this port instead.
+    port: Option<Port>,
     log: LogStore<E>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
@@ -26,19 +28,21 @@ pub struct StateMachine<E: Environment = RealTime> {
     delay: Duration,
 }
 
-/// The responder of an applied entry, and when that was if applying took time.
-type Applied<E> = (ApplyResponder<TypeConfig<E>>, Option<<E as Environment>::Moment>);
-
 impl<E: Environment> StateMachine<E> {
     /// A state machine for an empty application, with snapshots kept in `log`.
     pub fn new(application: Application, log: LogStore<E>) -> Self {
         let membership = StoredMembership::default();
-        StateMachine { application, log, last_applied: None, membership, delay: Duration::ZERO }
+        StateMachine { application, port: None, log, last_applied: None, membership, delay: Duration::ZERO }
     }
 
     /// The same, as slow as the settings ask.
     pub(crate) fn slowed(self, settings: &Settings) -> Self {
         StateMachine { delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3), ..self }
+    }
+
+    /// Returns the same for a replica on the host.
+    pub(crate) fn on_host(self, port: Port) -> Self {
+        StateMachine { port: Some(port), ..self }
     }
 
     fn note_members(&self) {
@@ -52,7 +56,7 @@ impl<E: Environment> StateMachine<E> {
         &mut self,
         first: EntryResponder<TypeConfig<E>>,
         entries: &mut S,
-        applied: &mut Vec<Applied<E>>,
+        applied: &mut Vec<ApplyResponder<TypeConfig<E>>>,
     ) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig<E>>>> + Unpin,
@@ -60,13 +64,13 @@ impl<E: Environment> StateMachine<E> {
         let mut log = self.application.log();
         let mut next = Some(first);
         while let Some((entry, responder)) = next {
-            let mut at = None;
             match entry.payload {
-                EntryPayload::Normal(proposal) => {
-                    log.apply(Slot(entry.log_id.index), &proposal.0);
-                    E::show(|| Step::Applied(Slot(entry.log_id.index), proposal.0.clone()));
-                    at = E::applied_one();
-                }
+                EntryPayload::Normal(Proposal(command)) => match &self.port {
+                    Some(port) => port.deliver(Slot(entry.log_id.index), command),
+                    None => {
+                        log.apply(Slot(entry.log_id.index), &command);
+                    }
+                },
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
                     self.note_members();
@@ -74,7 +78,7 @@ impl<E: Environment> StateMachine<E> {
                 EntryPayload::Blank => {}
             }
             self.last_applied = Some(entry.log_id);
-            applied.extend(responder.map(|responder| (responder, at)));
+            applied.extend(responder);
             next = match entries.try_next().now_or_never() {
                 Some(ready) => ready?,
                 None => None,
@@ -104,8 +108,8 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
         while let Some(first) = entries.try_next().await? {
             self.apply_ready(first, &mut entries, &mut applied)?;
             let now = E::moment();
-            for (responder, at) in applied.drain(..) {
-                responder.send(AppliedAt { time: Some(at.unwrap_or(now)) });
+            for responder in applied.drain(..) {
+                responder.send(AppliedAt { time: Some(now) });
             }
         }
         Ok(())
@@ -113,15 +117,20 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E> {
         // The state is copied here, between two calls of `apply`, and so fits the log id.
-        let (_, state) = self.application.snapshot();
+        let (_, state) = match &self.port {
+            Some(port) => port.snapshot().await,
+            None => self.application.snapshot(),
+        };
         let meta = SnapshotMeta { last_log_id: self.last_applied, last_membership: self.membership.clone() };
         SnapshotBuilder { log: self.log.clone(), snapshot: SavedSnapshot { meta, state } }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, state: Bytes) -> Result<(), io::Error> {
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-        self.application.restore(state.clone()).map_err(invalid)?;
-        E::show(|| Step::Installed);
+        match &self.port {
+            Some(port) => port.restore(state.clone()),
+            None => self.application.restore(state.clone()).map_err(invalid)?,
+        }
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.note_members();

@@ -99,8 +99,7 @@ pub struct AppliedAt<M = Instant> {
 
 /// A message between replicas.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub enum Rpc<E: Environment = RealTime> {
+pub enum Rpc {
     /// The next request of a replication stream.
     Append {
         /// Which stream of the sender; later streams have larger numbers.
@@ -108,7 +107,7 @@ pub enum Rpc<E: Environment = RealTime> {
         /// Position in the stream, from 0.
         sequence: u64,
         /// The entries.
-        request: AppendEntriesRequest<TypeConfig<E>>,
+        request: AppendEntriesRequest<TypeConfig>,
     },
     /// The answer to one request of a stream.
     Appended {
@@ -117,7 +116,7 @@ pub enum Rpc<E: Environment = RealTime> {
         /// Which request; a success also holds for all requests before it.
         sequence: u64,
         /// What became of it.
-        result: StreamAppendResult<TypeConfig<E>>,
+        result: StreamAppendResult<TypeConfig>,
     },
     /// The receiver of a stream misses a request; the sender starts another stream.
     Broken {
@@ -129,29 +128,28 @@ pub enum Rpc<E: Environment = RealTime> {
         /// Matches the answer to it.
         number: u64,
         /// The request.
-        question: Question<E>,
+        question: Question,
     },
     /// The answer to [`Rpc::Ask`].
     Answer {
         /// The number asked under.
         number: u64,
         /// The answer.
-        answer: Answer<E>,
+        answer: Answer,
     },
 }
 
 /// Requests that stand alone.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub enum Question<E: Environment> {
+pub enum Question {
     /// A leader without news shows that it lives.
-    Heartbeat(AppendEntriesRequest<TypeConfig<E>>),
+    Heartbeat(AppendEntriesRequest<TypeConfig>),
     /// Entries outside a stream.
-    Append(AppendEntriesRequest<TypeConfig<E>>),
+    Append(AppendEntriesRequest<TypeConfig>),
     /// A candidate asks for a vote.
-    Vote(VoteRequest<TypeConfig<E>>),
+    Vote(VoteRequest<TypeConfig>),
     /// A replica asks whether it would be voted for.
-    PreVote(VoteRequest<TypeConfig<E>>),
+    PreVote(VoteRequest<TypeConfig>),
     /// The state of the leader's application, for a follower too far behind the log.
     Snapshot {
         /// The leader.
@@ -162,30 +160,29 @@ pub enum Question<E: Environment> {
         state: Bytes,
     },
     /// A leader names its successor.
-    TransferLeader(TransferLeaderRequest<TypeConfig<E>>),
+    TransferLeader(TransferLeaderRequest<TypeConfig>),
     /// Whether the follower is there, before it is sent a snapshot.
     Connect,
 }
 
 /// Answers to [`Question`]s.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub enum Answer<E: Environment> {
+pub enum Answer {
     /// To [`Question::Heartbeat`].
-    Heartbeat(AppendEntriesResponse<TypeConfig<E>>),
+    Heartbeat(AppendEntriesResponse<TypeConfig>),
     /// To [`Question::Append`].
-    Append(AppendEntriesResponse<TypeConfig<E>>),
+    Append(AppendEntriesResponse<TypeConfig>),
     /// To [`Question::Vote`] and [`Question::PreVote`].
-    Vote(VoteResponse<TypeConfig<E>>),
+    Vote(VoteResponse<TypeConfig>),
     /// To [`Question::Snapshot`].
-    Snapshot(SnapshotResponse<TypeConfig<E>>),
+    Snapshot(SnapshotResponse<TypeConfig>),
     /// To [`Question::TransferLeader`].
-    TransferLeader(TransferLeaderResponse<TypeConfig<E>>),
+    TransferLeader(TransferLeaderResponse<TypeConfig>),
     /// To [`Question::Connect`].
     Connected,
 }
 
-impl<E: Environment> Message for Rpc<E> {
+impl Message for Rpc {
     fn kind(&self) -> MessageKind {
         match self {
             Rpc::Ask { question: Question::Heartbeat(_), .. }
@@ -234,7 +231,7 @@ impl<E: Environment> Message for Rpc<E> {
     }
 }
 
-impl<E: Environment> Wire for Rpc<E> {
+impl Wire for Rpc {
     fn encode(&self, buffer: &mut Vec<u8>) {
         encode(self, buffer);
     }
@@ -384,10 +381,10 @@ mod tests {
             entries: Vec::new(),
             leader_commit: None,
         };
-        let ask = |question| Rpc::<RealTime>::Ask { number: 1, question }.kind();
+        let ask = |question| Rpc::Ask { number: 1, question }.kind();
         assert_eq!(ask(Question::Heartbeat(request.clone())), MessageKind::Heartbeat);
         assert_eq!(ask(Question::Append(request)), MessageKind::Protocol);
-        let answer = Answer::<RealTime>::Snapshot(SnapshotResponse::new(Vote::new(1, 0)));
+        let answer = Answer::Snapshot(SnapshotResponse::new(Vote::new(1, 0)));
         assert_eq!(Rpc::Answer { number: 1, answer }.kind(), MessageKind::StateTransfer);
     }
 }

@@ -44,8 +44,8 @@ fn results(arguments: &str) -> Vec<ScenarioResult> {
 
 #[test]
 fn each_outlasts_a_crash_with_a_verdict() {
-    let results = results("--scenario crash --protocol simplex,hotstuff,gossipsub");
-    assert_eq!(results.len(), 3);
+    let results = results("--scenario crash --protocol simplex,hotstuff,gossipsub,chitchat");
+    assert_eq!(results.len(), 4);
     for ScenarioResult { protocol, safety, faults, .. } in results {
         assert!(
             safety.checked && safety.acknowledged > 0 && faults[0].cycles.len() == 1,

@@ -10,14 +10,17 @@ use std::alloc::System as Inner;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ops::{AddAssign, Sub};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicU64, AtomicUsize,
+    Ordering::{Acquire, Relaxed, Release},
+};
 
 #[cfg(feature = "dhat")]
 use dhat::Alloc as Inner;
 use protocol_core::{Caused, caused};
 
-/// Lanes that have one owner each. Lanes of threads that ended are not given out again, because a
-/// thread-local with a destructor would itself allocate.
+/// Lanes that have one owner each. A thread has to give its lane back by a call, because a thread-local with a destructor would
+/// itself allocate.
 const OWN_LANES: usize = 2048;
 /// Lanes that all later threads share.
 const SHARED_LANES: usize = 64;
@@ -27,10 +30,12 @@ const NO_LANE: usize = usize::MAX;
 static LANES: [Lane; OWN_LANES + SHARED_LANES] = [const { Lane::new() }; OWN_LANES + SHARED_LANES];
 /// Threads that ever counted.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
+/// Lanes that were given back.
+static VACANT: [AtomicUsize; SHARED_LANES] = [const { AtomicUsize::new(NO_LANE) }; SHARED_LANES];
 
 thread_local! {
     static MINE: Mine =
-        const { Mine { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0), freed_to_shared: Cell::new(0) } };
+        const { Mine { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0), freed_besides: Cell::new(0) } };
 }
 
 /// What one thread took and gave back; two cache lines, because processors fetch them in pairs.
@@ -56,19 +61,40 @@ struct Mine {
     lane: Cell<usize>,
     allocations: Cell<u64>,
     bytes: Cell<u64>,
-    /// Counted only with a shared lane, which would mix them with those of other threads.
-    freed_to_shared: Cell<u64>,
+    /// The bytes that this thread has freed, less those that its own lane shows.
+    freed_besides: Cell<u64>,
 }
 
 impl Mine {
     fn lane(&self) -> (&'static Lane, bool) {
         let mut index = self.lane.get();
         if index == NO_LANE {
-            index = lane_of(THREADS.fetch_add(1, Relaxed));
-            self.lane.set(index);
+            index = self.take_lane();
         }
         (&LANES[index], index < OWN_LANES)
     }
+
+    #[cold]
+    fn take_lane(&self) -> usize {
+        let vacant = VACANT.iter().map(|slot| slot.swap(NO_LANE, Acquire)).find(|&index| index != NO_LANE);
+        if let Some(index) = vacant {
+            self.freed_besides.set(LANES[index].freed_bytes.load(Relaxed).wrapping_neg());
+        }
+        self.lane.set(vacant.unwrap_or_else(|| lane_of(THREADS.fetch_add(1, Relaxed))));
+        self.lane.get()
+    }
+}
+
+/// Lets another thread have the lane of the calling thread, which is about to end. Without that, thousands of short threads would
+/// use up the fast lanes.
+pub fn give_lane_back() {
+    MINE.with(|mine| {
+        let index = mine.lane.get();
+        if index < OWN_LANES {
+            mine.lane.set(OWN_LANES);
+            VACANT.iter().any(|slot| slot.compare_exchange(NO_LANE, index, Release, Relaxed).is_ok());
+        }
+    });
 }
 
 /// The lane of the thread that was the `nth` to count.
@@ -103,7 +129,7 @@ fn gave_back(bytes: usize) {
         let (lane, is_own) = mine.lane();
         add(&lane.freed_bytes, bytes as u64, is_own);
         if !is_own {
-            mine.freed_to_shared.set(mine.freed_to_shared.get().wrapping_add(bytes as u64));
+            mine.freed_besides.set(mine.freed_besides.get().wrapping_add(bytes as u64));
         }
     });
 }
@@ -184,12 +210,16 @@ impl HeapCounts {
     /// Reads all counts, in nanoseconds for each thread that ever ran; none where no
     /// [`CountingAllocator`] is installed.
     pub fn now() -> Option<Self> {
-        let lanes = match THREADS.load(Relaxed) {
+        let (used, of_ending_threads) = match THREADS.load(Relaxed) {
             0 => return None,
-            threads => &LANES[..threads.min(LANES.len())],
+            threads => {
+                (&LANES[..threads.min(LANES.len())], (threads <= OWN_LANES).then(|| &LANES[OWN_LANES]))
+            }
         };
         let sum = |count: fn(&Lane) -> &AtomicU64| {
-            lanes.iter().fold(0_u64, |sum, lane| sum.wrapping_add(count(lane).load(Relaxed)))
+            used.iter()
+                .chain(of_ending_threads)
+                .fold(0_u64, |sum, lane| sum.wrapping_add(count(lane).load(Relaxed)))
         };
         // In this order, so that a block is hardly ever seen freed and not allocated.
         let freed_bytes = sum(|lane| &lane.freed_bytes);
@@ -233,8 +263,8 @@ impl ThreadHeapCounts {
 pub fn kept_by_thread() -> Option<i64> {
     let taken = ThreadHeapCounts::now()?.allocated_bytes;
     let freed = MINE.with(|mine| match mine.lane() {
-        (lane, true) => lane.freed_bytes.load(Relaxed),
-        (_, false) => mine.freed_to_shared.get(),
+        (lane, true) => lane.freed_bytes.load(Relaxed).wrapping_add(mine.freed_besides.get()),
+        (_, false) => mine.freed_besides.get(),
     });
     Some(taken.wrapping_sub(freed) as i64)
 }

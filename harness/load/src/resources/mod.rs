@@ -2,4 +2,6 @@
 
 mod allocator;
 
-pub use allocator::{CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, kept_by_thread};
+pub use allocator::{
+    CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, give_lane_back, kept_by_thread,
+};

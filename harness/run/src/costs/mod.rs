@@ -145,7 +145,10 @@ impl CostModel {
     pub fn of_pair(pair: &Pair, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
         if plan.costs.is_calibrated() {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
-            let tried = pair.protocol.simulate(&SimulationSpec::uniform(smallest, Duration::ZERO, 1));
+            let tried = crate::run::try_launch(
+                &*pair.protocol,
+                &SimulationSpec::uniform(smallest, Duration::ZERO, 1),
+            );
             if let Err(LaunchError::NotSimulated { .. }) = tried {
                 return Ok(CostModel::default());
             }

@@ -21,7 +21,7 @@ use protocol_live::COUNT_FLUSHES;
 use super::cpu_share::cluster_cpu_share;
 use super::life::{self, Life};
 use super::real_time::phases::Phases;
-use super::{Pair, RunError, Stopped, events, groups, real_time, virtual_time};
+use super::{Pair, RunError, Stopped, events, groups, isolated, real_time, try_launch, virtual_time};
 use crate::deployed::hint_after_failure;
 use crate::host::HostError;
 use crate::measure::fault_metrics_of_scenario;
@@ -32,6 +32,13 @@ impl Job {
     /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
     /// and the cluster is stopped in every case.
     pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
+        match self.work.is_virtual() {
+            true => isolated(&*self.pair.protocol, || self.run_on_this_thread(folder, progress)),
+            false => self.run_on_this_thread(folder, progress),
+        }
+    }
+
+    fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {
         let pair = &self.pair;
         self.guarded(folder, |result, record| match &self.work {
             Work::Groups { counts } => groups::run(pair, counts, progress, result),
@@ -39,7 +46,8 @@ impl Job {
                 events::run(pair, self.placement.place, &self.episodes(), folder, progress, result, record)
             }
             Work::LongLife(span) => {
-                let live = |span, _| life::simulated_life(pair, span, &mut |_| ());
+                let live =
+                    |span, _| isolated(&*pair.protocol, || life::simulated_life(pair, span, &mut |_| ()));
                 life::run(self, *span, folder, progress, live, (result, record))
             }
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
@@ -75,7 +83,7 @@ impl Job {
     pub fn has_simulated_life(&self) -> bool {
         let protocol = &*self.pair.protocol;
         let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
-        let is_refused = || matches!(protocol.simulate(&smallest), Err(LaunchError::NotSimulated { .. }));
+        let is_refused = || matches!(try_launch(protocol, &smallest), Err(LaunchError::NotSimulated { .. }));
         // Virtual time has neither sockets nor a disk.
         let scenario = &self.pair.scenario;
         let is_plain = scenario.network == Default::default() && scenario.storage == StorageConfig::Memory;
@@ -115,7 +123,7 @@ impl Job {
         }
         if self.work.is_virtual() {
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
-            match protocol.simulate(&smallest) {
+            match try_launch(protocol, &smallest) {
                 Err(_) if self.placement.place.is_some() && !is_server(protocol) => {
                     return Ok(Some("virtual time runs in this process: remove `place` or `--place`".into()));
                 }

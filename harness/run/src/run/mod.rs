@@ -27,11 +27,11 @@ pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
 pub(crate) use real_time::capacity::estimate as estimate_capacity;
 pub(crate) use real_time::open;
 pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
-pub(crate) use virtual_time::flushes;
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,
-    count_commits, simulate, simulation_spec, stoppable, time_limit,
+    count_commits, isolated, simulate, simulation_spec, stoppable, time_limit,
 };
+pub(crate) use virtual_time::{flushes, try_launch};
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{

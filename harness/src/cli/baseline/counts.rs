@@ -2,7 +2,6 @@
 //! keeps no other one's rows from being written.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
@@ -10,12 +9,12 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
-use consensus_bench_explore::not_deterministic;
+use consensus_bench_explore::{ExploreError, first_difference_of};
 use consensus_bench_gate::gate::{Counted, Counts, counted_plans};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::stoppable;
-use consensus_bench_run::suite::{Registration, Suite};
-use protocol_core::Settings;
+use consensus_bench_run::suite::Suite;
+use protocol_core::LaunchError;
 
 use super::super::failure::Failure;
 use super::super::step_line;
@@ -23,8 +22,6 @@ use consensus_bench_gate::policy::workspace_policy;
 
 /// Violations of a row that are named, at most: under each seed the same one may come again.
 const NAMED_VIOLATIONS: usize = 3;
-/// How long a protocol is tried before it is counted.
-const LONGEST_TRY: Duration = Duration::from_secs(20);
 /// How git begins a part of a file that two sides changed.
 const CONFLICT: &[u8] = b"<<<<<<< ";
 
@@ -89,13 +86,18 @@ fn has_conflict(path: &Path) -> bool {
 /// count each time is nothing to hold a change against.
 fn repeatable(suite: &Suite) -> (Vec<String>, Refused) {
     let (mut steady, mut refused) = (Vec::new(), Vec::new());
-    for Registration { name, protocol, settings, .. } in suite.all() {
-        let checked = Settings::checked(settings.clone(), &protocol.descriptor()).unwrap_or_default();
-        let limit = Instant::now() + LONGEST_TRY;
-        // Of one that takes longer nothing is known, and its counts may still be had.
-        match stoppable(Some(limit), || not_deterministic(&**protocol, &checked)).unwrap_or(None) {
-            Some(why) => refused.push((name.clone(), why)),
-            None => steady.push(name.clone()),
+    for registration in suite.all() {
+        let name = registration.name.clone();
+        match stoppable(None, || first_difference_of(registration)) {
+            Ok(Ok(Some(why))) => refused.push((name, why)),
+            Ok(Err(ExploreError::Launch(LaunchError::Library(why)))) => refused.push((name, why)),
+            Ok(Err(error @ ExploreError::Launch(LaunchError::NotSimulated { .. })))
+                if registration.simulates().is_ok() =>
+            {
+                refused.push((name, error.to_string()));
+            }
+            // The counting reports Ctrl-C, a protocol without virtual time, and settings that it refuses.
+            _ => steady.push(name),
         }
     }
     (steady, refused)
@@ -145,6 +147,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::fs;
     use std::sync::Arc;
+    use std::time::Instant;
 
     use consensus_bench_gate::gate::policy::Policy;
     use consensus_bench_gate::gate::{count, scenarios_of};

@@ -3,14 +3,16 @@
 use std::path::Path;
 
 use consensus_bench_data::output::say;
-use protocol_core::EXAMPLE;
 
-use super::{FIRST, Failure, POLICY, TESTS, check, exists, write};
+use super::{FIRST, Failure, MANIFEST, POLICY, TESTS, check, exists, write};
 
 /// In front of this line a protocol joins the list.
 const LIST_ENDS: &str = "// `consensus-bench new --protocol NAME` adds";
+const CONTRACT: &str = "consensus-bench-protocol";
+const HOST: &str = "protocol-tokio";
+const TOKIO: &str = r#"tokio = { version = "1", features = ["macros", "rt", "sync", "time"] }"#;
 
-pub(super) fn add_protocol(package: &Path, name: &str) -> Result<(), Failure> {
+pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Result<(), Failure> {
     check("protocol", name)?;
     let (list, module) = (package.join("src/lib.rs"), name.replace('-', "_"));
     let text = std::fs::read_to_string(&list).map_err(|_| {
@@ -22,8 +24,18 @@ pub(super) fn add_protocol(package: &Path, name: &str) -> Result<(), Failure> {
     if file.exists() {
         return Err(exists(&file));
     }
-    write(&file, &protocol_source(name))?;
+    write(&file, &template.source(name))?;
     say!("made {}", file.display());
+    let manifest = package.join(MANIFEST);
+    match std::fs::read_to_string(&manifest).ok().and_then(|text| template.add_dependencies(&text)) {
+        Some(text) if template == Template::Tokio => write(&manifest, &text)?,
+        None if template == Template::Tokio => {
+            say!(
+                "now add `protocol-tokio`, from the same source as `{CONTRACT}`, and this line to [dependencies]:\n\n  {TOKIO}\n"
+            );
+        }
+        _ => {}
+    }
     let (declared, entry) =
         (format!("pub mod {module};"), format!("Arc::new({module}::{}) as _,", type_of(name)));
     match text.split_once(LIST_ENDS) {
@@ -59,7 +71,7 @@ fn with_module(text: &str, declared: &str) -> String {
 /// Every adapter has to pass the conformance suite.
 fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     let module = name.replace('-', "_");
-    let manifest = std::fs::read_to_string(package.join("Cargo.toml")).unwrap_or_default();
+    let manifest = std::fs::read_to_string(package.join(MANIFEST)).unwrap_or_default();
     let manifest = manifest.parse::<toml::Table>().unwrap_or_default();
     let called = |table: &str| manifest.get(table)?.get("name")?.as_str().map(|name| name.replace('-', "_"));
     let library = called("lib").or_else(|| called("package")).unwrap_or_else(|| "my_suite".into());
@@ -88,15 +100,56 @@ pub(super) fn type_of(protocol: &str) -> String {
     protocol.split('-').map(capital).collect()
 }
 
-/// The example under another name.
-pub(super) fn protocol_source(name: &str) -> String {
-    let about = format!(
-        "//! `{name}`: a primary numbers commands, sends them to its backups, and delivers once all have them. It tolerates \
-         no fault.\n//! An example to start from; `cargo doc -p consensus-bench-protocol --open` explains the contract.\n\n"
-    );
-    about
-        + &EXAMPLE
-            .replace("struct PrimaryBackup", "/// The protocol.\npub struct PrimaryBackup")
-            .replace("PrimaryBackup", &type_of(name))
-            .replace(FIRST, name)
+/// The example that a new protocol starts from.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Template {
+    /// For a library that is called with inputs, and returns outputs.
+    StateMachine,
+    /// For a library that spawns its own tasks.
+    Tokio,
+}
+
+impl Template {
+    fn example(self) -> &'static str {
+        match self {
+            Template::StateMachine => protocol_core::EXAMPLE,
+            // The harness must not link the host, which replaces functions of the C library.
+            Template::Tokio => include_str!("../../../new/on_tokio.rs"),
+        }
+    }
+
+    /// Returns whether an example has this word, perhaps as the name of a type.
+    pub(super) fn any_has_word(word: &str) -> bool {
+        let words = |template: Template| template.example().split(|letter: char| !letter.is_alphanumeric());
+        [Template::StateMachine, Template::Tokio].into_iter().flat_map(words).any(|other| other == word)
+    }
+
+    /// Returns the example under another name.
+    pub(super) fn source(self, name: &str) -> String {
+        let explained_by = if self == Template::Tokio { HOST } else { CONTRACT };
+        let about = format!(
+            "//! `{name}`: a primary numbers commands, sends them to its backups, and delivers once all have them. It tolerates \
+             no fault.\n//! An example to start from; `cargo doc -p {explained_by} --open` explains what it uses.\n\n"
+        );
+        let example =
+            self.example().replace("struct PrimaryBackup", "/// The protocol.\npub struct PrimaryBackup");
+        about + &example.replace("PrimaryBackup", &type_of(name)).replace(FIRST, name)
+    }
+
+    /// Returns a manifest with the dependencies that the example needs, or `None` if it has no line for the contract.
+    pub(super) fn add_dependencies(self, manifest: &str) -> Option<String> {
+        let line_of = |name: &str| {
+            manifest.lines().find(|line| line.split_once('=').is_some_and(|(key, _)| key.trim() == name))
+        };
+        let contract = line_of(CONTRACT).filter(|line| line.contains('}'))?;
+        // The host lies beside the contract, in a clone as in a repository or a registry.
+        let (source, _) = contract.split_once('=')?.1.rsplit_once('}')?;
+        let source = source.replace(&format!("protocols/{CONTRACT}"), &format!("protocols/{HOST}"));
+        let host = format!("{HOST} ={source}}} # runs a library's tasks in real and in virtual time");
+        let needed = [(HOST, host.as_str()), ("tokio", TOKIO)];
+        let missing =
+            needed.into_iter().filter(|(name, _)| self == Template::Tokio && line_of(name).is_none());
+        let added = String::from_iter(missing.flat_map(|(_, line)| ["\n", line]));
+        Some(manifest.replacen(contract, &format!("{contract}{added}"), 1))
+    }
 }

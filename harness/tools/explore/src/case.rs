@@ -7,13 +7,14 @@ use consensus_bench_data::files::{FileError, write_atomically};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use consensus_bench_run::suite::Registration;
+use protocol_core::simulation::Trace;
 use protocol_core::{Descriptor, LaunchError, Settings, check_size};
 
 use super::history::{Linked, linked};
 use super::memory::GROWS;
 use super::outcome::{ExploreError, Violation};
 use super::page::page;
-use super::run::run_watched;
+use super::run::{Ran, run_watched};
 use super::running::Named;
 use super::situation::{self, MOST_SITUATIONS, Situation};
 use super::story::Story;
@@ -119,19 +120,7 @@ impl Case {
 
     /// Runs it once. The protocol's own settings replace those of the case.
     pub fn run(&self, on: &Registration) -> Result<Explained, ExploreError> {
-        let descriptor = on.protocol.descriptor();
-        check_size(&descriptor, self.timeline.replicas)?;
-        let settings = self.settings.clone().into_iter().chain(on.settings.clone()).collect();
-        let settings = Settings::checked(settings, &descriptor)?;
-        let has_behaviours = !descriptor.particulars.behaviours.is_empty();
-        self.check_byzantine(if has_behaviours {
-            (descriptor.tolerates)(self.timeline.replicas, &settings)
-        } else {
-            0
-        })?;
-        let mut watch = Watch::with_history()
-            .of_schedule(|| (on.name.clone(), settings.values().clone(), self.timeline.clone()));
-        let ran = run_watched(&*on.protocol, &settings, &self.timeline, None, &mut watch)?;
+        let (ran, watch) = self.run_under(Watch::with_history(), on, None)?;
         let history = linked(watch.history.unwrap_or_default());
         // A long run is not watched.
         let story = ran
@@ -146,6 +135,34 @@ impl Case {
         let other_situation = situation::first_difference(&self.situations, &situations)
             .filter(|_| violations.is_empty() && on.name == self.protocol);
         Ok(Explained { violations, is_cut_off, other_situation, situations, history, story })
+    }
+
+    /// Runs it once, and returns all inputs and effects of its replicas.
+    pub(super) fn trace(&self, on: &Registration) -> Result<Trace, ExploreError> {
+        let trace = Trace::default();
+        self.run_under(Watch::for_violations(), on, Some(&trace)).map(|_| trace.clone())
+    }
+
+    fn run_under(
+        &self,
+        watch: Watch,
+        on: &Registration,
+        trace: Option<&Trace>,
+    ) -> Result<(Ran, Watch), ExploreError> {
+        let descriptor = on.protocol.descriptor();
+        check_size(&descriptor, self.timeline.replicas)?;
+        let settings = self.settings.clone().into_iter().chain(on.settings.clone()).collect();
+        let settings = Settings::checked(settings, &descriptor)?;
+        let has_behaviours = !descriptor.particulars.behaviours.is_empty();
+        self.check_byzantine(if has_behaviours {
+            (descriptor.tolerates)(self.timeline.replicas, &settings)
+        } else {
+            0
+        })?;
+        let mut watch =
+            watch.of_schedule(|| (on.name.clone(), settings.values().clone(), self.timeline.clone()));
+        let ran = run_watched(&*on.protocol, &settings, &self.timeline, trace, &mut watch)?;
+        Ok((ran, watch))
     }
 
     fn check_byzantine(&self, tolerated: usize) -> Result<(), LaunchError> {

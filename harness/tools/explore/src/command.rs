@@ -7,6 +7,7 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use crate::memory::GROWS;
+use crate::repeat::SCHEDULES;
 use crate::{ExploreError, Plan, Promise, Search, Series, Survey, SweepReport, Violation};
 use crate::{StackOf, with_watchdog};
 use clap::Args;
@@ -167,9 +168,9 @@ impl Explore {
         let mut survey = match swept {
             // A request for all explores those that it can, and reports the others.
             Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
-                if self.protocol.is_empty() =>
+                if self.protocol.is_empty() && registration.simulates().is_err() =>
             {
-                self.tell(&format!("{name}: not explored: {error}"));
+                self.tell(&format!("not explored: {error}"));
                 return Ok(Explored {
                     protocol: name,
                     not_simulated: Some(error.to_string()),
@@ -184,14 +185,23 @@ impl Explore {
         if !not_covered.is_empty() {
             self.tell(&format!("  not covered: {}", not_covered.join("; ")));
         }
-        let files = findings::explain(&search, registration, &mut survey, &|text| self.tell(text))?;
+        // Neither Ctrl-C nor a failed repetition may take the findings with it. A replay checks determinism by itself.
+        let repeated = stoppable(None, || not_repeated(&search, registration, &survey)).unwrap_or(Ok(None));
+        let files = match &repeated {
+            Ok(Some(what)) => {
+                self.tell(what);
+                BTreeMap::new()
+            }
+            _ => findings::explain(&search, registration, &mut survey, &|text| self.tell(text))?,
+        };
+        let not_deterministic = repeated.map_err(failed)?;
         let Survey { report, undecided, shrunk_varied, .. } = survey;
-        // Ctrl-C ends the repetition, and must not take the findings with it.
-        let repeated = stoppable(None, || not_repeated(&search, &report, &undecided));
-        let not_deterministic = repeated.unwrap_or(Ok(None)).map_err(failed)?;
-        not_deterministic.iter().for_each(|what| self.tell(what));
+        let repeatable = report.findings.iter().filter(|found| {
+            not_deterministic.is_none()
+                && !found.violations.iter().any(|one| one.what.starts_with(crate::repeat::VARIES))
+        });
         Ok(Explored {
-            replay: report.findings.iter().map(|found| self.command_of(&name, &plan, found.seed)).collect(),
+            replay: repeatable.map(|found| self.command_of(&name, &plan, found.seed)).collect(),
             protocol: name,
             not_simulated: None,
             not_deterministic,
@@ -285,19 +295,23 @@ impl Explore {
     }
 }
 
-/// Runs the first seed that passed again, with the first event that differs, if one does. Seeds that broke
-/// a promise are run again before their schedules are made smaller.
+/// Repeats the first finding of each kind and the first seeds that passed, and describes the first event that differs, if one does.
 fn not_repeated(
     search: &Search<'_>,
-    report: &SweepReport,
-    undecided: &[u64],
+    on: &Registration,
+    survey: &Survey,
 ) -> Result<Option<String>, ExploreError> {
+    let Survey { report, undecided, .. } = survey;
     let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
-    let healthy = (0..report.seeds)
-        .map(|index| report.plan.seed.wrapping_add(index))
-        .find(|seed| !broke(seed) && !undecided.contains(seed));
-    let Some(seed) = healthy else { return Ok(None) };
-    Ok(search.differs_again(seed)?.map(|what| format!("seed {seed}: {what}")))
+    let all = (0..report.seeds).map(|index| report.plan.seed.wrapping_add(index));
+    let passed = all.filter(|seed| !broke(seed) && !undecided.contains(seed)).take(SCHEDULES as usize);
+    for seed in survey.first_of_each_kind().into_iter().map(|index| report.findings[index].seed).chain(passed)
+    {
+        if let Some(what) = search.case(seed).first_difference(on)? {
+            return Ok(Some(format!("seed {seed}: {what}")));
+        }
+    }
+    Ok(None)
 }
 
 /// How many seeds were unsafe, crashed, leaked and stalled. A seed counts once, by its worst violation.

@@ -8,6 +8,7 @@ pub mod command;
 mod draw;
 mod event;
 mod file;
+mod fresh_processes;
 mod gaps;
 mod hang;
 mod history;
@@ -33,6 +34,7 @@ mod watch;
 mod wide;
 
 pub use case::{Case, EXTENSION, Explained, FINDINGS, Written};
+pub use fresh_processes::{TraceRequest, first_difference_of};
 pub use gaps::out_of_reach;
 pub use hang::{Hang, StackOf, with_watchdog};
 pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};

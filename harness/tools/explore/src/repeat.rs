@@ -2,14 +2,14 @@
 //! counted, and its author has to know that before anything else.
 
 use protocol_core::simulation::Trace;
-use protocol_core::{Protocol, Settings};
+use protocol_core::{Descriptor, Protocol, Settings};
 
 use super::outcome::ExploreError;
 use super::run::run_timeline;
 use super::timeline::{Plan, Timeline};
 
 /// Schedules that are run twice before counting: a few kinds of faults, in milliseconds.
-const SCHEDULES: u64 = 3;
+pub(super) const SCHEDULES: u64 = 3;
 /// How a [`Trace`] begins to say that two runs differ.
 pub(super) const VARIES: &str = "this replica is not deterministic";
 
@@ -45,10 +45,13 @@ pub fn varied_differs_again(
 /// What can't be run here says so where it is
 /// counted.
 pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
-    let descriptor = protocol.descriptor();
-    let plan = Plan { replicas: descriptor.size_for(Plan::default().replicas), ..Plan::default() };
+    let plan = usual_plan(&protocol.descriptor());
     (0..SCHEDULES).find_map(|seed| {
         let schedule = Timeline::of(protocol, settings, &plan, seed);
         first_difference(protocol, settings, &schedule).ok().flatten()
     })
+}
+
+pub(super) fn usual_plan(protocol: &Descriptor) -> Plan {
+    Plan { replicas: protocol.size_for(Plan::default().replicas), ..Plan::default() }
 }

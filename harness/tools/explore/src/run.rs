@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_load::workload::Workload;
-use consensus_bench_run::run::simulate;
+use consensus_bench_run::run::{isolated, simulate};
 use consensus_bench_run::safety::Registers;
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, CommandId, DiskFault, Fault, FaultError, IdSet, Members, Mix, Observation, Operation, Order,
-    Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Members, Mix, Observation,
+    Operation, Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};
@@ -85,6 +85,17 @@ pub(super) fn run_watched(
     trace: Option<&Trace>,
     watch: &mut Watch,
 ) -> Result<Ran, ExploreError> {
+    isolated(protocol, || run_on_this_thread(protocol, settings, schedule, trace, watch))
+}
+
+fn run_on_this_thread(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    schedule: &Timeline,
+    trace: Option<&Trace>,
+    watch: &mut Watch,
+) -> Result<Ran, ExploreError> {
+    watch.running.iter().for_each(|running| running.move_to_this_thread());
     let witness = watch.witness.clone();
     let whole = || -> Result<Ran, ExploreError> {
         let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
@@ -104,8 +115,11 @@ pub(super) fn run_watched(
         Ending::Recovery | Ending::BareMajority => Ok(None),
     };
     let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
-    let (mut ran, unhealthy) = panics::catch(both)
-        .unwrap_or_else(|crash| Ok((Ran { outcome: Outcome::default(), is_cut_off: false }, Some(crash))))?;
+    let (mut ran, unhealthy) = match panics::catch(both) {
+        Ok(ran) => ran?,
+        Err(error @ LaunchError::NotSimulated { .. }) => return Err(error.into()),
+        Err(crash) => (Ran { outcome: Outcome::default(), is_cut_off: false }, Some(crash.to_string())),
+    };
     if let Some(what) = unhealthy {
         watch.catch_up();
         watch.break_promise(Promise::Health, what);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use consensus_bench_load::machine::parse_schedstat;
@@ -30,11 +30,12 @@ pub(super) fn all() -> Vec<Arc<Running>> {
 pub(super) struct Running {
     pub(super) schedule: Named,
     pub(super) witness: Witness,
+    /// The name of the thread that began it. A new thread inherits its parent's name.
     pub(super) thread: String,
     /// Counts how often the simulation has returned, for adapters that tell the witness nothing.
     returns: AtomicU64,
     /// The file in which Linux counts how long the thread has waited for a core.
-    schedstat: Option<PathBuf>,
+    schedstat: OnceLock<PathBuf>,
     seen: Mutex<Option<Standstill>>,
 }
 
@@ -57,7 +58,7 @@ impl Running {
             witness: witness.clone(),
             thread,
             returns: AtomicU64::new(0),
-            schedstat: Path::new("/proc/thread-self/schedstat").canonicalize().ok(),
+            schedstat: OnceLock::new(),
             seen: Mutex::default(),
         }
     }
@@ -70,6 +71,13 @@ impl Running {
         all.retain(|one| one.strong_count() > 0);
         all.push(Arc::downgrade(&running));
         Some(running)
+    }
+
+    /// Notes that the calling thread runs the schedule.
+    pub(super) fn move_to_this_thread(&self) {
+        if let Ok(path) = Path::new("/proc/thread-self/schedstat").canonicalize() {
+            self.schedstat.set(path).ok();
+        }
     }
 
     pub(super) fn has_returned(&self) {
@@ -98,6 +106,6 @@ impl Running {
 
     fn total_wait_for_core(&self) -> Duration {
         let read = |path| Some(parse_schedstat(&std::fs::read_to_string(path).ok()?)?.1);
-        Duration::from_nanos(self.schedstat.as_ref().and_then(read).unwrap_or(0))
+        Duration::from_nanos(self.schedstat.get().and_then(read).unwrap_or(0))
     }
 }

@@ -244,11 +244,6 @@ impl Search<'_> {
         tally.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
     }
 
-    /// Runs a seed twice, and names the first event that differs, if one does.
-    pub(super) fn differs_again(&self, seed: u64) -> Result<Option<String>, ExploreError> {
-        first_difference(self.protocol, self.settings, &self.draw(seed))
-    }
-
     /// The schedule of a seed, as it was drawn.
     pub fn case(&self, seed: u64) -> Case {
         self.case_of(self.draw(seed))

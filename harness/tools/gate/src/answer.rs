@@ -77,7 +77,9 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         Part::Life(asked) => serde_json::to_string(&live_here(suite.get(&asked.protocol)?, &asked)?)?,
         Part::Flushes { protocol } => {
             let pair = suite.get(&protocol)?.pair(&Scenario::named("flushes"), Limits::default());
-            serde_json::to_string(&count_flushes(&pair)?)?
+            serde_json::to_string(&consensus_bench_run::run::isolated(&*pair.protocol, || {
+                count_flushes(&pair)
+            })?)?
         }
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         Part::Schedules(asked) => {
@@ -88,6 +90,10 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         }
         Part::WideSchedules(asked) => {
             serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Wide(None))?)?
+        }
+        Part::Trace(asked) => {
+            let known = suite.get(&asked.protocol)?;
+            serde_json::to_string(&asked.answer(known)?)?
         }
         Part::Turns(asked) => serde_json::to_string(&take_part(suite, *asked)?)?,
         Part::Host(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,

@@ -11,7 +11,7 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_profile::{ThreadSampling, culprit, samples_within};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::life::{Life, simulated_life};
-use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_run::run::{Limits, RunError, isolated};
 use consensus_bench_run::suite::Registration;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +51,10 @@ pub(crate) fn ask_life(program: &Path, asked: AskedLife) -> Result<Lived, PartEr
 
 /// Runs the life in this process.
 pub(crate) fn live_here(known: &Registration, asked: &AskedLife) -> Result<Lived, RunError> {
+    isolated(&*known.protocol, || live_on_this_thread(known, asked))
+}
+
+fn live_on_this_thread(known: &Registration, asked: &AskedLife) -> Result<Lived, RunError> {
     let registration = Registration { settings: asked.settings.clone(), ..known.clone() };
     let (mut sampling, mut stacks) = (None, Vec::new());
     // A life without a profile still has its numbers.

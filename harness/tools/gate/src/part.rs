@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_data::scenario::Scenario;
+use consensus_bench_explore::TraceRequest;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::GeneratorPart;
 use consensus_bench_run::serve::{HostPart, ReplicaPart};
@@ -34,6 +35,8 @@ pub(crate) enum Part {
     VariedSchedules(Schedules),
     /// The same of wide schedules, likewise.
     WideSchedules(Schedules),
+    /// One schedule, whose trace is written to a file. Only a program asks this of itself.
+    Trace(TraceRequest),
     /// A whole run in blocks that wait for their turn, as [`Ended`](crate::turns::Ended).
     Turns(Box<InTurns>),
     /// One replica, which is served until the parent is gone.

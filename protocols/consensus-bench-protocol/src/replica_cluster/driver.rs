@@ -182,9 +182,7 @@ impl<R: Replica> Driver<R> {
             }
             let before = self.effects.proposals;
             self.replica.step(now, Input::Requests(commands), &mut self.effects);
-            let refused = self.effects.rejections.len();
-            let made = self.effects.proposals - before;
-            self.node.counters.proposed(made, if made > 0 { (batch - refused.min(batch)) as u64 } else { 0 });
+            self.effects.end_requests(batch, before);
             self.pass_on_rejections();
         }
     }
@@ -203,11 +201,12 @@ impl<R: Replica> Driver<R> {
     }
 
     fn carry_out(&mut self) -> Result<Option<SyncToken>, String> {
+        let has_proposed = !R::PROPOSES_LATER || self.passes_commands_on();
         for (to, message) in self.effects.sends.drain(..) {
             self.network.send(self.id, to, message);
         }
         self.write_records();
-        if self.waiting.batches.any_unsent() {
+        if has_proposed && self.waiting.batches.any_unsent() {
             let flushing = self.effects.sync.filter(|_| self.wal.is_some());
             self.waiting.batches.sent(self.now(), flushing);
         }
@@ -218,9 +217,8 @@ impl<R: Replica> Driver<R> {
             self.enter_view(view.0, leader);
         }
         self.pass_on_rejections();
-        self.effects.proposals = 0;
-        if self.effects.batches != [0; 2] {
-            let [proposals, commands] = std::mem::take(&mut self.effects.batches);
+        let [proposals, commands] = self.effects.take_proposals();
+        if proposals > 0 {
             self.node.counters.proposed(proposals, commands);
         }
         if self.effects.cryptography != [0; 3] {
@@ -242,6 +240,12 @@ impl<R: Replica> Driver<R> {
             inbox.send(Event::Synced(life, token, result)).ok();
         });
         Ok(None)
+    }
+
+    /// Returns whether the effects of this round pass commands to the log, to peers or to the application.
+    fn passes_commands_on(&self) -> bool {
+        let has_sent = self.wal.is_none() && !self.effects.sends.is_empty();
+        has_sent || self.effects.sync.is_some() || !self.effects.deliveries.is_empty()
     }
 
     /// Writes what is to survive a crash; without a log nothing is, and nothing is counted.

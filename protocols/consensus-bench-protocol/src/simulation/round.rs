@@ -160,10 +160,7 @@ impl<R: Replica> SimulatedCluster<R> {
             if let Some(replica) = &mut node.replica {
                 replica.step(now, Input::Requests(commands), &mut node.effects);
             }
-            let made = node.effects.proposals - before;
-            let refused = node.effects.rejections.len().min(batch);
-            node.counters.proposals += made;
-            node.counters.proposed_commands += if made > 0 { (batch - refused) as u64 } else { 0 };
+            node.effects.end_requests(batch, before);
             self.pass_on_rejections(id, at);
         }
     }
@@ -216,8 +213,7 @@ impl<R: Replica> SimulatedCluster<R> {
                 node.counters.log_bytes += records.map(|record| disk.append(record)).sum::<usize>() as u64;
             }
         }
-        node.effects.proposals = 0;
-        let [proposals, commands] = std::mem::take(&mut node.effects.batches);
+        let [proposals, commands] = node.effects.take_proposals();
         node.counters.proposals += proposals;
         node.counters.proposed_commands += commands;
         node.accuse();

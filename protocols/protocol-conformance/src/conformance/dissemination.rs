@@ -11,6 +11,7 @@ use protocol_core::{
 };
 
 use crate::conformance::bench::Bench;
+use crate::conformance::failure::afresh;
 use crate::conformance::has_virtual_time;
 
 pub const MILLISECOND: u64 = 1_000_000;
@@ -164,7 +165,7 @@ pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
         return;
     }
     let traces = [Trace::default(), Trace::default()];
-    let [first, again] = [0, 1].map(|index| eventful(protocol, 7, &traces[index]));
+    let [first, again] = [0, 1].map(|index| afresh(|| eventful(protocol, 7, &traces[index])));
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use protocol_core::simulation::on_fresh_thread;
 use protocol_core::{
     Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Observation, Protocol, Replicas,
     Settings, Simulation, SimulationSpec, Timing,
@@ -39,7 +40,24 @@ struct Running {
 /// Runs a check, which is given the protocol and may panic.
 pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) {
     let _over = begin(protocol, check);
-    run(&Noted(protocol));
+    // A replica that fails with an error unwinds without a message.
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(&Noted(protocol)))) {
+        match panic.downcast::<LaunchError>() {
+            Ok(error) => panic!("{error}"),
+            Err(panic) => std::panic::resume_unwind(panic),
+        }
+    }
+}
+
+/// Runs a part of this thread's check on a fresh thread, which is needed to compare two simulations.
+pub(crate) fn afresh<T: Send>(part: impl FnOnce() -> T + Send) -> T {
+    let running = RUNNING.take();
+    let (ended, running) = on_fresh_thread(|| {
+        RUNNING.set(running);
+        (catch_unwind(AssertUnwindSafe(part)), RUNNING.take())
+    });
+    RUNNING.set(running);
+    ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// How a check ended.
@@ -85,6 +103,7 @@ fn begin(protocol: &dyn Protocol, check: &str) -> Over {
     HOOK.call_once(|| {
         let usual = take_hook();
         set_hook(Box::new(move |panic| {
+            protocol_core::panics::note(panic);
             let keep = |running: &mut Option<Running>| {
                 running.as_mut()?.caught.as_mut().map(|caught| *caught = cause_of(panic))
             };

@@ -6,6 +6,7 @@ use std::time::Duration;
 use protocol_core::simulation::Trace;
 use protocol_core::{AppliedLog, Fault, Observation, Protocol, ReplicaId, Simulation, SimulationSpec};
 
+use super::failure::afresh;
 use super::virtual_time::{all_answered, closed_loop, crash, leader, lossy, restart, run_for, submit};
 use super::{agree, bears_faults, keeps_its_leader, size};
 
@@ -41,7 +42,8 @@ fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> Run {
 pub fn the_same_seed_gives_the_same_run_and_another_seed_another(protocol: &dyn Protocol) {
     let traces = [Trace::default(), Trace::default()];
     // A run that fails for want of determinism must not hide it behind what failed.
-    let runs = [0, 1].map(|index| catch_unwind(AssertUnwindSafe(|| run(protocol, 7, &traces[index]))));
+    let runs =
+        [0, 1].map(|index| catch_unwind(AssertUnwindSafe(|| afresh(|| run(protocol, 7, &traces[index])))));
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }

@@ -100,7 +100,7 @@ fn differs(
     values(tunable, tried, size(protocol) as f64).into_iter().any(|value| {
         let mut values = background.clone();
         values.insert(tunable.name.into(), value);
-        let Some(seen) = run(protocol, values) else { return false };
+        let Some(seen) = super::failure::afresh(|| run(protocol, values)) else { return false };
         *first.get_or_insert_with(|| seen.clone()) != seen
     })
 }

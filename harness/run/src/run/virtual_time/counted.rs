@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::super::RunError;
 use super::clients::VirtualClients;
 use super::simulated::SECOND_NS;
+use super::stoppable::isolated;
 use crate::resources::ThreadHeapCounts;
 
 const REPLICAS: usize = 3;
@@ -47,6 +48,14 @@ pub struct CountedHeap {
 /// Commits so many commands on a cluster of the smallest size from three on, after half as many of warm-up, and checks
 /// its safety. The cluster's work for them, and nothing else, is done in [`COUNTED_FUNCTION`].
 pub fn count_commits(
+    protocol: &dyn Protocol,
+    settings: &Settings,
+    commits: u64,
+) -> Result<CountedCommits, RunError> {
+    isolated(protocol, || count_on_this_thread(protocol, settings, commits))
+}
+
+fn count_on_this_thread(
     protocol: &dyn Protocol,
     settings: &Settings,
     commits: u64,

@@ -15,4 +15,5 @@ pub(crate) use clients::VirtualClients;
 pub use cluster::{VirtualCluster, VirtualOpenLoop, VirtualRecord};
 pub use counted::{COUNTED_FUNCTION, CountedCommits, CountedHeap, count_commits};
 pub use simulated::spec as simulation_spec;
-pub use stoppable::{Stopped, simulate, stoppable, time_limit};
+pub(crate) use stoppable::try_launch;
+pub use stoppable::{Stopped, isolated, simulate, stoppable, time_limit};

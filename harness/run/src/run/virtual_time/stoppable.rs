@@ -8,12 +8,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
 use consensus_bench_load::interrupt;
-use protocol_core::simulation::{CardBytes, Machines, Sent, Trace};
+use consensus_bench_load::resources::give_lane_back;
+use protocol_core::simulation::{CardBytes, Machines, Sent, Trace, on_fresh_thread};
 use protocol_core::{
     Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError,
     DiskSeen, Fault, FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation,
     SimulationSpec, Standing, Time,
 };
+
+use crate::place::is_program;
 
 /// About how long a simulation runs before it looks whether to go on.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -62,6 +65,27 @@ pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<
 /// When the simulations of this thread have to end, for threads that share its work.
 pub fn time_limit() -> Option<Instant> {
     LIMIT.get()
+}
+
+/// Does work whose simulations of this protocol must not depend on earlier ones, on [a fresh thread](on_fresh_thread) with this
+/// thread's time limit. A replica program has its state in its own process, which belongs to the calling thread.
+pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Send) -> T {
+    if is_program(protocol) {
+        return work();
+    }
+    let limit = LIMIT.get();
+    let done = on_fresh_thread(|| {
+        LIMIT.set(limit);
+        let done = catch_unwind(AssertUnwindSafe(work));
+        give_lane_back();
+        done
+    });
+    done.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// Checks that a simulation can be launched, without an effect on the random numbers of later ones.
+pub(crate) fn try_launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<(), LaunchError> {
+    isolated(protocol, || protocol.simulate(spec).map(drop))
 }
 
 /// A cluster of a protocol in virtual time that can be stopped.

@@ -11,6 +11,10 @@ use consensus_bench_model::calibration::{CostModel, FittedCell, WorkCosts};
 
 /// Measures one.
 pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {
+    consensus_bench_run::run::isolated(&*pair.protocol, || measure_on_this_thread(trial, pair, seed))
+}
+
+fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {
     let plan = plan_of(pair)?;
     let spec = spec(trial, pair, seed)?;
     let mut cluster = VirtualCluster::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;

@@ -14,7 +14,8 @@ use consensus_bench_table::quantity::counted;
 use serde::Serialize;
 
 use super::exit_code_of;
-use crate::{Case, EXTENSION, Effort, Explained, FINDINGS, Hang, Search, Survey, Violation};
+use crate::repeat::VARIES;
+use crate::{Case, EXTENSION, Effort, Explained, ExploreError, FINDINGS, Hang, Search, Survey, Violation};
 
 const EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
 
@@ -90,6 +91,9 @@ pub(super) fn explain(
                     "\nseed {seed}, not shrunk: {}",
                     last.map(Violation::to_string).unwrap_or_default()
                 ));
+                if last.is_some_and(|last| last.what.starts_with(VARIES)) {
+                    continue;
+                }
             }
         }
         let (name, path) = (search.name, as_typed(&files.schedule.to_string_lossy()));
@@ -134,8 +138,12 @@ pub(super) fn replay(
     let mut all = Vec::new();
     for registration in suite.all() {
         let name = &registration.name;
-        let Ok(explained) = stoppable(None, || case.run(registration)) else { return Ok(EXIT_INTERRUPTED) };
-        let explained = explained.map_err(|error| Failure::of(name, error))?;
+        let run = || Ok::<_, ExploreError>((case.run(registration)?, case.first_difference(registration)?));
+        let Ok(ran) = stoppable(None, run) else { return Ok(EXIT_INTERRUPTED) };
+        let (explained, difference) = ran.map_err(|error| Failure::of(name, error))?;
+        if let Some(what) = difference {
+            return Err(Failure::tool(format!("{name}: the replay has no verdict, because {what}")));
+        }
         // Named after the file, so that an edited copy does not replace what explains the original.
         let mut stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         if *name != case.protocol {

@@ -126,10 +126,15 @@ impl Run<'_> {
                     end = end + STRETCH;
                     continue;
                 }
+                let unanswered = match missing {
+                    0 => "all new commands were answered, but".into(),
+                    _ => format!(
+                        "{missing} of {} new commands were not answered, and",
+                        probes.end - probes.start
+                    ),
+                };
                 let what = format!(
-                    "{RECOVERY:?} after all faults ended {missing} of {} new commands were not \
-                     answered, and replicas applied {counts:?} commands{}",
-                    probes.end - probes.start,
+                    "{RECOVERY:?} after all faults ended {unanswered} replicas applied {counts:?} commands{}",
                     if are_members { "" } else { "; not all replicas have rejoined" }
                 );
                 self.watch.break_promise(Promise::Liveness, what);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
+use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{ExactResult, ScenarioResult};
@@ -191,7 +192,7 @@ fn without_time(job: &Job) -> Row {
 
 pub(super) fn why_not_simulated(registration: &Registration) -> Option<String> {
     match registration.simulates() {
-        Err(error @ LaunchError::NotSimulated { .. }) => Some(format!("{}: {error}", registration.name)),
+        Err(error @ LaunchError::NotSimulated { .. }) => Some(Failure::of(&registration.name, error).message),
         _ => None,
     }
 }

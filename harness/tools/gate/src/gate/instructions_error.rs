@@ -11,6 +11,8 @@ pub const NO_VALGRIND: &str = "valgrind is missing: `apt-get install valgrind` i
 /// Where it is in a source folder.
 pub(super) const MANIFEST: &str = "benches/instructions/Cargo.toml";
 
+const NOT_COUNTED: &str = " is not counted";
+
 /// Why there are no counts. One line that says how to get them.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
@@ -39,7 +41,7 @@ pub enum InstructionsError {
     #[error("SAFETY VIOLATION: {reason}")]
     Unsafe { reason: String },
     /// What was printed is not what was to be.
-    #[error("{what}: {reason}: measure again, with complete sources")]
+    #[error("{what}: {reason}{}", if what.ends_with(NOT_COUNTED) { "" } else { ": measure again, with complete sources" })]
     NotUnderstood {
         what: String,
         /// What is wrong with it.
@@ -48,6 +50,11 @@ pub enum InstructionsError {
 }
 
 impl InstructionsError {
+    /// Returns the error for a protocol that is not deterministic.
+    pub(super) fn of_protocol(protocol: &str, reason: String) -> InstructionsError {
+        InstructionsError::NotUnderstood { what: format!("{protocol}{NOT_COUNTED}"), reason }
+    }
+
     /// Of a program that was asked to commit.
     pub(super) fn of_program(error: PartError) -> InstructionsError {
         match error {

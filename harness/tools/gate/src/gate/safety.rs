@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use consensus_bench_data::child::{PartError, ask_within};
 use consensus_bench_explore::{
-    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, out_of_reach,
+    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, first_difference_of,
+    out_of_reach,
 };
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
@@ -330,9 +331,7 @@ impl Seeds<'_> {
             match self.run_all(registration, &mut findings, progress) {
                 Ok(schedules) => judged += schedules as usize,
                 Err(error) => match registration.simulates() {
-                    Err(why @ LaunchError::NotSimulated { .. }) => {
-                        notes.push(format!("{}: not explored: {why}", registration.name))
-                    }
+                    Err(why @ LaunchError::NotSimulated { .. }) => notes.push(format!("not explored: {why}")),
                     _ => return Err(error),
                 },
             }
@@ -347,6 +346,13 @@ impl Seeds<'_> {
         findings: &mut Vec<Finding>,
         progress: &impl Fn(&str),
     ) -> Result<u64, ExploreError> {
+        // Neither a pass nor a finding would mean anything.
+        if let Some(what) = first_difference_of(registration)? {
+            let about = Finding::about(&format!("safety/{}", registration.name), self.policy.effect);
+            let reason = Some(format!("{}: {what}", registration.name));
+            findings.push(Finding { verdict: FindingVerdict::Inconclusive, reason, ..about });
+            return Ok(0);
+        }
         let mut schedules = 0;
         for batch in Batch::of_policy(registration, self.policy)? {
             let batch = self.shard.map_or(batch, |shard| batch.part(shard));

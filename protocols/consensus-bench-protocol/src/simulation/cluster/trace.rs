@@ -19,7 +19,9 @@ const KEPT: usize = 200_000;
 /// Inputs of a round that are named, at most.
 const NAMED: usize = 3;
 const REMEDY: &str = "a replica must not iterate over unordered collections (use `BTreeMap` instead of `HashMap`), \
-                      read a clock, or use randomness that is not derived from the run's seed";
+                      read a clock, use randomness that is not derived from the run's seed, or keep state in a static; \
+                      the tokio host controls the standard library and `rand`, but not `ahash`, `hashbrown`, `fastrand` or \
+                      the processor's own clock";
 
 /// The events of one run. Clones share them, so that they can still be read when the simulation is gone.
 #[derive(Clone, Debug, Default)]
@@ -80,6 +82,32 @@ impl Trace {
             None => format!("after {most} equal events"),
         };
         Some(format!("this replica is not deterministic: two runs of one seed diverge {what}; {REMEDY}"))
+    }
+
+    /// Returns the trace as text, for another process.
+    #[doc(hidden)]
+    pub fn to_text(&self) -> String {
+        let record = self.lock();
+        let line = |Event { at, replica, given, what }: &Event| {
+            format!("{} {replica} {given} {}\n", at.0, what.replace('\n', " "))
+        };
+        let (count, digest) = record.others;
+        [format!("{count} {digest}\n")].into_iter().chain(record.kept.iter().map(line)).collect()
+    }
+
+    /// Reads the result of [`to_text`](Trace::to_text).
+    #[doc(hidden)]
+    pub fn from_text(text: &str) -> Option<Trace> {
+        let event = |line: &str| {
+            let mut fields = line.splitn(4, ' ');
+            let (at, replica) = (Time(fields.next()?.parse().ok()?), ReplicaId(fields.next()?.parse().ok()?));
+            Some(Event { at, replica, given: fields.next()?.parse().ok()?, what: fields.next()?.into() })
+        };
+        let mut lines = text.lines();
+        let (count, digest) = lines.next()?.split_once(' ')?;
+        let others = (count.parse().ok()?, digest.parse().ok()?);
+        let kept = lines.map(event).collect::<Option<_>>()?;
+        Some(Trace { record: Arc::new(Mutex::new(Record { kept, others })) })
     }
 
     fn push(&self, event: Event) {
@@ -238,6 +266,8 @@ mod tests {
         let one = [(1_500_000, "given timer 3"), (1_500_000, "sent a"), (1_500_000, "sent b")];
         let other = [one[0], one[2], one[1]];
         assert_eq!(difference(&one, &one), None);
+        let copy = Trace::from_text(&trace(&one).to_text()).unwrap();
+        assert_eq!((copy.difference(&trace(&one)), copy.difference(&trace(&other)).is_some()), (None, true));
         let swapped = "at 1.500 ms, where replica 1, given timer 3, sent a, and the second time sent b";
         assert_eq!(difference(&one, &other).unwrap(), swapped);
         let less = [one[0], one[1], (2_000_000, "given timer 4")];

@@ -19,6 +19,7 @@ use consensus_bench_data::child::PartError;
 use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
+use consensus_bench_explore::first_difference_of;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 
@@ -104,6 +105,7 @@ impl Gate<'_> {
         let own = std::env::current_exe().map_err(|source| io("this program", source))?;
         let head = built.as_ref().map_or(&own, |built| &built.head);
         progress("instructions: measuring the time per commit");
+        check_determinism(self.suite)?;
         let protocols = names_of(self.suite);
         let left = self.time.end_of(Tier::Instructions).saturating_duration_since(Instant::now());
         // Each is counted on both sides.
@@ -176,9 +178,22 @@ impl Gate<'_> {
 pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValues, InstructionsError> {
     let own = std::env::current_exe()
         .map_err(|source| InstructionsError::NotStarted { program: "this program".into(), source })?;
+    check_determinism(suite)?;
     Asked::of(&own, &names_of(suite), USUAL_TIME)
         .map_err(InstructionsError::of_program)?
         .count(&own, progress)
+}
+
+/// Refuses a protocol that is not deterministic, or could not be checked. The counting reports one that can't be launched.
+fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
+    let mut counted = suite.all().iter().filter(|one| !is_program(&*one.protocol));
+    counted.try_for_each(|one| match first_difference_of(one) {
+        Ok(Some(what)) => Err(InstructionsError::of_protocol(&one.name, what)),
+        Err(error) if one.simulates().is_ok() => {
+            Err(InstructionsError::of_protocol(&one.name, error.to_string()))
+        }
+        Ok(None) | Err(_) => Ok(()),
+    })
 }
 
 /// The protocols whose instructions can be counted.

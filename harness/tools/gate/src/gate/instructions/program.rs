@@ -25,6 +25,8 @@ const SLOWER: f64 = 100.0;
 /// How long a protocol takes under callgrind, about, and when it hangs.
 pub(super) const USUAL_TIME: Duration = Duration::from_secs(30);
 const LIMIT: Duration = Duration::from_secs(600);
+/// The relative difference that two counts of one program may have. It is below the default tolerance of the tier.
+const LARGEST_SPREAD: f64 = 0.005;
 
 /// What the program answers.
 #[derive(Debug, Serialize, Deserialize)]
@@ -102,7 +104,7 @@ impl Asked {
         for work in &self.work {
             progress(&work.protocol);
             let row = format!("{ROW_PREFIX}{}", work.protocol);
-            let Some((instructions, counted)) = count(program, work)? else { continue };
+            let Some((instructions, counted)) = count_twice(program, work)? else { continue };
             let mut add = |metric: &str, count: u64| {
                 values.push((row.clone(), metric.to_string(), count as f64 / counted.commits as f64));
             };
@@ -126,6 +128,32 @@ fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Resu
     let of_all = SLOWER * Duration::from_nanos(counted.real_ns.max(1)).as_secs_f64();
     let within = |time: Duration| (FEWEST_COMMITS as f64 * time.as_secs_f64() / of_all) as u64;
     Ok(Ok(within(USUAL_TIME).clamp(FEWEST_COMMITS, COMMITS).min(within(time))))
+}
+
+/// Counts in two processes at once, and refuses counts that differ.
+fn count_twice(
+    program: &Path,
+    work: &CountedWork,
+) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
+    let (first, second) = std::thread::scope(|scope| {
+        let other = scope.spawn(|| count(program, work));
+        (count(program, work), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    });
+    let (first, second) = (first?, second?);
+    let per_commit =
+        |(instructions, counted): (u64, CountedCommits)| instructions as f64 / counted.commits as f64;
+    match first.map(per_commit).zip(second.map(per_commit)) {
+        Some((one, other)) if (one / other - 1.0).abs() > LARGEST_SPREAD => {
+            Err(InstructionsError::of_protocol(
+                &work.protocol,
+                format!(
+                    "two runs of one program took {one:.0} and {other:.0} instructions for each commit; the likely causes are hash \
+                 tables with a random seed, and code that reads a clock"
+                ),
+            ))
+        }
+        _ => Ok(first),
+    }
 }
 
 fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {

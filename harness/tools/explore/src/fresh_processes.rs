@@ -1,0 +1,105 @@
+//! Checks in new processes that a schedule is deterministic. Some differences show only there: addresses, and seeds that a
+//! library draws once in a process.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use consensus_bench_data::child::{PartError, ask, own_program};
+use consensus_bench_load::interrupt;
+use consensus_bench_run::place::is_program;
+use consensus_bench_run::run::Stopped;
+use consensus_bench_run::suite::Registration;
+use protocol_core::simulation::Trace;
+use protocol_core::{LaunchError, Settings};
+use serde::{Deserialize, Serialize};
+
+use super::case::Case;
+use super::outcome::ExploreError;
+use super::repeat::{SCHEDULES, usual_plan};
+use super::timeline::Timeline;
+
+/// The new processes that repeat a schedule.
+const PROCESSES: usize = 2;
+/// The time limit of a repetition. This process has already run the schedule to its end.
+const HANGS: Duration = Duration::from_secs(600);
+
+/// A request to a new process to run a schedule, and to write its trace.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TraceRequest {
+    /// The protocol, by its name in the suite.
+    pub protocol: String,
+    /// Its settings, instead of those that it is registered with.
+    settings: BTreeMap<String, f64>,
+    /// The text of the schedule's file.
+    schedule: String,
+    /// The file for the trace.
+    trace: PathBuf,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "part", rename_all = "snake_case")]
+enum Part {
+    Trace(TraceRequest),
+}
+
+impl TraceRequest {
+    /// Runs the schedule in this process, and writes its trace.
+    pub fn answer(self, known: &Registration) -> Result<(), ExploreError> {
+        let case = Case::parse(&self.schedule).map_err(failed)?;
+        let trace = case.trace(&Registration { settings: self.settings, ..known.clone() })?;
+        std::fs::write(&self.trace, trace.to_text()).map_err(failed)
+    }
+}
+
+impl Case {
+    /// Runs the case in this process and in new ones, and describes the first event that differs, if one does.
+    pub fn first_difference(&self, on: &Registration) -> Result<Option<String>, ExploreError> {
+        let here = self.trace(on)?;
+        // A replica program is a process of its own anyway.
+        let Some(program) = own_program().filter(|_| !is_program(&*on.protocol)) else {
+            return Ok(here.difference(&self.trace(on)?));
+        };
+        let folder = tempfile::tempdir().map_err(failed)?;
+        let traces = std::thread::scope(|scope| {
+            let files = (0..PROCESSES).map(|number| folder.path().join(number.to_string()));
+            let program = &program;
+            let threads =
+                Vec::from_iter(files.map(|file| scope.spawn(move || self.trace_in(program, on, file))));
+            Vec::from_iter(
+                threads
+                    .into_iter()
+                    .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))),
+            )
+        });
+        if interrupt::requested() {
+            std::panic::resume_unwind(Box::new(Stopped::Interrupted));
+        }
+        let mut differences = traces.into_iter().map(|trace| Ok(here.difference(&trace?)));
+        differences.find_map(Result::transpose).transpose()
+    }
+
+    fn trace_in(&self, program: &Path, on: &Registration, file: PathBuf) -> Result<Trace, ExploreError> {
+        let (protocol, settings) = (on.name.clone(), on.settings.clone());
+        let request =
+            Part::Trace(TraceRequest { protocol, settings, schedule: self.text(), trace: file.clone() });
+        ask::<()>(program, &request, HANGS).map_err(|error: PartError| failed(error.reason()))?;
+        Trace::from_text(&std::fs::read_to_string(file).map_err(failed)?)
+            .ok_or_else(|| failed("its trace is damaged"))
+    }
+}
+
+/// Repeats a few schedules of the smallest usual cluster in new processes, and describes the first event that differs, if one does.
+pub fn first_difference_of(on: &Registration) -> Result<Option<String>, ExploreError> {
+    let (protocol, descriptor) = (&*on.protocol, on.protocol.descriptor());
+    let settings = Settings::checked(on.settings.clone(), &descriptor)?;
+    let difference = |seed| {
+        let timeline = Timeline::of(protocol, &settings, &usual_plan(&descriptor), seed);
+        Case::of(&on.name, &descriptor, &settings, timeline).first_difference(on).transpose()
+    };
+    (0..SCHEDULES).find_map(difference).transpose()
+}
+
+fn failed(why: impl std::fmt::Display) -> ExploreError {
+    LaunchError::Library(format!("a schedule could not be repeated in a new process: {why}")).into()
+}

@@ -1,0 +1,58 @@
+//! consensus-bench adapter over [`chitchat`]: Scuttlebutt gossip with a phi-accrual failure detector, on the
+//! [tokio host](protocol_tokio).
+//!
+//! Paper: van Renesse, Dumitriu, Gough, Thomas, "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols"
+//! (LADIS 2008).
+
+mod node;
+mod transport;
+
+use protocol_core::{
+    ClientRule, ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Order, Particulars,
+    Protocol, Replicas, Timing, Tunable,
+};
+
+use node::{Node, Setup};
+
+/// A value must fit into one datagram, as text and beside the digest of the largest cluster.
+const LARGEST_PAYLOAD_BYTES: usize = 32_000;
+
+const RETENTION: Tunable = Tunable::logarithmic("retention_heartbeats", (10.0, 100_000.0), 20.0)
+    .about("heartbeats for which each replica keeps an update and passes it on")
+    .trades("memory, and the longest absence after which a replica gets what it has missed");
+
+/// The protocol `chitchat`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Chitchat;
+
+impl Protocol for Chitchat {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor {
+            implementation: "chitchat 0.11.2",
+            tolerates: |replicas, _| replicas.saturating_sub(1),
+            cluster_sizes: (2, 101),
+            order: Order::Set,
+            commit_means: "delivered by every replica that lives and lived when it was sent; in memory, and in \
+                           no order",
+            // Updates of all clients share datagrams, so there is no least number of them for one.
+            floors: |_| Floors::without_cryptography(0.0, 1.0),
+            tunables: &[RETENTION, Timing::HEARTBEAT],
+            constraints: &[Timing::WHOLE_HEARTBEAT],
+            particulars: Particulars {
+                largest_payload_bytes: Some(LARGEST_PAYLOAD_BYTES),
+                forgets_safely: true,
+                ..Particulars::default()
+            },
+            ..Descriptor::new("chitchat", Family::Gossip)
+        }
+    }
+
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let (descriptor, interval) = (self.descriptor(), spec.timing.heartbeat);
+        let setup = Setup { interval, retention: interval.mul_f64(spec.settings.get(&RETENTION)) };
+        let options = DriverOptions { clients: ClientRule::Broadcast, ..DriverOptions::of(&descriptor) };
+        protocol_tokio::replicas(&descriptor, &spec, options, move |port, boot| {
+            Node::start(port, boot.id, boot.replicas, setup)
+        })
+    }
+}

@@ -1,0 +1,141 @@
+//! One member of the library's cluster. A command is a key of its origin's state, which expires after some time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD_NO_PAD as BASE64;
+use chitchat::{
+    ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, NodeState, spawn_chitchat,
+};
+use protocol_core::{Command, IdSet, LaunchError, ReplicaId, Slot, locked};
+use protocol_tokio::{Library, Port};
+use tokio::sync::{mpsc, watch};
+
+use crate::transport::{Datagram, OneSocket, PortSocket, address_of, replica_at};
+
+/// The times that every replica of a cluster is started with.
+#[derive(Clone, Copy)]
+pub(crate) struct Setup {
+    /// The time between two rounds of gossip.
+    pub(crate) interval: Duration,
+    /// The time for which a replica keeps a key.
+    pub(crate) retention: Duration,
+}
+
+impl Setup {
+    fn config(self, id: ReplicaId, replicas: usize) -> ChitchatConfig {
+        // A later life of a replica needs a higher number, and the library advises its start time.
+        let generation = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as u64;
+        // The library's defaults are meant for one round a second.
+        let defaults = FailureDetectorConfig::default();
+        let scaled = |default: Duration| self.interval.mul_f64(default.as_secs_f64());
+        ChitchatConfig {
+            chitchat_id: ChitchatId::new(id.0.to_string(), generation, address_of(id)),
+            cluster_id: "bench".into(),
+            gossip_interval: self.interval,
+            listen_addr: address_of(id),
+            seed_nodes: ReplicaId::all(replicas).map(|seed| address_of(seed).to_string()).collect(),
+            failure_detector_config: FailureDetectorConfig {
+                max_interval: scaled(defaults.max_interval),
+                initial_interval: scaled(defaults.initial_interval),
+                ..defaults
+            },
+            marked_for_deletion_grace_period: self.retention,
+            catchup_callback: None,
+            extra_liveness_predicate: None,
+        }
+    }
+}
+
+/// A crash drops this value. That closes both queues, which ends the library's task and the adapter's.
+pub(crate) struct Node {
+    commands: mpsc::UnboundedSender<Vec<Command>>,
+    inbox: mpsc::UnboundedSender<(ReplicaId, Datagram)>,
+}
+
+impl Node {
+    pub(crate) async fn start(
+        port: Port<Node>,
+        id: ReplicaId,
+        replicas: usize,
+        setup: Setup,
+    ) -> Result<Node, LaunchError> {
+        let ((commands, of_clients), (inbox, of_peers)) =
+            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let transport = OneSocket(Mutex::new(Some(PortSocket { port: port.clone(), inbox: of_peers })));
+        let library = spawn_chitchat(setup.config(id, replicas), Vec::new(), &transport).await;
+        let library = library.map_err(|error| LaunchError::Library(error.to_string()))?;
+
+        let (delivered, state) = (Arc::new(Mutex::new(IdSet::default())), library.chitchat());
+        let (state, of_listener) = (state.lock().await, (port.clone(), delivered.clone()));
+        state
+            .subscribe_event("", move |event| deliver(&of_listener.0, &of_listener.1, event.value))
+            .forever();
+        tokio::spawn(report_failures(port.clone(), state.live_nodes_watcher()));
+        tokio::spawn(publish(port, library, delivered, of_clients));
+        Ok(Node { commands, inbox })
+    }
+}
+
+impl Library for Node {
+    type Message = Datagram;
+    /// Nothing is written, because nothing of an earlier life is promised.
+    type Record = Command;
+
+    const MAKES_CALLS: bool = false;
+
+    fn propose(&mut self, commands: Vec<Command>) {
+        self.commands.send(commands).ok();
+    }
+
+    fn receive(&mut self, from: ReplicaId, datagram: Datagram) {
+        self.inbox.send((from, datagram)).ok();
+    }
+}
+
+/// Sets a key for each command. The library tells the listener of this replica's keys too.
+async fn publish(
+    port: Port<Node>,
+    library: ChitchatHandle,
+    delivered: Arc<Mutex<IdSet>>,
+    mut of_clients: mpsc::UnboundedReceiver<Vec<Command>>,
+) {
+    let state = library.chitchat();
+    while let Some(commands) = of_clients.recv().await {
+        let mut state = state.lock().await;
+        for command in commands {
+            // Another replica had the command from its client first, and crashed after it had passed it on.
+            if locked(&delivered).contains(command.id()) {
+                port.answer(command.id(), Slot(0));
+                continue;
+            }
+            port.proposed(1);
+            state.self_node_state().set_with_ttl(command.id().0, BASE64.encode(command.encoded()));
+        }
+    }
+}
+
+/// Delivers the command in a value, unless that was done before: a replica that falls behind gets all keys of a peer again.
+fn deliver(port: &Port<Node>, delivered: &Mutex<IdSet>, value: &str) {
+    let command = BASE64.decode(value).ok().and_then(|bytes| Command::from_encoded(bytes.into()).ok());
+    let Some(command) = command else {
+        panic!("the library reports a value that no replica has set: {value:.40}")
+    };
+    let mut delivered = locked(delivered);
+    if delivered.insert(command.id()) {
+        port.deliver(Slot(delivered.len() - 1), command);
+    }
+}
+
+/// Suspects a replica when the last of its lives leaves the library's set of live members.
+async fn report_failures(port: Port<Node>, mut members: watch::Receiver<BTreeMap<ChitchatId, NodeState>>) {
+    let mut before = BTreeSet::new();
+    while members.changed().await.is_ok() {
+        let live =
+            BTreeSet::from_iter(members.borrow().keys().map(|id| replica_at(id.gossip_advertise_addr)));
+        before.symmetric_difference(&live).for_each(|&peer| port.suspect(peer, !live.contains(&peer)));
+        before = live;
+    }
+}

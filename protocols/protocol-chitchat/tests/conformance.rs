@@ -1,0 +1,22 @@
+//! The library keeps the contract, and its failure detector is heard.
+#![allow(clippy::unwrap_used)]
+
+use protocol_chitchat::Chitchat;
+use protocol_conformance::dissemination::{SECOND, launch};
+use protocol_core::{Fault, ReplicaId, Time};
+
+protocol_conformance::broadcast!(Chitchat);
+
+#[test]
+fn a_crash_is_detected_by_all_and_taken_back() {
+    let (mut simulation, victim) = (launch(&Chitchat, 5, 1), ReplicaId(3));
+    let mut suspicions_after = |fault: Option<Fault>| {
+        fault.into_iter().for_each(|fault| simulation.inject(fault).unwrap());
+        simulation.run_until(Time(simulation.now().0 + 5 * SECOND));
+        let live = simulation.observe().replicas.into_iter().filter(|replica| replica.live);
+        Vec::from_iter(live.flat_map(|replica| replica.suspects))
+    };
+    assert_eq!(suspicions_after(None), []);
+    assert_eq!(suspicions_after(Some(Fault::Crash(victim))), [victim; 4]);
+    assert_eq!(suspicions_after(Some(Fault::Restart(victim))), []);
+}

@@ -1,0 +1,42 @@
+//! A host for libraries that spawn their own tasks on tokio. It turns such a library into a
+//! [`Replica`](protocol_core::Replica), which runs in real and in virtual time.
+//!
+//! An adapter has two halves:
+//!
+//! - It implements [`Library`], through which the host passes messages and commands to the library.
+//! - It implements the library's transport, storage and state machine with a [`Port`].
+//!
+//! The library calls `tokio::spawn`, `tokio::time` and `select!` as usual, and needs no patch and no compiler flag. The
+//! README of this crate says what the host controls in virtual time, and what it refuses.
+//!
+//! # A complete adapter
+//!
+//! A primary saves each batch of commands, calls its backups, and delivers the batch once all of them have answered.
+//!
+//! ```
+#![doc = include_str!("../example.rs")]
+//!
+//! let mut simulation = PrimaryBackup.simulate(&SimulationSpec::uniform(3, Duration::from_millis(10), 1))?;
+//! simulation.submit(Time(0), Command::new(CommandId(0), b"hello"), Time(1_000_000_000));
+//! assert!(simulation.run_until_answer(Time(1_000_000_000)));
+//! assert_eq!(simulation.now(), Time(20_000_000));
+//! # Ok::<(), LaunchError>(())
+//! ```
+
+mod host;
+mod packet;
+mod port;
+#[cfg_attr(
+    not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static"),
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )),
+    path = "not_simulated.rs"
+)]
+mod simulated;
+
+pub use host::replicas;
+pub use port::{Library, Port, Reply};
+pub use simulated::is_virtual_time;

@@ -1,0 +1,177 @@
+//! The tokio runtime of one simulated replica. It runs only when it is asked to, and only until all of its tasks wait.
+//!
+//! The runtime is an ordinary one whose system calls are intercepted. Tokio's paused clock would not do: it reveals the next
+//! timer only by jumping to it, and can't go back for a message that arrives earlier.
+
+mod intercepted;
+mod machine;
+mod select_seed;
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::sync::{OnceLock, mpsc};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use protocol_core::{LaunchError, Time, panics, patient};
+use tokio::runtime::{Builder, Handle};
+
+use machine::Machine;
+pub use machine::is_virtual_time;
+use select_seed::SelectSeed;
+
+/// The resolution of tokio's timers.
+const TICK_NS: u64 = 1_000_000;
+/// A timer that is further away than this counts as none.
+const YEAR: Duration = Duration::from_secs(365 * 86_400);
+
+const NOT_INTERCEPTED: &str =
+    "the host can't see the timers of this version of tokio: add `tokio = \"~1.54\"` to [dependencies]";
+
+thread_local! {
+    /// Ends the `block_on` that runs on this thread.
+    static END_OF_RUN: Cell<Option<Waker>> = const { Cell::new(None) };
+}
+
+pub(crate) struct Runtime {
+    protocol: &'static str,
+    tokio: tokio::runtime::Runtime,
+    machine: Machine,
+    /// The time from which tokio counts its ticks.
+    started: Time,
+    next_timer: Option<Time>,
+    /// Whether a task may have been woken since the last run.
+    has_input: bool,
+}
+
+impl Runtime {
+    /// Creates a runtime whose random numbers are derived from `seeds` and `now`.
+    pub(crate) fn new(protocol: &'static str, seeds: [u64; 2], now: Time) -> Result<Runtime, LaunchError> {
+        static TRIED: OnceLock<Result<SelectSeed, &'static str>> = OnceLock::new();
+        let select_seed =
+            TRIED.get_or_init(try_out).map_err(|why| LaunchError::NotSimulated { protocol, why })?;
+        Runtime::build(protocol, Machine::new(seeds, now), now, select_seed)
+    }
+
+    fn build(
+        protocol: &'static str,
+        mut machine: Machine,
+        now: Time,
+        select_seed: SelectSeed,
+    ) -> Result<Runtime, LaunchError> {
+        let seed = machine.seed();
+        let built = machine.enter(now, || {
+            let mut builder = Builder::new_current_thread();
+            select_seed.set(&mut builder, seed);
+            // Tasks that inputs have woken run in their order and before all others, as they do in real time.
+            builder.enable_time().global_queue_interval(1);
+            let tokio =
+                builder.on_thread_park(machine::begin_parking).on_thread_unpark(end_parking).build()?;
+            // Without any timer, an idle runtime would wait without a time-out, and nothing could end that wait.
+            tokio.spawn(async {
+                loop {
+                    tokio::time::sleep(2 * YEAR).await;
+                }
+            });
+            Ok::<_, std::io::Error>(tokio)
+        });
+        let tokio = built.map_err(|why| LaunchError::NotSimulated { protocol, why })?;
+        let tokio =
+            tokio.map_err(|error| LaunchError::Library(format!("the runtime of a replica: {error}")))?;
+        Ok(Runtime { protocol, tokio, machine, started: now, next_timer: None, has_input: true })
+    }
+
+    /// Does work as if one of the replica's tasks did it. Tasks that it wakes or spawns wait for the next run.
+    pub(crate) fn enter<T>(&mut self, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
+        self.has_input = true;
+        let _entered = self.tokio.enter();
+        self.machine
+            .enter(now, work)
+            .map_err(|why| LaunchError::NotSimulated { protocol: self.protocol, why })
+    }
+
+    /// Fires the timers that are due, and runs tasks until all of them wait. A panic of any task is passed on.
+    pub(crate) fn run_until_idle(&mut self, now: Time) -> Result<(), LaunchError> {
+        if !std::mem::take(&mut self.has_input) && self.next_timer.is_none_or(|due| now < due) {
+            return Ok(());
+        }
+        if Handle::try_current().is_err() {
+            return self.run_on_this_thread(now);
+        }
+        // Tokio refuses to run one runtime inside another.
+        std::thread::scope(|scope| scope.spawn(|| self.run_on_this_thread(now)).join())
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    fn run_on_this_thread(&mut self, now: Time) -> Result<(), LaunchError> {
+        let until_idle = poll_fn(|context| {
+            if machine::is_finished() {
+                return Poll::Ready(machine::requested_wait());
+            }
+            END_OF_RUN.set(Some(context.waker().clone()));
+            Poll::Pending
+        });
+        panics::take_latest();
+        let wait = self.machine.enter(now, || self.tokio.block_on(until_idle));
+        let panic = panics::take_first();
+        let wait = wait.map_err(|why| LaunchError::NotSimulated { protocol: self.protocol, why })?;
+        if let Some(message) = panic {
+            std::panic::resume_unwind(Box::new(LaunchError::Library(message)));
+        }
+        // Tokio waits for whole ticks from the start of the current one.
+        let tick = Time(now.0 - (now.0 - self.started.0) % TICK_NS);
+        self.next_timer = wait.filter(|wait| *wait < YEAR).map(|wait| tick + wait);
+        Ok(())
+    }
+
+    /// Returns when the runtime next needs to run. That is up to a few times before a distant timer, because tokio keeps such
+    /// timers in coarse slots.
+    pub(crate) fn next_timer(&self) -> Option<Time> {
+        self.next_timer
+    }
+
+    /// Calls `drop_library` inside the runtime, and drops all tasks.
+    pub(crate) fn shut_down(self, drop_library: impl FnOnce()) {
+        let Runtime { tokio, mut machine, .. } = self;
+        let shut_down = || {
+            let entered = tokio.enter();
+            drop_library();
+            drop(entered);
+            tokio.shutdown_background();
+        };
+        // The replica has no effects any more, whatever it does.
+        machine.enter(machine.now(), shut_down).ok();
+    }
+}
+
+fn end_parking() {
+    machine::end_parking();
+    if machine::is_finished() {
+        END_OF_RUN.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Checks that the host's techniques work with the versions of tokio and of the C library in this program.
+///
+/// It uses a thread of its own: the caller's thread must not be changed by something that happens only once in a process, and a
+/// wait that is not intercepted never ends.
+fn try_out() -> Result<SelectSeed, &'static str> {
+    let (sender, outcome) = mpsc::channel();
+    let trial = move || {
+        let select_seed = SelectSeed::find()?;
+        let (start, sleep) = (Time(300_000), Duration::from_millis(7));
+        let runtime = Runtime::build("", Machine::new([0, 0], start), start, select_seed);
+        let mut runtime = runtime.map_err(|_| NOT_INTERCEPTED)?;
+        let task = runtime.enter(start, || tokio::spawn(tokio::time::sleep(sleep)));
+        let task = task.map_err(|_| NOT_INTERCEPTED)?;
+        let mut run =
+            |now| runtime.run_until_idle(now).ok().map(|()| (task.is_finished(), runtime.next_timer));
+        let seen = [run(start), run(start + sleep)];
+        (seen == [Some((false, Some(start + sleep))), Some((true, None))])
+            .then_some(select_seed)
+            .ok_or(NOT_INTERCEPTED)
+    };
+    let thread = std::thread::Builder::new().spawn(move || sender.send(trial()).ok());
+    thread.map_err(|_| "the host can't start a thread: raise the limit of processes")?;
+    outcome.recv_timeout(patient(Duration::from_secs(60))).unwrap_or(Err(NOT_INTERCEPTED))
+}

@@ -1,0 +1,5 @@
+//! The example keeps the contract.
+
+include!("../../example.rs");
+
+protocol_conformance::crash_tolerant_log!(PrimaryBackup);

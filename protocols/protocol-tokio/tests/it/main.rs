@@ -1,0 +1,8 @@
+//! All tests of the host, in one program.
+#![allow(clippy::unwrap_used)]
+
+mod example;
+mod probe;
+mod real_time;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod virtual_time;
