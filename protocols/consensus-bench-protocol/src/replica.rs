@@ -288,7 +288,7 @@ pub struct EffectQueues<Message, Record> {
     /// Peers, and whether they are now held to have failed.
     pub(crate) suspicions: Vec<(ReplicaId, bool)>,
     pub(crate) proposals: u64,
-    /// Commands of this round that the replica has neither proposed nor rejected in the step that brought them.
+    /// Commands since the last proposal that the replica has not rejected in the step that brought them.
     unproposed: u64,
     /// Proposals that the replica put together by itself, and the commands in them.
     batches: [u64; 2],
@@ -437,7 +437,7 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
     }
 
     /// Counts one proposal (one consensus instance, append or block), however many commands it holds. Its commands are those
-    /// that the replica has been given in this round, and has not rejected.
+    /// that the replica has been given since its last proposal, and has not rejected at once.
     pub fn proposed(&mut self) {
         self.proposals += 1;
     }
@@ -447,17 +447,16 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         let accepted = commands.saturating_sub(self.rejections.len()) as u64;
         match std::mem::replace(&mut self.proposals, proposals_before) - proposals_before {
             0 => self.unproposed += accepted,
-            made => self.batches = [self.batches[0] + made, self.batches[1] + accepted],
+            made => (self.batches, self.unproposed) = ([self.batches[0] + made, self.batches[1] + accepted], 0),
         }
     }
 
     /// Ends a round, and returns its proposals and the commands in them.
     pub(crate) fn take_proposals(&mut self) -> [u64; 2] {
-        let ([proposals, commands], unproposed) =
-            (std::mem::take(&mut self.batches), std::mem::take(&mut self.unproposed));
+        let [proposals, commands] = std::mem::take(&mut self.batches);
         match std::mem::take(&mut self.proposals) {
             0 => [proposals, commands],
-            late => [proposals + late, commands + unproposed],
+            late => [proposals + late, commands + std::mem::take(&mut self.unproposed)],
         }
     }
 

@@ -29,6 +29,8 @@ const WITH_LOG: &str = "with_log";
 const LONG_LIFE: &str = "long_life";
 /// A life ends after this many times the length of a block.
 const BLOCKS_PER_LIFE: f64 = 80.0;
+/// Gossip may lose an update, whose client then waits for this long.
+const GOSSIP_TIMEOUT_MS: f64 = 300.0;
 /// Findings whose causes are profiled, at most.
 const MOST_PROFILED: usize = 4;
 
@@ -109,8 +111,10 @@ pub(in crate::gate) fn flushes(protocol: &str, built: &Built, policy: &Policy) -
 fn matches_of(one: &Registration, built: &Built, policy: &Policy) -> Vec<Match> {
     let descriptor = one.protocol.descriptor();
     let cluster = Scenario { replicas: descriptor.size_for(3), ..Scenario::named("gate") };
-    let timing = (descriptor.order == Order::Set).then_some(GOSSIP_TIMING);
-    let [over_tcp, with_log] = sockets_and_log(&Scenario { timing, ..cluster.clone() });
+    let [over_tcp, with_log] = sockets_and_log(&match descriptor.order {
+        Order::Set => Scenario { timing: Some(GOSSIP_TIMING), timeout_ms: GOSSIP_TIMEOUT_MS, ..cluster.clone() },
+        _ => cluster.clone(),
+    });
     let (saturated, limit_s) =
         (MatchLoad::Saturated(SATURATING_CLIENTS), BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3);
     let all = [
