@@ -95,10 +95,15 @@ fn a_clock_that_jumps_ends_a_wait_early() {
     let jumps = ", { kind = 'clock_jump', target = 'follower', at_s = 0.05 }".repeat(3);
     let (usual, jumped) = (outage(""), outage(&jumps));
     assert!(jumped < usual / 2.0, "{jumped} against {usual}");
-    let place = Place::with("s.toml", timeline("{ kind = 'clock_jump', target = 'leader' }"));
-    assert!(
-        place.refuses("run --file s.toml --protocol openraft", 2).contains("does not support this event")
-    );
+    // On the tokio host, a follower whose clock jumps finds that its leader has been silent for too long.
+    let messages = |events: &str| {
+        value(
+            &rows(&Place::with("s.toml", timeline(events)), "--protocol openraft")[0],
+            "timeline_messages_per_cycle",
+        )
+    };
+    let jump = |ms: u32| format!("{{ kind = 'clock_jump', target = 'follower', jump_ms = {ms} }}");
+    assert_ne!(messages(&jump(1)), messages(&jump(10_000)));
 }
 
 #[test]

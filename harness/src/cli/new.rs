@@ -146,7 +146,8 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     if folder != settled(Path::new(".")) {
         say!("  cd {}", shown(asked));
     }
-    say!("  cargo consensus-bench baseline exact       # counts to commit; the first build takes minutes");
+    say!("  cargo bench                                # the overview; the first build takes minutes");
+    say!("  cargo consensus-bench baseline exact       # counts to commit");
     say!("  cargo test --release                       # conformance, without a second build");
     say!("  cargo consensus-bench gate --tier safety,exact");
     Ok(())

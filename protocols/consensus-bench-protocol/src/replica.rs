@@ -447,7 +447,9 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         let accepted = commands.saturating_sub(self.rejections.len()) as u64;
         match std::mem::replace(&mut self.proposals, proposals_before) - proposals_before {
             0 => self.unproposed += accepted,
-            made => (self.batches, self.unproposed) = ([self.batches[0] + made, self.batches[1] + accepted], 0),
+            made => {
+                (self.batches, self.unproposed) = ([self.batches[0] + made, self.batches[1] + accepted], 0)
+            }
         }
     }
 

@@ -13,28 +13,31 @@ use crate::responder::RequestTicket;
 use crate::types::{Rpc, TypeConfig};
 
 /// The runtime of the library and the types that belong to it. [`RealTime`] is the only implementation.
+///
+/// The adapter does not use the hidden items, which stay for compatibility.
 pub trait Environment: Copy + Debug + Default + Ord + Send + Sync + 'static {
     /// The library's runtime.
     type Runtime: AsyncRuntime;
-    /// The right to answer one request.
-    type Ticket: Ticket<Self>;
-    /// A point in time in the state machine's answers.
-    type Moment: Copy + Debug + Send + Sync + 'static;
-
-    /// Returns the current time.
-    fn moment() -> Self::Moment;
-
-    // The adapter does not use the remaining items, which stay for compatibility.
     #[doc(hidden)]
     type Network: Clone + Send + Sync + 'static;
     #[doc(hidden)]
     type Tasks: Send + Sync + 'static;
     #[doc(hidden)]
     type Journal: Send + 'static;
+    /// The right to answer one request.
+    type Ticket: Ticket<Self>;
+    /// A point in time in the state machine's answers.
+    type Moment: Copy + Debug + Send + Sync + 'static;
+
     #[doc(hidden)]
     const NOTES_PHASES: bool;
+
+    /// Returns the current time.
+    fn moment() -> Self::Moment;
+
     #[doc(hidden)]
     fn applied_one() -> Option<Self::Moment>;
+
     #[doc(hidden)]
     fn show(_step: impl FnOnce() -> Step) {}
 }

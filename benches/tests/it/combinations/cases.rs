@@ -129,7 +129,7 @@ impl Dimensions {
             Happening::One(kind) => {
                 let event = Event::new(kind, None);
                 (has_log || !kind.needs_log())
-                    && (case.is_virtual && protocol.name != "openraft" || !kind.needs_virtual_time())
+                    && (case.is_virtual || !kind.needs_virtual_time())
                     && (abilities.changes_members || event.procedure().is_none())
                     && event.behaviour().is_none_or(|one| protocol.particulars.behaviours.contains(&one))
                     && !(is_gossip && (case.is_virtual || event.disk_trouble().is_some()))

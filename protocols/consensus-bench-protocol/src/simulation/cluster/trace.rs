@@ -19,7 +19,7 @@ const KEPT: usize = 200_000;
 /// Inputs of a round that are named, at most.
 const NAMED: usize = 3;
 const REMEDY: &str = "a replica must not iterate over unordered collections (use `BTreeMap` instead of `HashMap`), \
-                      read a clock, use randomness that is not derived from the run's seed, or keep state in a static; \
+                      read a clock or an environment variable, use randomness that is not derived from the run's seed, or keep state in a static; \
                       the tokio host controls the standard library and `rand`, but not `ahash`, `hashbrown`, `fastrand` or \
                       the processor's own clock";
 

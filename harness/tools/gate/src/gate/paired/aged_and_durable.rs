@@ -112,7 +112,9 @@ fn matches_of(one: &Registration, built: &Built, policy: &Policy) -> Vec<Match> 
     let descriptor = one.protocol.descriptor();
     let cluster = Scenario { replicas: descriptor.size_for(3), ..Scenario::named("gate") };
     let [over_tcp, with_log] = sockets_and_log(&match descriptor.order {
-        Order::Set => Scenario { timing: Some(GOSSIP_TIMING), timeout_ms: GOSSIP_TIMEOUT_MS, ..cluster.clone() },
+        Order::Set => {
+            Scenario { timing: Some(GOSSIP_TIMING), timeout_ms: GOSSIP_TIMEOUT_MS, ..cluster.clone() }
+        }
         _ => cluster.clone(),
     });
     let (saturated, limit_s) =
