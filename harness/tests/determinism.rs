@@ -65,6 +65,11 @@ fn main() -> ExitCode {
         let (has_passed, printed) = call(arguments, "primary-backup");
         assert!(has_passed, "{arguments}: {printed}");
     }
+    let (_, printed) = call("explore --seeds 1", "primary-backup");
+    assert!(
+        printed.contains("crashes, power failures and cut links, because it tolerates no fault"),
+        "{printed}"
+    );
     for arguments in
         ["explore --seeds 2", "explore --replay one.schedule", "baseline exact", "gate --tier safety"]
     {
@@ -72,7 +77,19 @@ fn main() -> ExitCode {
         let words = Vec::from_iter(printed.split_whitespace()).join(" ");
         assert!(!has_passed && words.contains("is not deterministic"), "{arguments}: {printed}");
         assert!(words.contains("timer") && !words.contains("replay:"), "{arguments}: {printed}");
+        assert!(!words.contains("no violations"), "{arguments}: {printed}");
     }
-    assert!(!folder.path().join("baselines/exact.json").exists());
+    let counts = folder.path().join("baselines/exact.json");
+    assert!(!counts.exists());
+
+    // Counts that differ by chance are no regression, and no reason to commit new ones.
+    assert!(call("baseline exact", "primary-backup").0);
+    let of_other = std::fs::read_to_string(&counts).unwrap().replace("primary-backup", "per-process");
+    std::fs::write(&counts, of_other.replace("messages_per_commit", "former_name")).unwrap();
+    let (has_passed, printed) = call("gate --tier exact", "per-process");
+    assert!(
+        !has_passed && printed.contains("deterministic") && !printed.contains("former_name"),
+        "{printed}"
+    );
     ExitCode::SUCCESS
 }

@@ -255,10 +255,13 @@ fn check(what: &str, name: &str) -> Result<(), Failure> {
             "`{name}` can't be the name of a {what}: write lower-case letters, digits and `-`, beginning with a letter"
         )));
     }
-    let is_taken = match what {
-        "package" => TAKEN.contains(&name),
-        _ => name != FIRST && Template::any_has_word(&type_of(name)),
-    };
+    if what != "package" && name != FIRST && Template::any_has_word(&type_of(name)) {
+        let why = format!("the example already uses the name `{}`", type_of(name));
+        return Err(Failure::usage(format!(
+            "`{name}` can't be the name of a {what}, because {why}; choose another"
+        )));
+    }
+    let is_taken = what == "package" && TAKEN.contains(&name);
     match is_taken || HIDDEN.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name) {
         true => Err(Failure::usage(format!(
             "`{name}` has a meaning of its own in Rust, or is the name of a package that this one needs; choose another"
@@ -330,12 +333,11 @@ mod tests {
         assert!(
             refused(add_protocol(&package, "two-words", Template::StateMachine)).contains("is there already")
         );
-        for name in ["std", "move", "protocol"] {
-            assert!(
-                refused(add_protocol(&package, name, Template::StateMachine))
-                    .contains("has a meaning of its own"),
-                "{name}"
-            );
+        let reserved = "has a meaning of its own";
+        for (name, reason) in
+            [("std", reserved), ("move", reserved), ("node", "already uses the name `Node`")]
+        {
+            assert!(refused(add_protocol(&package, name, Template::StateMachine)).contains(reason), "{name}");
         }
         assert!(refused(make_package(&package, None, Template::StateMachine)).contains("is there already"));
     }

@@ -9,12 +9,9 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
-use consensus_bench_explore::{ExploreError, first_difference_of};
-use consensus_bench_gate::gate::{Counted, Counts, counted_plans};
+use consensus_bench_gate::gate::{Counted, Counts, counted_plans, why_not_countable};
 use consensus_bench_load::interrupt;
-use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::Suite;
-use protocol_core::LaunchError;
 
 use super::super::failure::Failure;
 use super::super::step_line;
@@ -51,7 +48,8 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
     // Counts of all protocols leave out removed ones. What failed is still there, and keeps its row.
     let keeps = |row: &str| !protocols.is_empty() || has_failed(row, counted, &refused);
     let values = before.only(keeps).with(counts.values().without_zeros());
-    if values.rows().next().is_some() {
+    let has_new_counts = code == EXIT_OK || counted.values().rows().next().is_some();
+    if has_new_counts && values.rows().next().is_some() {
         say!("{}", store.write_exact_baseline(&values)?.display());
     }
     Ok(code)
@@ -88,16 +86,9 @@ fn repeatable(suite: &Suite) -> (Vec<String>, Refused) {
     let (mut steady, mut refused) = (Vec::new(), Vec::new());
     for registration in suite.all() {
         let name = registration.name.clone();
-        match stoppable(None, || first_difference_of(registration)) {
-            Ok(Ok(Some(why))) => refused.push((name, why)),
-            Ok(Err(ExploreError::Launch(LaunchError::Library(why)))) => refused.push((name, why)),
-            Ok(Err(error @ ExploreError::Launch(LaunchError::NotSimulated { .. })))
-                if registration.simulates().is_ok() =>
-            {
-                refused.push((name, error.to_string()));
-            }
-            // The counting reports Ctrl-C, a protocol without virtual time, and settings that it refuses.
-            _ => steady.push(name),
+        match why_not_countable(registration) {
+            Some(why) => refused.push((name, why)),
+            None => steady.push(name),
         }
     }
     (steady, refused)
@@ -151,6 +142,7 @@ mod tests {
 
     use consensus_bench_gate::gate::policy::Policy;
     use consensus_bench_gate::gate::{count, scenarios_of};
+    use consensus_bench_run::run::stoppable;
 
     use super::toy::{Slip, WithSlip};
     use super::*;

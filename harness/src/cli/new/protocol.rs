@@ -26,15 +26,8 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
     }
     write(&file, &template.source(name))?;
     say!("made {}", file.display());
-    let manifest = package.join(MANIFEST);
-    match std::fs::read_to_string(&manifest).ok().and_then(|text| template.add_dependencies(&text)) {
-        Some(text) if template == Template::Tokio => write(&manifest, &text)?,
-        None if template == Template::Tokio => {
-            say!(
-                "now add `protocol-tokio`, from the same source as `{CONTRACT}`, and this line to [dependencies]:\n\n  {TOKIO}\n"
-            );
-        }
-        _ => {}
+    if template == Template::Tokio {
+        add_host(&package.join(MANIFEST))?;
     }
     let (declared, entry) =
         (format!("pub mod {module};"), format!("Arc::new({module}::{}) as _,", type_of(name)));
@@ -55,6 +48,23 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
         say!("for targets of its own, add it to `protocols` in {}", policy.display());
     }
     say!("\nNext: cargo consensus-bench baseline exact --protocol {name}");
+    Ok(())
+}
+
+/// Adds the host and tokio to a manifest, or says how to do so.
+fn add_host(manifest: &Path) -> Result<(), Failure> {
+    let before = std::fs::read_to_string(manifest).unwrap_or_default();
+    match Template::Tokio.add_dependencies(&before) {
+        Some(text) if text == before => {}
+        Some(text) => {
+            write(manifest, &text)?;
+            say!("put `{HOST}` into the dependencies of {}", manifest.display());
+        }
+        None => say!("now add `{HOST}` to [dependencies], from the same source as `{CONTRACT}`"),
+    }
+    if !std::fs::read_to_string(manifest).is_ok_and(|text| text.contains(TOKIO)) {
+        say!("the example needs these features of tokio in [dependencies]:\n\n  {TOKIO}\n");
+    }
     Ok(())
 }
 
@@ -138,18 +148,43 @@ impl Template {
 
     /// Returns a manifest with the dependencies that the example needs, or `None` if it has no line for the contract.
     pub(super) fn add_dependencies(self, manifest: &str) -> Option<String> {
-        let line_of = |name: &str| {
-            manifest.lines().find(|line| line.split_once('=').is_some_and(|(key, _)| key.trim() == name))
-        };
-        let contract = line_of(CONTRACT).filter(|line| line.contains('}'))?;
+        let parsed = manifest.parse::<toml::Table>().ok()?;
+        let dependencies = parsed.get("dependencies")?.as_table()?;
+        let is_contract = |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == CONTRACT);
+        let mut lines = manifest.lines().skip_while(|line| !line.trim_start().starts_with("[dependencies]"));
+        let contract = lines.find(is_contract).filter(|line| !line.contains("workspace = "))?;
         // The host lies beside the contract, in a clone as in a repository or a registry.
         let (source, _) = contract.split_once('=')?.1.rsplit_once('}')?;
         let source = source.replace(&format!("protocols/{CONTRACT}"), &format!("protocols/{HOST}"));
         let host = format!("{HOST} ={source}}} # runs a library's tasks in real and in virtual time");
         let needed = [(HOST, host.as_str()), ("tokio", TOKIO)];
-        let missing =
-            needed.into_iter().filter(|(name, _)| self == Template::Tokio && line_of(name).is_none());
+        let missing = needed
+            .into_iter()
+            .filter(|(name, _)| self == Template::Tokio && !dependencies.contains_key(*name));
         let added = String::from_iter(missing.flat_map(|(_, line)| ["\n", line]));
         Some(manifest.replacen(contract, &format!("{contract}{added}"), 1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dependencies_are_added_once_however_the_manifest_lists_them() {
+        let contract =
+            "[dependencies]\nconsensus-bench-protocol = { path = '../protocols/consensus-bench-protocol' }\n";
+        for rest in [
+            "",
+            "tokio.version = '1'",
+            "[dependencies.tokio]\nversion = '1'",
+            "[dev-dependencies]\ntokio = '1'",
+        ] {
+            let added = Template::Tokio.add_dependencies(&format!("{contract}{rest}")).unwrap();
+            let dependencies = &added.parse::<toml::Table>().unwrap()["dependencies"];
+            assert_eq!(dependencies[HOST]["path"].as_str(), Some("../protocols/protocol-tokio"));
+            assert!(dependencies.get("tokio").is_some(), "{added}");
+            assert_eq!(Template::Tokio.add_dependencies(&added), Some(added));
+        }
     }
 }

@@ -168,7 +168,7 @@ impl Explore {
         let mut survey = match swept {
             // A request for all explores those that it can, and reports the others.
             Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
-                if self.protocol.is_empty() && registration.simulates().is_err() =>
+                if self.protocol.is_empty() =>
             {
                 self.tell(&format!("not explored: {error}"));
                 return Ok(Explored {
@@ -179,14 +179,15 @@ impl Explore {
             }
             swept => swept.map_err(failed)?,
         };
-        self.tell(&self.summary(&name, &survey));
-        let has_passed = survey.report.seeds > 0 && survey.report.findings.is_empty();
+        // Neither Ctrl-C nor a failed repetition may take the findings with it. A replay checks determinism by itself.
+        let repeated = stoppable(None, || not_repeated(&search, registration, &survey)).unwrap_or(Ok(None));
+        let is_repeatable = matches!(repeated, Ok(None));
+        self.tell(&self.summary(&name, &survey, is_repeatable));
+        let has_passed = is_repeatable && survey.report.seeds > 0 && survey.report.findings.is_empty();
         let not_covered = if has_passed { search.not_covered(survey.report.seeds) } else { Vec::new() };
         if !not_covered.is_empty() {
             self.tell(&format!("  not covered: {}", not_covered.join("; ")));
         }
-        // Neither Ctrl-C nor a failed repetition may take the findings with it. A replay checks determinism by itself.
-        let repeated = stoppable(None, || not_repeated(&search, registration, &survey)).unwrap_or(Ok(None));
         let files = match &repeated {
             Ok(Some(what)) => {
                 self.tell(what);
@@ -260,7 +261,7 @@ impl Explore {
     }
 
     /// What the seeds came to, with the first finding of each kind.
-    fn summary(&self, name: &str, survey: &Survey) -> String {
+    fn summary(&self, name: &str, survey: &Survey, is_repeatable: bool) -> String {
         let Survey { report, undecided, .. } = survey;
         let of = if report.seeds < self.seeds { format!(" of {}", self.seeds) } else { String::new() };
         let mut lines = vec![format!(
@@ -270,7 +271,7 @@ impl Explore {
             report.elapsed_s,
             quantity::count(report.events_per_s),
             report.acknowledged,
-            verdict_of(survey)
+            verdict_of(survey, is_repeatable)
         )];
         let (firsts, mut others) = (survey.first_of_each_kind(), Vec::new());
         for (index, finding) in report.findings.iter().enumerate() {
@@ -282,7 +283,7 @@ impl Explore {
             }
         }
         if !others.is_empty() {
-            lines.push(format!("the same kinds of findings have seeds {}", first_of(&others)));
+            lines.push(format!("more seeds with findings of these kinds: {}", first_of(&others)));
         }
         if !undecided.is_empty() {
             lines.push(format!(
@@ -315,7 +316,7 @@ fn not_repeated(
 }
 
 /// How many seeds were unsafe, crashed, leaked and stalled. A seed counts once, by its worst violation.
-fn verdict_of(survey: &Survey) -> String {
+fn verdict_of(survey: &Survey, is_repeatable: bool) -> String {
     let (mut violated, mut crashed, mut leaked, mut stalled) = (0, 0, 0, 0);
     for finding in &survey.report.findings {
         let is_unsafe = finding.violations.iter().any(|violation| violation.promise.is_safety());
@@ -336,9 +337,9 @@ fn verdict_of(survey: &Survey) -> String {
     let found = Vec::from_iter(
         counts.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")),
     );
-    match (found.is_empty(), survey.report.seeds) {
-        (true, 0) => "no verdict".into(),
-        (true, _) => "no violations".into(),
+    match (found.is_empty(), is_repeatable && survey.report.seeds > 0) {
+        (true, false) => "no verdict".into(),
+        (true, true) => "no violations".into(),
         (false, _) => found.join(", "),
     }
 }

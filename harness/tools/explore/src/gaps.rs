@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use consensus_bench_run::place::is_program;
-use consensus_bench_run::run::simulate;
+use consensus_bench_run::run::{bears_faults, simulate};
 use protocol_core::simulation::{Step, Witness};
-use protocol_core::{Family, Operation, Order, Protocol, SimulationSpec, Time};
+use protocol_core::{Family, Operation, Order, Protocol, Settings, SimulationSpec, Time};
 
 use super::memory;
 use super::operator::Task;
@@ -30,7 +30,11 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
     ];
     let lacking = lacking.into_iter().filter(|(has, _)| descriptor.order == Order::Total && !has);
     let memory = memory::why_unchecked(protocol).map(|why| format!("growth of memory, because {why}"));
-    lacking.map(|(_, what)| what.into()).chain(memory).collect()
+    let has_faults =
+        bears_faults(&descriptor, descriptor.size_for(Plan::default().replicas), &Settings::default());
+    let faults =
+        (!has_faults).then(|| "crashes, power failures and cut links, because it tolerates no fault".into());
+    faults.into_iter().chain(lacking.map(|(_, what)| what.into())).chain(memory).collect()
 }
 
 /// Returns whether the replicas show their inner state, or are of a family that has no inner invariants.

@@ -117,7 +117,6 @@ fn run_on_this_thread(
     let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
     let (mut ran, unhealthy) = match panics::catch(both) {
         Ok(ran) => ran?,
-        Err(error @ LaunchError::NotSimulated { .. }) => return Err(error.into()),
         Err(crash) => (Ran { outcome: Outcome::default(), is_cut_off: false }, Some(crash.to_string())),
     };
     if let Some(what) = unhealthy {

@@ -15,8 +15,9 @@ const UPTIME: Duration = Duration::from_secs(86_400);
 /// The wall clock starts on 1 January 2025.
 const SINCE_1970: Duration = Duration::from_secs(1_735_689_600);
 /// A replica that reads the clock this often in one round is waiting for it to change.
-const MOST_CLOCK_READS: u32 = 20_000_000;
-const BUSY_WAITS: &str = "its library waits for the clock in a busy loop: use `tokio::time::sleep`";
+const MOST_CLOCK_READS: u32 = 2_000_000;
+const BUSY_WAITS: &str = "its library hangs in a busy loop that reads the clock, or on a timer that is always due: \
+                          sleep for at least 1 ms in each turn";
 
 thread_local! {
     static THREAD: Thread = const {

@@ -48,8 +48,7 @@ impl Runtime {
     /// Creates a runtime whose random numbers are derived from `seeds` and `now`.
     pub(crate) fn new(protocol: &'static str, seeds: [u64; 2], now: Time) -> Result<Runtime, LaunchError> {
         static TRIED: OnceLock<Result<SelectSeed, &'static str>> = OnceLock::new();
-        let select_seed =
-            TRIED.get_or_init(try_out).map_err(|why| LaunchError::NotSimulated { protocol, why })?;
+        let select_seed = TRIED.get_or_init(try_out).map_err(|why| failure(protocol, why))?;
         Runtime::build(protocol, Machine::new(seeds, now), now, select_seed)
     }
 
@@ -75,7 +74,7 @@ impl Runtime {
             });
             Ok::<_, std::io::Error>(tokio)
         });
-        let tokio = built.map_err(|why| LaunchError::NotSimulated { protocol, why })?;
+        let tokio = built.map_err(|why| failure(protocol, why))?;
         let tokio =
             tokio.map_err(|error| LaunchError::Library(format!("the runtime of a replica: {error}")))?;
         Ok(Runtime { protocol, tokio, machine, started: now, next_timer: None, has_input: true })
@@ -85,9 +84,7 @@ impl Runtime {
     pub(crate) fn enter<T>(&mut self, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
         self.has_input = true;
         let _entered = self.tokio.enter();
-        self.machine
-            .enter(now, work)
-            .map_err(|why| LaunchError::NotSimulated { protocol: self.protocol, why })
+        self.machine.enter(now, work).map_err(|why| failure(self.protocol, why))
     }
 
     /// Fires the timers that are due, and runs tasks until all of them wait. A panic of any task is passed on.
@@ -114,7 +111,7 @@ impl Runtime {
         panics::take_latest();
         let wait = self.machine.enter(now, || self.tokio.block_on(until_idle));
         let panic = panics::take_first();
-        let wait = wait.map_err(|why| LaunchError::NotSimulated { protocol: self.protocol, why })?;
+        let wait = wait.map_err(|why| failure(self.protocol, why))?;
         if let Some(message) = panic {
             std::panic::resume_unwind(Box::new(LaunchError::Library(message)));
         }
@@ -142,6 +139,12 @@ impl Runtime {
         // The replica has no effects any more, whatever it does.
         machine.enter(machine.now(), shut_down).ok();
     }
+}
+
+/// Returns the error for something that can't be simulated. It is not `NotSimulated`, because checks skip a protocol for that, and
+/// only an adapter may decide to go without them.
+fn failure(protocol: &str, why: &str) -> LaunchError {
+    LaunchError::Library(format!("{protocol} can't be simulated: {why}"))
 }
 
 fn end_parking() {

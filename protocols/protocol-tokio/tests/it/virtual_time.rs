@@ -191,9 +191,13 @@ fn each_thing_that_cannot_be_simulated_is_named() {
     ];
     for (work, reason) in cases {
         let error = failure_of(work);
-        assert!(
-            matches!(error, LaunchError::NotSimulated { why, .. } if why.contains(reason)),
-            "{reason}: {error}"
-        );
+        assert!(matches!(&error, LaunchError::Library(why) if why.contains(reason)), "{reason}: {error}");
     }
+}
+
+#[test]
+fn a_thread_at_the_start_fails_the_launch_and_is_no_reason_to_skip_the_protocol() {
+    let probe = Probe::of(|_, _| async { drop(tokio::task::spawn_blocking(|| {})) });
+    let error = probe.simulate(&spec(1)).err().unwrap();
+    assert!(matches!(&error, LaunchError::Library(why) if why.contains("starts a thread")), "{error}");
 }

@@ -59,7 +59,9 @@ fn shard(text: &str) -> Result<Shard, String> {
         text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
     let shard =
         numbers.filter(|(number, of)| (1..=*of).contains(number)).map(|(number, of)| Shard { number, of });
-    shard.ok_or_else(|| "write the shard's number from 1 on and the number of shards, as in 2/4".into())
+    shard.ok_or_else(|| {
+        "write the shard's number and the number of shards, as in 2/4; the first shard is 1".into()
+    })
 }
 
 /// The arguments of `pair`.

@@ -13,6 +13,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Scenario, ScenarioError};
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::topology;
+use consensus_bench_explore::{ExploreError, first_difference_of};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::{Job, jobs_of};
@@ -193,6 +194,15 @@ fn without_time(job: &Job) -> Row {
 pub(super) fn why_not_simulated(registration: &Registration) -> Option<String> {
     match registration.simulates() {
         Err(error @ LaunchError::NotSimulated { .. }) => Some(Failure::of(&registration.name, error).message),
+        _ => None,
+    }
+}
+
+/// Returns the reason why a protocol's counts would mean nothing: it is not deterministic, or its library fails to start.
+pub fn why_not_countable(registration: &Registration) -> Option<String> {
+    match stoppable(None, || first_difference_of(registration)) {
+        Ok(Ok(Some(why)) | Err(ExploreError::Launch(LaunchError::Library(why)))) => Some(why),
+        // The counting reports Ctrl-C, a protocol without virtual time, and settings that it refuses.
         _ => None,
     }
 }

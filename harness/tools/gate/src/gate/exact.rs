@@ -8,13 +8,14 @@ use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
 use consensus_bench_data::store::StoreError;
+use consensus_bench_run::suite::Suite;
 
-use super::counting::{Counted, Counts, counted_plans, that_can_run, why_not_simulated};
+use super::counting::{Counted, Counts, counted_plans, that_can_run, why_not_countable, why_not_simulated};
 use super::error::GateError;
 use super::tiers::{Gate, not_run, ran};
 use super::values::{Known, Reference, has_other_task, judge_values};
 use crate::policy::Policy;
-use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
+use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
 /// The command that writes the committed counts.
 const COMMIT_THEM: &str = "cargo consensus-bench baseline exact";
@@ -74,7 +75,7 @@ impl Gate<'_> {
         let (judged, findings) =
             judge(counted, counts.values(), &reference, committed, base_committed.as_ref(), policy);
         notes.extend(counted.not_simulated());
-        Ok(TierReport { judged, findings, notes, ..ran(Tier::Exact) })
+        Ok(without_uncountable(TierReport { judged, findings, notes, ..ran(Tier::Exact) }, &suite))
     }
 
     /// Returns the protocols that need not be counted: the change reaches others, and leaves their committed counts as they were.
@@ -105,6 +106,24 @@ impl Gate<'_> {
         // An older base had another shape of the file; then nothing can have been declared beside it.
         ExactValues::parse(&path, &text).ok()
     }
+}
+
+/// Fails the tier if a protocol's counts differ although they mean nothing, and drops these differences. Counts that equal the
+/// reference need no such check.
+fn without_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
+    let mut reasons = Vec::new();
+    for one in suite.all() {
+        let differs =
+            |found: &Finding| is_row_of(&found.row, &one.name) && found.verdict != FindingVerdict::Unsafe;
+        if let Some(why) = report.findings.iter().any(differs).then(|| why_not_countable(one)).flatten() {
+            report.findings.retain(|found| !differs(found));
+            reasons.push(format!("{} is not counted: {why}", one.name));
+        }
+    }
+    if !reasons.is_empty() {
+        report.status = TierStatus::Failed { reason: reasons.join(". "), of_baseline: false };
+    }
+    report
 }
 
 /// Returns whether a row is of a protocol, under any of its ways of reading.

@@ -18,10 +18,9 @@ use crate::wire::Wire;
 const KEPT: usize = 200_000;
 /// Inputs of a round that are named, at most.
 const NAMED: usize = 3;
-const REMEDY: &str = "a replica must not iterate over unordered collections (use `BTreeMap` instead of `HashMap`), \
-                      read a clock or an environment variable, use randomness that is not derived from the run's seed, or keep state in a static; \
-                      the tokio host controls the standard library and `rand`, but not `ahash`, `hashbrown`, `fastrand` or \
-                      the processor's own clock";
+const REMEDY: &str = "look for a static, a memory address, an environment variable, the order of a `HashMap` (use a \
+                      `BTreeMap`), a real clock, or random numbers without the run's seed. The tokio host controls the \
+                      last three, except in `ahash`, `hashbrown` and `fastrand`";
 
 /// The events of one run. Clones share them, so that they can still be read when the simulation is gone.
 #[derive(Clone, Debug, Default)]
@@ -143,7 +142,9 @@ fn describe(shared: &[Event], events: [Option<&Event>; 2]) -> String {
     let [first, second] = events.map(what);
     let at_ms = at.0 as f64 / 1e6;
     if *given {
-        return format!("at {at_ms:.3} ms, where replica {replica} received {first}, and then {second}");
+        return format!(
+            "at {at_ms:.3} ms, where replica {replica} received {first}, and the second time {second}"
+        );
     }
     let round = shared.iter().rev().take_while(|event| of_round(event)).filter(|event| event.given);
     let mut inputs: Vec<&str> = round.map(|event| event.what.as_str()).take(NAMED).collect();
@@ -215,7 +216,12 @@ impl<R: Replica> SimulatedCluster<R> {
         }
         replies.iter().for_each(|(command, ..)| did(format!("answered command {}", command.0)));
         rejections.iter().for_each(|refused| did(format!("refused command {}", refused.command.0)));
-        view.iter().for_each(|(view, leader)| did(format!("entered view {} of {leader:?}", view.0)));
+        view.iter().for_each(|(view, leader)| {
+            did(match leader {
+                Some(leader) => format!("entered view {} with leader {leader}", view.0),
+                None => format!("entered view {} without a leader", view.0),
+            });
+        });
     }
 }
 
@@ -274,7 +280,7 @@ mod tests {
         let more = "at 1.500 ms, where replica 1, given timer 3, sent b, and the second time nothing more";
         assert_eq!(difference(&one, &less).unwrap(), more);
         let late = [(1_500_000, "given timer 5")];
-        let outside = "at 1.500 ms, where replica 1 received timer 3, and then timer 5";
+        let outside = "at 1.500 ms, where replica 1 received timer 3, and the second time timer 5";
         assert_eq!(difference(&one, &late).unwrap(), outside);
     }
 
