@@ -1,4 +1,4 @@
-//! Cargo looks at dependencies of the build only where there is a build script.
+//! This script exists because Cargo ignores the build dependencies of a crate without a build script.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

@@ -1,24 +1,24 @@
-//! The targets of one `cargo bench`, which know each other by cargo's process. Each target measures and judges its own
-//! rows. They share only a page, and the knowledge that a filter has matched.
+//! State shared by the bench targets of one `cargo bench`, which is identified by cargo's process. Each target measures
+//! and judges its own rows. The targets share only an HTML report and a record of whether the filter has matched.
 
 use consensus_bench_data::caller::calling_cargo;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::store::{RESULTS_FILE, Store};
 use serde::{Deserialize, Serialize};
 
-/// Where the runs of the last call are kept, within the home.
+/// The file in the store's home that lists the runs of the last invocation.
 const FILE: &str = "cargo-bench.json";
 const RUNS: Document = Document { what: "list of the runs of a `cargo bench`", version: 1 };
 
-/// One call of cargo. Numbers of processes come again, so the time belongs to it.
+/// One invocation of cargo. Process ids are reused, so the start time is part of the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
     process: u32,
     started_unix_s: u64,
 }
 
-/// The runs that are meant where none is named: all of the last call if the newest run is one of them, and else
-/// that one alone.
+/// Returns the runs to use when none is named: all runs of the last invocation if they include the newest run, and
+/// otherwise only the newest run.
 pub(crate) fn newest_runs(store: &Store) -> Vec<String> {
     let newest = store.latest().map(|run| run.run_id).ok();
     let of_call =
@@ -28,16 +28,16 @@ pub(crate) fn newest_runs(store: &Store) -> Vec<String> {
     if runs.is_empty() { vec!["latest".into()] } else { runs }
 }
 
-/// What the last call made. A file that can't be read says no more than one that is not there.
+/// Reads the record of the last invocation. An unreadable file is treated as missing.
 fn made(store: &Store) -> Option<Made> {
     RUNS.read_or_older(&store.home.join(FILE)).ok()
 }
 
-/// What the targets of a call made so far.
+/// The record of what the targets of one invocation have run so far.
 #[derive(Debug, Serialize, Deserialize)]
 struct Made {
     call: Call,
-    /// Ids of runs, in their order.
+    /// The ids of the runs, in order.
     runs: Vec<String>,
     /// Whether the filter has matched in a target.
     #[serde(default)]
@@ -48,7 +48,7 @@ struct Made {
 }
 
 impl Call {
-    /// The call that this process is a part of; none when no cargo started it.
+    /// Returns the invocation that this process belongs to, or `None` if cargo did not start it.
     pub fn of_this_process() -> Option<Call> {
         let (process, started_unix_s) = calling_cargo()?;
         Some(Call { process, started_unix_s })
@@ -73,7 +73,7 @@ impl Call {
         made(store).filter(|made| made.call == self).unwrap_or(nothing)
     }
 
-    /// Adds a run to those of the call, and gives all of them. What another call left there is forgotten.
+    /// Adds a run to this invocation and returns all its runs. The record of any other invocation is overwritten.
     pub fn add(self, store: &Store, run: &str) -> Result<Vec<String>, FileError> {
         let mut made = self.made(store);
         made.runs.push(run.into());
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_runs_of_one_call_are_together_and_another_call_starts_anew() {
+    fn runs_are_grouped_by_cargo_invocation() {
         let home = tempfile::tempdir().unwrap();
         let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
         let call = Call { process: 7, started_unix_s: 100 };
@@ -103,7 +103,7 @@ mod tests {
         let later = Call { started_unix_s: 101, ..call };
         assert_eq!(later.matched(&store), None);
         assert_eq!(later.add(&store, "c").unwrap(), ["c"]);
-        // Files of before they had a version are read as well.
+        // Older files without a version can be read too.
         let text = std::fs::read_to_string(home.path().join(FILE)).unwrap();
         assert!(text.contains("\"schema_version\": 1,"), "{text}");
         std::fs::write(home.path().join(FILE), text.replace("\"schema_version\": 1,", "")).unwrap();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_name_all_targets_of_the_last_call_are_meant_until_there_is_a_newer_run() {
+    fn default_runs_are_last_invocation_until_a_newer_run() {
         let home = tempfile::tempdir().unwrap();
         let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
         let run = |label| {

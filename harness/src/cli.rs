@@ -234,11 +234,11 @@ pub fn main(suite: &Suite) -> ExitCode {
     run().unwrap_or_else(report)
 }
 
-/// Runs the command line of a suite that depends on flags of its own. They are accepted before and after every subcommand, and
-/// its help lists them.
+/// Runs the command line of a suite that has its own flags. These flags are accepted before and after every subcommand,
+/// and are listed in its help.
 ///
-/// `suite` gets the flags of the program and of each subcommand in the order in which they were typed, or none in a child process
-/// of a run. Its error is printed as one of usage.
+/// `suite` receives the flags of the program and of each subcommand in the order in which they were typed. In a child
+/// process of a run it receives no flags. An error from `suite` is reported as a usage error.
 pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {
@@ -257,24 +257,25 @@ pub fn main_with_flags<Flags: clap::Args>(
     run().unwrap_or_else(report)
 }
 
-/// The commands and flags that every suite has.
+/// Returns the commands and flags that every suite has.
 fn definition(has_servers: bool) -> clap::Command {
     help::grouped(with_own_examples(Arguments::command()), has_servers)
 }
 
-/// Whether the program is meant for servers. Help is printed before flags have chosen a suite, and also where no server is
-/// installed.
+/// Returns whether the program is meant for servers. This checks the preset, because help is printed before flags have
+/// chosen a suite, and also where no server is installed.
 fn has_server_preset() -> bool {
     scenario::usual_profile() == "servers"
 }
 
-/// Not as global arguments, of which clap keeps only the values of one subcommand.
+/// Adds `Flags` to the command and to every subcommand. Global arguments would not work, because clap keeps their
+/// values from only one subcommand.
 fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
     let own = Flags::augment_args(clap::Command::new("flags"));
     command.args(own.get_arguments().cloned()).mut_subcommands(with_flags::<Flags>)
 }
 
-/// The command, with the names of protocols in place of their manifests.
+/// Parses the subcommand, and replaces paths of manifests with the names of their protocols.
 fn parse(mut matches: clap::ArgMatches) -> Result<Subcommands, Failure> {
     let mut command =
         Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit()).command;
@@ -327,9 +328,9 @@ fn run_command(
     };
     match catch_unwind(AssertUnwindSafe(|| stoppable(None, run))) {
         Ok(Ok(outcome)) => outcome.map(ExitCode::from),
-        // Virtual time that Ctrl-C ended leaves nothing to report.
+        // A simulation that Ctrl-C interrupted has no results to report.
         Ok(Err(_)) => Ok(ExitCode::from(EXIT_INTERRUPTED)),
-        // This is how a replica program fails in virtual time.
+        // In virtual time, a replica program reports its failure by panicking with a `LaunchError`.
         Err(panic) => {
             Err((*panic.downcast::<LaunchError>().unwrap_or_else(|panic| resume_unwind(panic))).into())
         }
@@ -337,14 +338,14 @@ fn run_command(
 }
 
 fn report(failure: Failure) -> ExitCode {
-    // An error may repeat names of files and words of their text.
+    // An error may quote file names and file contents, so make it safe to print.
     let text = with_own_command(failure.message);
     let lines: Vec<String> = text.lines().map(printable).collect();
     eprintln!("error: {}", lines.join("\n"));
     ExitCode::from(failure.code)
 }
 
-/// Examples in help texts as this suite is called.
+/// Rewrites the examples in the help texts to use this suite's command.
 fn with_own_examples(mut command: clap::Command) -> clap::Command {
     if let Some(examples) = command.get_after_help().map(ToString::to_string) {
         command = command.after_help(with_own_command(examples));

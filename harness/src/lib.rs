@@ -1,7 +1,7 @@
-//! Benchmarks for distributed consensus protocols: load, clocks, measurements, statistics,
-//! baselines and reports over the contract of [`protocol_core`].
+//! Benchmarks for distributed consensus protocols. This crate provides load, clocks, measurements, statistics,
+//! baselines and reports for protocols that implement the traits of [`protocol_core`].
 //!
-//! A library author implements [`protocol_core::Protocol`], and writes a bench target of one call:
+//! A library author implements [`protocol_core::Protocol`], and writes a bench target that consists of one call:
 //!
 //! ```no_run
 //! # fn suite() -> consensus_bench::suite::Suite { Default::default() }
@@ -10,8 +10,9 @@
 //! }
 //! ```
 //!
-//! A [`suite`] lists the protocols. [`bench`](mod@bench) makes bench targets of it, and [`cli`] a command line. A [`scenario`] says what to
-//! do, and [`results`] are what came of it. With the allocator of [`resources`], they include the use of the heap.
+//! A [`suite`] lists the protocols. [`bench`](mod@bench) turns a suite into bench targets, and [`cli`] turns it into a
+//! command line. A [`scenario`] defines a benchmark, and [`results`] hold its measurements. With the allocator in
+//! [`resources`], the results include heap usage.
 
 pub mod bench;
 mod call;

@@ -1,5 +1,5 @@
-//! One run from start to end: its folder, its results on disk while it goes on, its tables, and the
-//! baseline that it saves or compares with.
+//! A session manages one run from start to end: it creates the run's folder, writes intermediate results, prints the
+//! tables, and saves or compares with a baseline.
 
 mod baseline;
 mod compared;
@@ -41,82 +41,82 @@ use thiserror::Error;
 use crate::call::Call;
 use crate::place::typed_arguments;
 
-/// Why a run did not start.
+/// An error that prevents a run from starting.
 #[derive(Debug, Error)]
 pub enum SessionError {
     /// The baseline to compare with, or the name to save under, is not usable.
     #[error(transparent)]
     Baseline(StoreError),
-    /// The run's folder can't be made.
+    /// The run's folder can't be created.
     #[error(transparent)]
     Folder(StoreError),
 }
 
-/// What a run does with baselines.
+/// The baselines that a run saves or compares with.
 #[derive(Clone, Debug, Default)]
 pub struct Baselines {
-    /// Keep the results under this name.
+    /// The name under which the results are saved.
     pub save: Option<String>,
-    /// Compare with the results of this name.
+    /// The name of the baseline to compare with.
     pub compare: Option<String>,
-    /// A baseline that is missing is not an error.
+    /// Whether a missing baseline is tolerated.
     pub lenient: bool,
 }
 
-/// How a run ends on standard output.
+/// The format of a run's results on standard output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Report {
-    /// Tables.
+    /// Tables for people to read.
     #[default]
     Tables,
     /// The results as one JSON document, and nothing else.
     Json,
 }
 
-/// How a run behaves, beside what it measures.
+/// The options of a run that do not affect what is measured.
 #[derive(Clone, Debug, Default)]
 pub struct SessionOptions {
-    /// What it does with baselines.
+    /// The baselines to save or compare with.
     pub baselines: Baselines,
-    /// How much it says while it goes on.
+    /// The amount of progress output.
     pub verbosity: Verbosity,
-    /// How it ends.
+    /// The format of the results.
     pub report: Report,
-    /// How its results are kept in the history; none keeps them out, as for a mere test.
+    /// The retention of the results in the history, or `None` to leave them out, as for a test run.
     pub history: Option<Retention>,
-    /// The `cargo bench` that it is a part of, whose targets share one page.
+    /// The `cargo bench` invocation that this run belongs to. Its targets share one HTML report.
     pub call: Option<Call>,
-    /// A mere test, whose numbers are worth no page, and no place among the runs.
+    /// Whether this is only a test run, which gets no HTML report and is not listed among the runs.
     pub is_test: bool,
 }
 
 /// A run in progress.
 pub struct Session {
     store: Store,
-    /// Made with the first pair: a target that only lists leaves nothing behind.
+    /// The run's folder. It is created for the first job, so that a target that only lists benchmarks leaves no files.
     folder: Option<RunFolder>,
     history: Option<History>,
     label: String,
     options: SessionOptions,
     baseline: Option<RecordedRows>,
-    /// Whether the run began with a baseline, which its comparison takes.
+    /// Whether the run started with a baseline. The comparison takes the value out of `baseline`.
     has_baseline: bool,
     results: RunResults,
     plans: RunPlans,
     pace: Pace,
-    /// What advice knows of the protocols that ran, by name.
+    /// The descriptors of the protocols that ran, by name, for the advice.
     descriptors: BTreeMap<String, Descriptor>,
-    /// Every table is printed, and not only what a reader looks for first.
+    /// Whether every table is printed, instead of only the short ones.
     details: bool,
-    /// A regression against the baseline has its own exit code.
+    /// Whether a regression against the baseline sets the exit code.
     fails_on_regression: bool,
-    /// A comparison in which nothing got a verdict is a failure.
+    /// Whether a comparison without any verdict is a failure.
     needs_a_verdict: bool,
-    /// Every row is run again with each of these doubled.
+    /// The knobs to double. Every row is run again for each knob.
     knobs: Vec<Knob>,
-    /// The parts that only the overview has.
+    /// The state of the overview, or `None` in other runs.
     overview: Option<Overview>,
-    /// The number of rows whose tables are printed, and the notes that those tables had.
+    /// The number of rows whose tables have been printed, and the notes that were printed with those tables.
     shown: usize,
     said: BTreeSet<String>,
     stopped: bool,
@@ -124,7 +124,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Starts a run called `label`; finds the baseline to compare with before anything is measured.
+    /// Starts a run called `label`. The baseline to compare with is loaded now, before anything is measured.
     pub fn start(label: &str, options: SessionOptions) -> Result<Session, SessionError> {
         let baselines = &options.baselines;
         let machine = machine::describe();
@@ -181,12 +181,12 @@ impl Session {
         })
     }
 
-    /// Prints every table at the end, or only a small one for each scenario.
+    /// Sets whether every table is printed at the end, instead of one short table for each scenario.
     pub(crate) fn with_details(self, details: bool) -> Session {
         Session { details, ..self }
     }
 
-    /// Runs pairs one after the other, whatever becomes of each, until the run is stopped.
+    /// Runs the pairs in order until the run is stopped. A pair that fails does not stop the others.
     pub fn run_all(&mut self, pairs: &[Pair]) {
         for pair in pairs {
             if self.is_over() {
@@ -196,20 +196,22 @@ impl Session {
         }
     }
 
-    /// Whether nothing more is to run: someone interrupted the run, or a hook stopped it.
+    /// Returns whether the run was interrupted or stopped by a hook.
     pub fn is_over(&self) -> bool {
         self.stopped || interrupt::requested()
     }
 
-    /// Runs one pair, and puts its result into the history at once. The results so far are on disk then too, unless
-    /// writing them would take too much of the run's time. A pair that can't run is refused in a line, and has no result.
+    /// Runs one pair, and immediately records its result in the history. The results so far are also written to disk,
+    /// unless writing would take too large a share of the run's time. If the pair can't run, a one-line refusal is
+    /// printed and there is no result.
     pub fn run(&mut self, id: &str, pair: &Pair) {
         let admission = Admission::of([(id.into(), pair.clone().into())], &self.store.home);
         self.note_refusals(&admission);
         admission.admitted.iter().for_each(|(id, job)| self.run_job(id, job));
     }
 
-    /// Says what does not run. What would not fit this machine fails the run, as its numbers are missing.
+    /// Prints and records the refused jobs. A job that is too large for this machine fails the run, because its numbers
+    /// are missing.
     fn note_refusals(&mut self, admission: &Admission) {
         admission.refusals().iter().for_each(|line| eprintln!("{}", printable(line)));
         self.plans.refused.extend(admission.refused.iter().cloned());
@@ -218,7 +220,7 @@ impl Session {
         }
     }
 
-    /// The job under a load that suits its protocol, or under that of the baseline.
+    /// Returns the job with its load scaled to suit its protocol, or with the load that the baseline used.
     pub(crate) fn scaled(&self, job: Job, plan: &Plan) -> Job {
         let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.rows);
         let mut earlier =
@@ -227,7 +229,7 @@ impl Session {
         job.scaled(plan, earlier, &self.store.home)
     }
 
-    /// Where logs and results will be.
+    /// Returns the folder for logs and results.
     pub(crate) fn home(&self) -> &Path {
         &self.store.home
     }
@@ -250,7 +252,7 @@ impl Session {
         self.enter(id, job, &folder, row);
     }
 
-    /// Takes in what a pair came to.
+    /// Records the row that a job produced, and runs the job's post hooks.
     fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
         let pair = &job.pair;
         self.double(id, job, folder, &mut row);
@@ -279,10 +281,11 @@ impl Session {
         }
     }
 
-    /// Keeps the topologies of files of one's own: such a file may change, or stay on this machine.
+    /// Copies custom topologies into the run's manifest, because their files may change or may be missing on other
+    /// machines.
     fn keep_topologies(&mut self, job: &Job) {
         for name in job.work.topologies() {
-            // One that can't be read fails its pair, which says so.
+            // An unreadable topology fails its job, which reports the error.
             if topology::built_in(name).is_err()
                 && let Ok(read) = topology::resolve(name)
             {
@@ -291,15 +294,14 @@ impl Session {
         }
     }
 
-    /// Adds a result to the history. A history that can't be written fails the run, but loses nothing
-    /// else.
+    /// Adds a row to the history. If the history can't be written, the run fails but keeps its other outputs.
     fn remember(&mut self, id: &str, row: &Row) {
         let Some(retention) = self.options.history.clone() else { return };
         if self.history.is_none() {
             match History::open(&self.store.history_path()) {
                 Ok(history) => self.history = Some(history),
                 Err(error) => {
-                    // Said once, not for every pair.
+                    // Disable the history, so that the error is not repeated for every pair.
                     self.options.history = None;
                     return self.failed("history", &error.to_string());
                 }
@@ -312,23 +314,23 @@ impl Session {
         }
     }
 
-    /// Notes that something did not run.
+    /// Prints a failure and records it in the exit code.
     pub fn failed(&mut self, id: &str, reason: &str) {
         eprintln!("FAILED {id}: {reason}");
         self.worst = self.worst.max(EXIT_TOOL);
     }
 
-    /// The results so far.
+    /// Returns the results so far.
     pub fn results(&self) -> &RunResults {
         &self.results
     }
 
-    /// The rows so far.
+    /// Returns the rows so far.
     pub(crate) fn rows(&self) -> Vec<Row> {
         self.plans.rows(&self.results)
     }
 
-    /// Ends the run: final results on disk, tables, baselines. Returns the exit code.
+    /// Ends the run: writes the final results, prints the tables and handles the baselines. Returns the exit code.
     pub fn finish(mut self) -> u8 {
         let mut reported = None;
         if let Some(folder) = self.folder.clone() {
@@ -388,7 +390,7 @@ impl Session {
     }
 }
 
-/// Tells what a baseline now holds, and what it could not take.
+/// Prints how many rows were saved to a baseline, and which rows were not.
 pub(crate) fn print_saved(name: &str, report: &SaveReport) {
     say!("baseline `{name}`: {} saved", counted(report.saved.len(), "row"));
     for row in &report.not_saved {
@@ -396,7 +398,7 @@ pub(crate) fn print_saved(name: &str, report: &SaveReport) {
     }
 }
 
-/// The command, with the program's name but not its folder: results travel to other machines.
+/// Returns the command line without the program's folder, because results are copied to other machines.
 fn command_line() -> Vec<String> {
     let program = std::env::args().next().unwrap_or_default();
     let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -1,4 +1,5 @@
-//! A protocol that repeats itself within a process, but not in another one, gets no counts, no pass and no replay.
+//! Tests that a protocol which is deterministic within a process, but not across processes, gets no counts, no pass and
+//! no replay.
 //!
 //! Only a suite's program can repeat a run in new processes, so this test is also such a program.
 #![allow(clippy::unwrap_used)]
@@ -82,7 +83,7 @@ fn main() -> ExitCode {
     let counts = folder.path().join("baselines/exact.json");
     assert!(!counts.exists());
 
-    // Counts that differ by chance are no regression, and no reason to commit new ones.
+    // Counts that differ by chance must not be reported as a regression, or as a reason to commit new counts.
     assert!(call("baseline exact", "primary-backup").0);
     let of_other = std::fs::read_to_string(&counts).unwrap().replace("primary-backup", "per-process");
     std::fs::write(&counts, of_other.replace("messages_per_commit", "former_name")).unwrap();

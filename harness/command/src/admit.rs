@@ -1,4 +1,4 @@
-//! What a command says before its jobs start: that none can run, or how much time and memory they take.
+//! Checks that run before a command starts its jobs: whether any job can run, and how much time and memory they need.
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_load::quantity::in_unit;
@@ -9,7 +9,7 @@ use consensus_bench_run::suite::Suite;
 use super::failure::Failure;
 use super::store;
 
-/// Checks jobs before anything starts. It is an error when none of them can run.
+/// Checks the jobs before any of them starts. Fails if none can run.
 pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
     let admission = Admission::of(jobs.into_iter().map(|job| (job.pair.id(), job)), &store().home);
     match &admission.refusals()[..] {
@@ -22,7 +22,7 @@ pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
     }
 }
 
-/// The least time and memory that the admitted jobs take, in words.
+/// Describes the minimum time and memory that the admitted jobs need.
 pub fn estimate(admission: &Admission) -> String {
     let (time, bytes) = (time_of(admission), admission.needs.memory_bytes);
     let memory =
@@ -30,12 +30,12 @@ pub fn estimate(admission: &Admission) -> String {
     format!("this takes at least {} and {memory} memory", humantime::format_duration(time))
 }
 
-/// The least time that they take, in whole seconds.
+/// Returns the minimum time that the admitted jobs need, rounded up to whole seconds.
 pub fn time_of(admission: &Admission) -> std::time::Duration {
     std::time::Duration::from_secs(admission.needs.seconds.ceil() as u64)
 }
 
-/// The one job of a command that studies one protocol under one plan.
+/// Returns the only job of a command that runs one protocol under one plan.
 pub fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
     plan.check("command line")?;
     if plan.placement.generators.is_some() {

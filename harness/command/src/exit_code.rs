@@ -1,4 +1,4 @@
-//! The exit codes of the core's errors. Each tool gives those of its own errors beside its command.
+//! The exit codes for the errors of the core crates. Each tool defines the codes for its own errors beside its command.
 
 use consensus_bench_data::exit::{
     EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of, exit_code_of_file,
@@ -12,13 +12,13 @@ use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::SuiteError;
 use protocol_core::LaunchError;
 
-/// An error that ends a command with a code of its own.
+/// An error that determines the exit code of a command.
 pub trait ExitCode {
-    /// One of the codes in [`consensus_bench_data::exit`].
+    /// Returns one of the codes in [`consensus_bench_data::exit`].
     fn exit_code(&self) -> u8;
 }
 
-/// Implements [`ExitCode`] for each type, from its errors and their codes.
+/// Implements [`ExitCode`] for each given type from a list of error patterns and their codes.
 #[macro_export]
 macro_rules! exit_codes {
     ($($type:ty { $($error:pat => $code:expr),+ $(,)? })+) => {

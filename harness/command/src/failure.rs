@@ -1,4 +1,4 @@
-//! Why a command ended without its result.
+//! The error type of all commands.
 
 use std::fmt::{self, Display};
 
@@ -7,10 +7,10 @@ use consensus_bench_data::store::StoreError;
 
 use super::exit_code::ExitCode;
 
-/// Of commands that need simulations.
+/// The error message of a command that needs simulations when no protocol can be simulated.
 pub const NOT_SIMULATED: &str = "none of the protocols can be simulated; `--protocol NAME` shows the reason";
 
-/// What a command says on standard error, and the exit code that goes with it.
+/// An error message for standard error, with its exit code.
 #[derive(Debug)]
 pub struct Failure {
     /// The cause and the remedy, in one line.
@@ -20,29 +20,30 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The command line, or a file that it names, is wrong.
+    /// Creates a failure for a mistake on the command line or in a file that it names.
     pub fn usage(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), code: EXIT_USAGE }
     }
 
-    /// This program or the system failed.
+    /// Creates a failure for an error in this program or the system.
     pub fn tool(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), code: EXIT_TOOL }
     }
 
-    /// What there is to compare with is missing or unusable.
+    /// Creates a failure for a baseline that is missing or unusable.
     pub fn baseline(message: impl Into<String>) -> Failure {
         Failure { message: message.into(), code: EXIT_BASELINE }
     }
 
-    /// An error with what it is about in front.
+    /// Creates a failure from `error`, with the subject `what` as a prefix of the message.
     pub fn of(what: impl Display, error: impl ExitCode + Display) -> Failure {
         let (cause, code) = (error.to_string(), error.exit_code());
         let names_it = cause.starts_with(&format!("{what} can't be simulated"));
         Failure { message: if names_it { cause } else { format!("{what}: {cause}") }, code }
     }
 
-    /// A run to show: one that is not there is a mistake on the command line, as nothing is compared with it.
+    /// Converts an error from loading a run for display. A missing run is a usage error here, because the run is not
+    /// used as a baseline.
     pub fn no_run(error: StoreError) -> Failure {
         match error {
             StoreError::UnknownReference { .. } | StoreError::NoRuns { .. } => {

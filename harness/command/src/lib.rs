@@ -1,4 +1,4 @@
-//! What the commands of the tools and of the program share: failures with their exit codes, and common flags.
+//! Code that all commands share: failures with their exit codes, and common flags.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
@@ -47,7 +47,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// The same flags again, to be written into a command.
+    /// Formats these flags for use in another command line.
     pub fn flags(&self) -> String {
         match &self.file {
             Some(path) => format!(" --file {}", path.display()),
@@ -56,13 +56,13 @@ impl Source {
         }
     }
 
-    /// The plans of the file or the preset.
+    /// Loads the plans of the file or the preset.
     pub fn plans(&self) -> Result<Plans, ScenarioError> {
         self.file.as_deref().map_or_else(|| Plans::of_profile(&self.preset), Plans::read)
     }
 }
 
-/// A line on standard error that says what runs now; hidden when standard error is not a terminal.
+/// Returns a spinner that shows the current step on standard error. It is hidden if standard error is not a terminal.
 pub fn step_line() -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
@@ -72,7 +72,7 @@ pub fn step_line() -> ProgressBar {
     line
 }
 
-/// Returns a [`step_line`] that a log shows too: without a terminal, the current step is printed once a minute.
+/// Returns a [`step_line`] that also appears in logs: without a terminal, the current step is printed once a minute.
 pub fn logged_step_line() -> ProgressBar {
     const EVERY: Duration = Duration::from_secs(60);
     let line = step_line();
@@ -89,7 +89,7 @@ pub fn logged_step_line() -> ProgressBar {
     line
 }
 
-/// The value of `--budget`.
+/// Parses the value of `--budget`, which must not be shorter than `least`.
 pub fn budget(text: &str, least: Duration) -> Result<Duration, Failure> {
     let budget = humantime::parse_duration(text).ok().filter(|budget| *budget >= least);
     budget.ok_or_else(|| {
@@ -99,12 +99,12 @@ pub fn budget(text: &str, least: Duration) -> Result<Duration, Failure> {
     })
 }
 
-/// The runs and baselines of this machine.
+/// Returns the store that holds this machine's runs and baselines.
 pub fn store() -> Store {
     Store::from_environment(&machine::describe().fingerprint)
 }
 
-/// The value of a flag that takes an age.
+/// Parses the value of a flag that takes an age.
 pub fn age(flag: &str, text: &str) -> Result<Duration, Failure> {
     parse_age(text).ok_or_else(|| {
         Failure::usage(format!(

@@ -1,4 +1,4 @@
-//! Lists on the command line as people type them: with blanks after commas, and with `all`.
+//! Parsing of lists on the command line, which may contain spaces after commas, or the word `all`.
 
 use std::ffi::OsStr;
 
@@ -7,7 +7,7 @@ use clap::{Arg, Command, Error};
 
 const ALL: &str = "all";
 
-/// Reads a value without the blanks around it.
+/// A value parser that trims surrounding whitespace and then calls the inner parser.
 #[derive(Clone)]
 pub struct Trimmed<P>(pub P);
 
@@ -29,7 +29,7 @@ impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
     }
 }
 
-/// The names of a list; none when it says `all` and nothing is called so.
+/// Returns `names`, or an empty slice if they include `all` and no known item has that name.
 pub fn unless_all(names: &[String], is_known: impl Fn(&str) -> bool) -> &[String] {
     if names.iter().any(|name| name == ALL) && !is_known(ALL) { &[] } else { names }
 }

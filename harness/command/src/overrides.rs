@@ -1,4 +1,4 @@
-//! What the command line sets instead of a scenario's own values.
+//! Command-line flags that override the values of a scenario.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 impl Overrides {
-    /// Writes the given values into a plan.
+    /// Applies the overrides to a plan.
     pub fn apply(&self, plan: &mut Plan) {
         if let Some(cycles) = self.cycles {
             repeat_events(plan, cycles as usize);
@@ -69,7 +69,7 @@ impl Overrides {
             }
             None => {}
         }
-        // These bring their own sizes, which an override must not leave as they are.
+        // These kinds of work have their own cluster sizes, which `--replicas` must replace too.
         plan.change_work(|work| match (work, self.replicas) {
             (Work::Scalability(sweep), Some(replicas)) => sweep.replicas = vec![replicas],
             (Work::Exact(plan), Some(replicas)) => plan.replicas = vec![replicas],
@@ -100,7 +100,8 @@ impl Overrides {
         }
     }
 
-    /// Refuses flags that change nothing for any of these, and says it of those for which they don't.
+    /// Fails if a flag has no effect for every pair. Otherwise prints a warning for each pair on which a flag has no
+    /// effect.
     pub fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
         let pairs = Vec::from_iter(pairs);
         let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.idle(pair)?));
@@ -114,7 +115,8 @@ impl Overrides {
         }
     }
 
-    /// Which flag does nothing for this pair, and why.
+    /// Returns a message that names a flag without effect on this pair and gives the reason, or `None` if there is no
+    /// such flag.
     fn idle(&self, pair: &Pair) -> Option<&'static str> {
         let (is_server, has_port) = (is_server(&*pair.protocol), self.base_port.is_some());
         if is_server && self.network == Some(TransportKind::Channel) {
@@ -128,7 +130,7 @@ impl Overrides {
         (has_port && is_channel).then_some(why)
     }
 
-    /// The same flags again, to be written into a command.
+    /// Formats these flags for use in another command line.
     pub fn flags(&self) -> String {
         let mut flags = String::new();
         let mut flag = |name: &str, value: Option<String>| {
@@ -150,7 +152,7 @@ impl Overrides {
     }
 }
 
-/// Gives the first steady phase this rate, or without one the fastest phase.
+/// Scales all phases so that the first steady phase, or else the fastest phase, has this rate.
 fn set_rate(plan: &mut Plan, rate_per_s: f64) {
     let phases = &mut plan.scenario.phases;
     let steady = phases.iter().find(|phase| phase.kind == PhaseKind::Steady).map(|phase| phase.rate_per_s);
@@ -174,7 +176,7 @@ fn set_rate(plan: &mut Plan, rate_per_s: f64) {
     });
 }
 
-/// Every event as often, also one that has its own number.
+/// Sets the number of cycles for every event, including events that specify their own.
 fn repeat_events(plan: &mut Plan, cycles: usize) {
     let name = plan.scenario.name.clone();
     plan.change_work(|work| match work {
@@ -193,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rate_is_that_of_the_steady_phase_and_of_faults() {
+    fn rate_flag_sets_steady_phase_and_fault_load() {
         let slowed = |text: &str| {
             let mut plan =
                 Plans::parse("test", &format!("[[scenario]]\nname = 'x'\n{text}")).unwrap().all.remove(0);
@@ -215,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_is_given_as_often_as_asked() {
+    fn cycles_flag_applies_to_every_fault() {
         let text = "[[scenario]]\nname = \"faults\"\n[scenario.measure]\nkind = \"KIND\"\n\
                     [[scenario.measure.fault]]\nkind = \"cut\"\ntarget = \"leader\"\n";
         let cycles_of = |kind: &str, own: &str| {

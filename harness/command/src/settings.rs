@@ -1,4 +1,4 @@
-//! Tunables on the command line: `--set NAME=VALUE`, and files of them by protocol.
+//! Values of tunables, from `--set NAME=VALUE` or from a settings file.
 //!
 //! A file has a table per protocol: `[settings.raft-rs]` with lines such as `linger_us = 128.0`.
 
@@ -21,7 +21,7 @@ struct SettingsFile {
     settings: BTreeMap<String, SettingValues>,
 }
 
-/// The values of `--set`.
+/// Parses the values of `--set`.
 pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
     let parse = |setting: &String| {
         let (name, value) = setting.split_once('=')?;
@@ -32,13 +32,14 @@ pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
     settings.iter().map(|setting| parse(setting).ok_or_else(|| refused(setting))).collect()
 }
 
-/// The settings of a file, by protocol; an error when there is none.
+/// Reads a settings file. Fails if the file does not exist.
 fn read(path: &Path) -> Result<SettingsFile, Failure> {
     let text = text::read(path).map_err(|error| refused(path, error))?;
     text::parse(&text).map_err(|reason| refused(path, reason))
 }
 
-/// The same of a file that is about to be written: nothing when there is none yet.
+/// Returns the settings, by protocol, in a file that is about to be written. The map is empty if the file does not
+/// exist yet.
 pub fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failure> {
     match path.try_exists() {
         Ok(false) => Ok(BTreeMap::new()),
@@ -46,7 +47,7 @@ pub fn kept(path: &Path) -> Result<BTreeMap<String, SettingValues>, Failure> {
     }
 }
 
-/// The protocols of these names, or all, with the settings of a file and those of `--set` on top.
+/// Selects the named protocols (all if `names` is empty), and applies the settings of `file` and then those of `--set`.
 pub fn applied(
     suite: &Suite,
     names: &[String],
@@ -57,7 +58,8 @@ pub fn applied(
     Ok(suite.select(names)?.with_settings(&parse(set)?)?)
 }
 
-/// The suite with the settings of a file; every protocol and tunable in it must be one of the suite's.
+/// Returns the suite with a file's settings applied. Fails if the file names a protocol or tunable that the suite
+/// lacks.
 fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
     let file = read(path)?;
     let mut suite = suite.clone();
@@ -67,8 +69,8 @@ fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
     Ok(suite)
 }
 
-/// Writes a protocol's settings to a file that `from_file` reads. Those of other protocols stay; its own go, for
-/// what was proven is these settings and no mixture.
+/// Writes a protocol's settings to a file that `from_file` can read, and keeps the settings of other protocols. The
+/// protocol's previous settings are replaced, not merged, because only this exact combination was verified.
 pub fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Result<(), Failure> {
     let mut all = kept(path)?;
     all.insert(protocol.into(), settings.clone());

@@ -1,2 +1,3 @@
-//! No code: the manifest asks for all features that other libraries usually ask of what they share with the harness, so
-//! that one library more in a suite neither builds the harness again nor changes the runtime that is measured.
+//! This crate has no code. Its manifest enables the features that other libraries usually need in the dependencies that
+//! they share with the harness. Adding a library to a suite therefore neither rebuilds the harness nor changes the
+//! measured runtime.

@@ -1,4 +1,4 @@
-//! The committed exact values.
+//! Fuzzes the parser of the committed counts.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

@@ -1,4 +1,4 @@
-//! What a replica program writes to its standard output.
+//! Fuzzes the parser of a replica program's standard output.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -6,7 +6,7 @@ use protocol_program::check_answer;
 use protocol_program::frame::NoFrame;
 
 fuzz_target!(|bytes: &[u8]| {
-    // The second form gets the fuzzer past the header.
+    // The second input has a valid header, so that the fuzzer reaches the frame's content.
     let framed = [b"CBF1", &(bytes.len() as u32).to_le_bytes(), bytes].concat();
     for output in [bytes, &framed] {
         if let Err(NoFrame::Invalid(why)) = check_answer(output) {

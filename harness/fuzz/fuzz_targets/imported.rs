@@ -1,4 +1,4 @@
-//! Files of other tools.
+//! Fuzzes the parsers of files imported from other tools.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

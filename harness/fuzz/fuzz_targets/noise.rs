@@ -1,4 +1,4 @@
-//! The noise of a machine, which says what may block.
+//! Fuzzes the parser of a machine's noise calibration, which determines the metrics that may block a change.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

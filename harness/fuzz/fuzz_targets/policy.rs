@@ -1,4 +1,4 @@
-//! The gate's policy.
+//! Fuzzes the parser of the gate's policy.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

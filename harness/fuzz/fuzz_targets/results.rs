@@ -1,4 +1,4 @@
-//! Results of a run, and so baselines and what the history holds.
+//! Fuzzes the parser of a run's results, which baselines and the history also use.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

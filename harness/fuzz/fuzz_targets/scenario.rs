@@ -1,4 +1,4 @@
-//! Scenario files.
+//! Fuzzes the parser of scenario files.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

@@ -1,4 +1,4 @@
-//! Topology files.
+//! Fuzzes the parser of topology files.
 #![no_main]
 
 use consensus_bench_fuzz::promise;

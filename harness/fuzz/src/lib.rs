@@ -1,4 +1,4 @@
-//! What every parser promises, for the fuzz targets: the same functions that the property tests call.
+//! The properties that every parser must satisfy. The fuzz targets call the same functions as the property tests.
 
 #[path = "../../tests/it/parsers/promise.rs"]
 pub mod promise;

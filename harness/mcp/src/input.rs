@@ -1,4 +1,4 @@
-//! Standard input, whose end says that the assistant is gone.
+//! A wrapper of standard input that detects when the assistant disconnects.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -6,14 +6,14 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, ReadBuf, Stdin};
 use tokio::sync::watch::{Receiver, Sender, channel};
 
-/// What the assistant sends.
+/// Standard input, which carries the assistant's messages.
 pub(crate) struct Input {
     stdin: Stdin,
     is_over: Sender<bool>,
 }
 
 impl Input {
-    /// Standard input, and what becomes true with its end.
+    /// Returns the input, and a receiver whose value becomes `true` at end of file.
     pub(crate) fn new() -> (Self, Receiver<bool>) {
         let (is_over, over) = channel(false);
         (Input { stdin: tokio::io::stdin(), is_over }, over)

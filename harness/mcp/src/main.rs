@@ -1,7 +1,8 @@
-//! `consensus-bench mcp`: the benchmark for assistants, by the Model Context Protocol over standard input and output.
+//! `consensus-bench mcp`: serves the benchmark to assistants over the Model Context Protocol, on standard input and
+//! output.
 //!
-//! Every tool is a command of a suite's program, which runs as a child; so any suite can be served, and the benchmark itself
-//! is built without the protocol's libraries.
+//! Every tool runs a command of a suite's program as a child process. Any suite can therefore be served, and the
+//! benchmark itself does not depend on the MCP libraries.
 
 mod input;
 mod memory;
@@ -51,7 +52,7 @@ fn with_runtime(task: impl Future<Output = Outcome>) -> Outcome {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(task)
 }
 
-/// Answers until the assistant is gone, and what it had measured is written down.
+/// Serves requests until the assistant disconnects, then waits for a running measurement to save its results.
 async fn serve(program: Program) -> Outcome {
     let (input, is_over) = Input::new();
     let server = Server::new(program, is_over);

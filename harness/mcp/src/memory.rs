@@ -1,4 +1,4 @@
-//! Calls a tool of another server, which stores what it is given.
+//! Stores results by calling a tool of another MCP server.
 
 use std::io::Read;
 
@@ -8,7 +8,8 @@ use rmcp::transport::TokioChildProcess;
 use serde_json::Value;
 use tokio::process::Command;
 
-/// Carries out the order on standard input: a shell command that starts the server, a tool, and its arguments for each call.
+/// Executes the JSON request on standard input. The request holds a shell command that starts the server, the name of a
+/// tool, and the arguments for each call of that tool.
 pub(crate) async fn store() -> Result<(), Box<dyn std::error::Error>> {
     let mut text = String::new();
     std::io::stdin().read_to_string(&mut text)?;

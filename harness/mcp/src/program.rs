@@ -1,4 +1,4 @@
-//! The program of a suite, as a child for each question.
+//! Runs a suite's program as a child process, once for each request.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -7,18 +7,18 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
-/// How long a run may take to write down what it has, once it is to end.
+/// The time that a run has to save its results after it is told to stop.
 const LAST_WORDS: Duration = Duration::from_secs(30);
 
 pub(crate) struct Program {
     path: PathBuf,
 }
 
-/// What a command printed.
+/// The output and exit code of a command.
 pub(crate) struct Said {
     pub(crate) output: String,
     pub(crate) errors: String,
-    /// None if a signal ended it.
+    /// The exit code, or `None` if a signal ended the process.
     pub(crate) code: Option<i32>,
 }
 
@@ -27,7 +27,8 @@ impl Program {
         Program { path }
     }
 
-    /// Runs a command. `until` ends it early, as Ctrl-C would, which a program in the background may have to ignore.
+    /// Runs a command. When `until` completes, the command receives SIGTERM, which stops it as Ctrl-C would. SIGINT is
+    /// not used because a background process may ignore it.
     pub(crate) async fn run(
         &self,
         arguments: &[String],

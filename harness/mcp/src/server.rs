@@ -1,4 +1,4 @@
-//! Answers to an assistant: tools, and earlier runs as resources.
+//! The MCP server, which offers commands as tools and earlier runs as resources.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,11 +18,11 @@ use tokio::sync::watch::Receiver;
 use crate::program::{Program, Said};
 use crate::tools::{COMMANDS, Command};
 
-/// Before the id of a run.
+/// The URI prefix of a run, which is followed by the run's id.
 const RUN: &str = "consensus-bench://run/";
-/// Letters of an answer, at most: what is longer fills an assistant's memory and helps nobody.
+/// The maximum number of characters in an answer. Longer answers would waste an assistant's context.
 const LONGEST: usize = 20_000;
-/// Between two signs that a run goes on.
+/// The interval between progress notifications.
 const SIGN_EVERY: Duration = Duration::from_secs(2);
 const INSTRUCTIONS: &str = "Benchmarks of consensus protocols on this machine. Call `list` for the names, `run` to measure \
                             (low_load takes seconds), then `recommend` for what to change. Numbers of one run are \
@@ -30,9 +30,9 @@ const INSTRUCTIONS: &str = "Benchmarks of consensus protocols on this machine. C
 
 pub(crate) struct Server {
     program: Program,
-    /// Held by what measures: two at once would disturb each other.
+    /// The lock held during a measurement, because concurrent measurements would disturb each other.
     measuring: Arc<Mutex<()>>,
-    /// Becomes true when the assistant is gone.
+    /// Whether the assistant has disconnected.
     is_over: Receiver<bool>,
 }
 
@@ -41,12 +41,12 @@ impl Server {
         Server { program, measuring: Arc::default(), is_over }
     }
 
-    /// What is free when nothing is measured.
+    /// Returns the lock that is held during a measurement.
     pub(crate) fn measuring(&self) -> Arc<Mutex<()>> {
         self.measuring.clone()
     }
 
-    /// Runs a command, with signs of life for who asked for them.
+    /// Runs a command, and sends progress notifications if the client asked for them.
     async fn carry_out(
         &self,
         line: &[String],
@@ -64,7 +64,7 @@ impl Server {
             }
         };
         let mut is_over = self.is_over.clone();
-        // What was measured is kept, although no client waits for the answer any more.
+        // Stop the command gracefully, so that it saves its results although no client waits for the answer.
         let until = async {
             tokio::select! {
                 () = context.ct.cancelled() => {}
@@ -146,7 +146,7 @@ impl ServerHandler for Server {
         context: RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
         let unknown = || ErrorData::resource_not_found(format!("there is no run {}", request.uri), None);
-        // Only an id: a path would be read too.
+        // Accept only ids, because `report` would also read a path.
         let is_id = |id: &&str| id.starts_with(|c: char| c.is_ascii_digit()) && !id.contains(['/', '\\']);
         let id = request.uri.strip_prefix(RUN).filter(is_id).ok_or_else(unknown)?;
         let line = ["report", id, "--format", "text"].map(String::from);
@@ -162,7 +162,7 @@ fn internal(error: std::io::Error) -> ErrorData {
     ErrorData::internal_error(format!("the program can't be run: {error}"), None)
 }
 
-/// What a command said, for a reader with little time. A verdict is not an error, whatever its exit code.
+/// Converts a command's output into a tool result of limited length. A verdict is not an error, whatever its exit code.
 fn answer(said: &Said) -> CallToolResult {
     let (output, errors) = (said.output.trim(), said.errors.trim());
     if output.is_empty() {
@@ -181,7 +181,7 @@ fn answer(said: &Said) -> CallToolResult {
     CallToolResult::success(text)
 }
 
-/// The beginning and the end of a long text: a summary stands last.
+/// Cuts the middle out of a long text. The end is kept because it holds the summary.
 fn shortened(text: &str) -> String {
     let letters = text.chars().count();
     if letters <= LONGEST {

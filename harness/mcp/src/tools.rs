@@ -1,4 +1,4 @@
-//! The tools: what each is for, what it takes, and which command it is.
+//! The MCP tools, each with its description, its arguments and the command that it runs.
 
 use consensus_bench_data::named_manifests::Referent;
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
@@ -14,7 +14,7 @@ struct Argument {
 
 #[derive(Clone, Copy)]
 enum Kind {
-    /// A word behind the command.
+    /// A positional argument.
     Word,
     /// A flag with a value.
     Flag(&'static str),
@@ -22,27 +22,27 @@ enum Kind {
     Text(&'static str),
     /// A flag with several values, separated by commas.
     Names(&'static str),
-    /// `--set NAME=VALUE` for each.
+    /// One `--set NAME=VALUE` for each entry of an object.
     Settings,
 }
 
-/// What a command leaves behind.
+/// The effect of a command on stored data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Leaves {
     Nothing,
-    /// More than there was.
+    /// The command only adds data.
     More,
-    /// Something else in place of what was there.
+    /// The command may overwrite existing data.
     Other,
 }
 
 pub(crate) struct Command {
     name: &'static str,
     about: &'static str,
-    /// What the command line begins with.
+    /// The leading arguments of the command line.
     words: &'static [&'static str],
     arguments: &'static [Argument],
-    /// Whether it measures, which takes a while and must not happen twice at once.
+    /// Whether the command measures. Measurements take a while and must not run concurrently.
     pub(crate) measures: bool,
     leaves: Leaves,
 }
@@ -86,7 +86,8 @@ pub(crate) const COMMANDS: [Command; 9] = [
     Command {
         name: "compare",
         about: "Compares two runs or baselines, and runs both programs side by side if they were saved.",
-        // The default budget. Only runs and baselines accept the flag, so an operand is never executed as a program.
+        // `2m` is the default budget. Only runs and baselines accept the flag, so passing it ensures that an operand is
+        // never executed as a program.
         words: &["compare", "--budget", "2m"],
         arguments: &[
             required("a", Kind::Word, RUN),
@@ -187,7 +188,7 @@ impl Command {
         COMMANDS.iter().find(|command| command.name == name)
     }
 
-    /// As an assistant is told of it.
+    /// Returns the definition of the tool that is sent to assistants.
     pub(crate) fn tool(&self) -> Tool {
         let schema = |argument: &Argument| {
             let mut schema = match argument.kind {
@@ -205,7 +206,7 @@ impl Command {
         input.insert("properties".into(), Value::Object(self.arguments.iter().map(schema).collect()));
         input.insert("required".into(), json!(required));
         input.insert("additionalProperties".into(), false.into());
-        // Who says nothing is taken for one that destroys, and that reaches out into the world.
+        // Without these hints, clients assume that a tool is destructive and accesses external systems.
         let hints = ToolAnnotations::new()
             .read_only(self.leaves == Leaves::Nothing)
             .destructive(self.leaves == Leaves::Other)
@@ -213,7 +214,7 @@ impl Command {
         Tool::new(self.name, self.about, input).with_annotations(hints)
     }
 
-    /// The command line, or what is wrong with the arguments.
+    /// Builds the command line, or returns an error that describes the invalid argument.
     pub(crate) fn line(&self, given: &JsonObject) -> Result<Vec<String>, String> {
         if let Some(unknown) = given.keys().find(|name| self.arguments.iter().all(|one| one.name != **name)) {
             let known: Vec<&str> = self.arguments.iter().map(|one| one.name).collect();
@@ -236,12 +237,13 @@ impl Command {
 impl Argument {
     fn add(&self, value: &Value, line: &mut Vec<String>) -> Result<(), String> {
         let wrong = |what: &str| format!("`{}`: {what}", self.name);
-        // The commands of a manifest are for a person to start. The command line splits lists at commas.
+        // Only a person may start the commands in a manifest, so paths are refused. Each comma-separated part is
+        // checked, because the command line splits lists at commas.
         let is_name = |word: &str| {
             matches!(self.kind, Kind::Text(_))
                 || word.split(',').map(str::trim).chain([word]).all(|one| Referent::of(one) == Referent::Name)
         };
-        // What begins with a dash would be an option of the command.
+        // A value that begins with a dash would be parsed as an option.
         let word = |value: &Value| match value.as_str().map(str::trim) {
             Some(word) if !is_name(word) => {
                 Err(wrong("manifests and other paths can only be named on the command line: give a name"))
@@ -253,7 +255,7 @@ impl Argument {
             Kind::Word => line.push(word(value)?),
             Kind::Flag(flag) | Kind::Text(flag) => line.extend([flag.to_string(), word(value)?]),
             Kind::Names(flag) => {
-                // Some assistants send one name as a text.
+                // Some assistants send a single name as a string instead of an array.
                 let names = match value {
                     Value::Array(names) => names.iter().map(word).collect::<Result<Vec<_>, _>>()?,
                     one => vec![word(one)?],
@@ -328,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_argument_never_becomes_an_option() {
+    fn invalid_arguments_are_rejected() {
         for (tool, given, expected) in [
             ("run", json!({}), "needs `scenarios`"),
             ("run", json!({ "scenarios": ["--live"] }), "is not a name"),

@@ -1,4 +1,4 @@
-//! An assistant's calls, with a stand-in for the program of a suite.
+//! Tests of the MCP server, with a script in place of a suite's program.
 #![cfg(unix)]
 #![allow(clippy::unwrap_used)]
 
@@ -11,7 +11,7 @@ use rmcp::transport::TokioChildProcess;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-/// Says what it was asked; a run takes until it is interrupted.
+/// A script that echoes its arguments. Its runs `endless` and `left` last until they are interrupted.
 const PROGRAM: &str = r#"#!/bin/sh
 case "$*" in
 *endless*) trap 'echo interrupted; exit 130' TERM; while :; do sleep 0.05; done ;;
@@ -32,7 +32,7 @@ fn call(tool: &'static str, arguments: Value) -> CallToolRequestParams {
 }
 
 #[tokio::test]
-async fn an_assistant_finds_its_way_by_descriptions_alone() {
+async fn client_can_call_tools_and_read_resources() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("suite");
     std::fs::write(&program, PROGRAM).unwrap();
@@ -63,7 +63,7 @@ async fn an_assistant_finds_its_way_by_descriptions_alone() {
     assert_eq!((unknown.is_error, text(&unknown).as_str()), (Some(true), "error: no protocol `nobody`"));
     assert!(client.call_tool(call("erase", json!({}))).await.is_err());
 
-    // One measurement at a time; questions in between are answered.
+    // Only one measurement runs at a time, but other requests are answered meanwhile.
     let endless = client.call_tool(call("run", json!({ "scenarios": ["endless"] })));
     let meanwhile = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -90,7 +90,7 @@ async fn an_assistant_finds_its_way_by_descriptions_alone() {
 }
 
 #[test]
-fn a_run_that_its_assistant_left_writes_down_what_it_has() {
+fn run_saves_results_when_assistant_disconnects() {
     use std::io::{BufRead, BufReader, Write};
     use std::process::{Command, Stdio};
     let folder = tempfile::tempdir().unwrap();

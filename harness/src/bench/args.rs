@@ -1,12 +1,12 @@
-//! The flags that Criterion and the harness share. Criterion checks them and explains them; this
-//! reads what the harness must obey too.
+//! The flags that Criterion and the harness share. Criterion validates and documents them; this module parses those
+//! that also apply to the harness.
 
 use consensus_bench_data::exit::EXIT_USAGE;
 use regex::Regex;
 
 use crate::session::Baselines;
 
-/// Criterion's flags that take a value, so that a value is not taken for the filter.
+/// Criterion's flags that take a value. They are listed so that a value is not mistaken for the filter.
 const WITH_VALUE: [&str; 20] = [
     "-b",
     "-c",
@@ -30,32 +30,32 @@ const WITH_VALUE: [&str; 20] = [
     "--warm-up-time",
 ];
 
-/// What the harness obeys of a bench target's command line.
+/// The flags of a bench target that apply to the harness.
 #[derive(Clone, Debug, Default)]
 pub struct BenchArgs {
-    /// Only benchmarks whose id matches run.
+    /// The pattern that a benchmark's id must match.
     pub filter: Option<Regex>,
-    /// The filter is the whole id.
+    /// The complete id of the only benchmark to run, with `--exact`.
     pub exact: Option<String>,
-    /// Keep the results under this name.
+    /// The name under which the results are saved.
     pub save_baseline: Option<String>,
-    /// Compare with the results of this name.
+    /// The name of the baseline to compare with.
     pub baseline: Option<String>,
-    /// A baseline that is missing is not an error.
+    /// Whether a missing baseline is tolerated.
     pub lenient: bool,
-    /// Run everything once, and briefly.
+    /// Whether to run every benchmark once and briefly, as a test.
     pub test: bool,
-    /// Only name the benchmarks.
+    /// Whether to only list the benchmarks.
     pub list: bool,
-    /// Only profile, for Criterion's own benchmarks.
+    /// Whether to only profile the benchmarks that Criterion times.
     pub profile: bool,
 }
 
-/// Holds the flag that Criterion must not see.
+/// The environment variable that holds the baseline flag hidden from Criterion.
 const BASELINE_VARIABLE: &str = "CONSENSUS_BENCH_HIDDEN_BASELINE";
 
 impl BenchArgs {
-    /// Reads this process's flags; ends it with an explanation when they are wrong.
+    /// Parses this process's flags. Exits with an error message if they are invalid.
     pub fn from_env() -> Self {
         let hidden = std::env::var(BASELINE_VARIABLE).ok();
         Self::parse(std::env::args().skip(1).chain(hidden)).unwrap_or_else(|error| {
@@ -86,8 +86,8 @@ impl BenchArgs {
         // `cargo test` runs bench targets without `--bench`; Criterion then tests them as well.
         args.test |= !bench;
         match filter {
-            // Only benchmarks that are marked as ignored, and none is: no id is empty. Who runs tests by lists, such as
-            // nextest, leaves out what is named here.
+            // `--ignored` selects only ignored benchmarks, and there are none, so use the empty id, which matches
+            // nothing. Test runners such as nextest skip everything that is listed under this flag.
             _ if ignored => args.exact = Some(String::new()),
             Some(id) if exact => args.exact = Some(id),
             Some(pattern) => args.filter = Some(Regex::new(&pattern)?),
@@ -96,14 +96,15 @@ impl BenchArgs {
         Ok(args)
     }
 
-    /// Whether a benchmark is asked for.
+    /// Returns whether the filter selects the benchmark `id`.
     pub fn wants(&self, id: &str) -> bool {
         let exact = self.exact.as_deref().is_none_or(|exact| exact == id);
         exact && self.filter.as_ref().is_none_or(|filter| filter.is_match(id))
     }
 }
 
-/// Why a filter can't be used. The error itself draws the pattern with a mark below it, over several lines.
+/// Describes an invalid filter in one line. The regex error has several lines, which show the pattern with a marker
+/// below it.
 fn in_one_line(error: &regex::Error) -> String {
     let text = error.to_string();
     let cause = text.lines().last().unwrap_or_default();
@@ -111,16 +112,16 @@ fn in_one_line(error: &regex::Error) -> String {
     format!("the filter is not a regular expression: {cause}; escape a special character with `\\`")
 }
 
-/// What else the harness has to know of Criterion's flags.
+/// Criterion's flags that control its output and its stored samples.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Manner {
-    /// Everything is to be printed.
+    /// Whether `--verbose` was given.
     pub(super) verbose: bool,
-    /// Criterion's lines are asked for in a format, so they are for a program to read.
+    /// Whether `--output-format` was given, which means that a program reads Criterion's output.
     pub(super) has_format: bool,
-    /// What Criterion measures is kept under no name.
+    /// Whether Criterion's samples are discarded instead of saved as a baseline.
     pub(super) discards: bool,
-    /// Criterion takes the samples of this name instead of new ones.
+    /// The baseline whose samples Criterion loads instead of measuring new ones.
     pub(super) loads: Option<String>,
 }
 
@@ -144,8 +145,9 @@ impl Manner {
     }
 }
 
-/// Lets a run compare with one baseline and save another. Criterion refuses both at once, but compares nothing here: so
-/// this program starts again without the first flag among its arguments. Does nothing in other runs.
+/// Allows a run to compare with one baseline and save another. Criterion refuses that combination of flags, although it
+/// compares nothing here, so the program re-executes itself without the `--baseline` argument. Does nothing unless both
+/// flags are given.
 pub(super) fn hide_baseline_from_criterion() {
     #[cfg(unix)]
     {
@@ -157,7 +159,7 @@ pub(super) fn hide_baseline_from_criterion() {
     }
 }
 
-/// The flag with the baseline to compare with, and all other arguments; none unless another one is to be saved.
+/// Splits the arguments into the `--baseline` flag and the rest. Returns `None` unless `--save-baseline` is given too.
 fn apart(arguments: impl IntoIterator<Item = String>) -> Option<(String, Vec<String>)> {
     let (compared, others): (Vec<_>, Vec<_>) = flags(arguments)
         .into_iter()
@@ -171,7 +173,7 @@ fn apart(arguments: impl IntoIterator<Item = String>) -> Option<(String, Vec<Str
     Some((whole(hidden), others.into_iter().map(whole).collect()))
 }
 
-/// Flags with their values, as Criterion reads them; what is not a flag stands alone.
+/// Pairs each flag with its value, as Criterion does. Positional arguments have no value.
 fn flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<String>)> {
     let mut arguments = arguments.into_iter();
     let mut flags = Vec::new();
@@ -179,7 +181,7 @@ fn flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<Str
         let (flag, mut value) = match argument.split_once('=') {
             Some((flag, value)) if flag.starts_with("--") => (flag.to_string(), Some(value.to_string())),
             _ => match argument.split_at_checked(2) {
-                // `-sNAME` and `-s=NAME`.
+                // Accept `-sNAME` and `-s=NAME`.
                 Some((flag, value)) if !value.is_empty() && WITH_VALUE.contains(&flag) => {
                     (flag.to_string(), Some(value.strip_prefix('=').unwrap_or(value).to_string()))
                 }
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_the_manner_are_known_wherever_they_stand() {
+    fn output_flags_are_parsed_in_any_position() {
         let parse = |line: &str| Manner::parse(line.split_whitespace().map(String::from));
         assert_eq!(parse("--bench --colour never openraft"), Manner::default());
         let all = parse("-v --output-format=bencher --discard-baseline --load-baseline old --baseline x");

@@ -1,5 +1,5 @@
-//! Criterion's own words, turned aside: half a dozen lines for every benchmark, whose numbers stand in our tables.
-//! Its flag `--quiet` leaves most of them, and nothing else can be asked of it.
+//! Hides Criterion's own output, which is half a dozen lines per benchmark and repeats the numbers in our tables. Its
+//! `--quiet` flag keeps most of those lines, and it has no other option to suppress them.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek, Write};
@@ -8,22 +8,22 @@ use std::os::fd::OwnedFd;
 use rustix::io::dup;
 use rustix::stdio::{dup2_stderr, dup2_stdout};
 
-/// Standard output and standard error go to a file until it is dropped.
+/// A guard that redirects standard output and standard error to a file until it is dropped.
 pub(super) struct Aside {
     file: File,
     output: OwnedFd,
-    /// None while standard error stays: on a terminal Criterion keeps one line there that it wipes out itself, and
-    /// which shows how far it is.
+    /// The original standard error, or `None` if it is not redirected. On a terminal, Criterion shows a progress line
+    /// there and erases it itself.
     errors: Option<OwnedFd>,
 }
 
 impl Aside {
-    /// From now on, but for a live line.
+    /// Starts redirecting, but keeps the progress line on a terminal.
     pub(super) fn begin() -> io::Result<Aside> {
         Aside::turned(!io::stdout().is_terminal())
     }
 
-    /// From now on everything.
+    /// Starts redirecting both streams.
     pub(super) fn everything() -> io::Result<Aside> {
         Aside::turned(true)
     }
@@ -53,17 +53,17 @@ impl Aside {
         Ok(())
     }
 
-    /// Runs something with its output shown: what a benchmark itself reports matters. After a panic the
-    /// output stays on.
+    /// Runs `work` without the redirection, so that a benchmark's own messages are shown. After a panic, the
+    /// redirection stays off.
     pub(super) fn aloud<T>(&self, work: impl FnOnce() -> T) -> T {
-        // If it can't be redirected, only the output is affected.
+        // A failed redirection affects only the output, so the error is ignored.
         self.back().ok();
         let done = work();
         self.turn().ok();
         done
     }
 
-    /// Ends it, and gives what was said.
+    /// Ends the redirection and returns the captured output.
     pub(super) fn end(mut self) -> String {
         self.back().ok();
         let mut said = Vec::new();
@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    /// Set in the process that speaks: its outputs are its own.
+    /// The variable that marks the child process, which can redirect its output without affecting other tests.
     const SPEAKER: &str = "CONSENSUS_BENCH_TEST_SPEAKER";
 
     #[test]

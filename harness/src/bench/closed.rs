@@ -1,4 +1,4 @@
-//! The closed loop under Criterion: time per commit with c requests in flight.
+//! The closed loop that Criterion times: the time per commit with a fixed number of requests in flight.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -24,23 +24,23 @@ use super::samples::Samples;
 use super::times::{Timed, times_table};
 use crate::session::Session;
 
-/// One sample may take this long before the cluster counts as hung.
+/// The time that one sample may take before the cluster counts as hung.
 pub(super) const SAMPLE_LIMIT: Duration = Duration::from_secs(60);
-/// Commands of the round that shows that the cluster works, before Criterion sees it.
+/// The number of commands in the round that checks the cluster before Criterion times it.
 const PROBE_COMMANDS: u64 = 100;
 
-/// Criterion as all targets use it: short, because a closed loop repeats itself thousands of times
-/// per sample, and obedient to the command line.
+/// Returns the Criterion instance that all bench targets use, configured from the command line. Its default times are
+/// short, because a closed loop repeats thousands of times per sample.
 pub fn criterion() -> Criterion {
     configured_criterion(|criterion| criterion)
 }
 
-/// The same with other defaults, which the command line overrides.
+/// Returns the usual Criterion instance with `defaults` applied. The command line overrides them.
 pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criterion {
-    // Criterion panics where a filter is not a regular expression.
+    // Validate the flags first, because Criterion panics if the filter is not a regular expression.
     BenchArgs::from_env();
     hide_baseline_from_criterion();
-    // It complains that gnuplot is missing before anyone could choose what draws.
+    // Criterion warns that gnuplot is missing before a plotting backend can be chosen.
     let aside = Aside::everything().ok();
     let criterion = Criterion::default();
     drop(aside);
@@ -49,13 +49,14 @@ pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion
         .sample_size(15)
         .warm_up_time(Duration::from_millis(300))
         .measurement_time(Duration::from_millis(1000))
-        // Fifty times as many, as is usual, take longer than the measurement, for the third digit of an interval.
+        // The default of fifty times as many resamples takes longer than the measurement, and only improves the third
+        // digit of a confidence interval.
         .nresamples(2_000)
         .with_profiler(PprofProfiler::default());
     defaults(criterion).configure_from_args()
 }
 
-/// What a target needs for its closed loops.
+/// The state that a bench target needs to run its closed loops.
 pub(super) struct ClosedLoops<'a> {
     pub(super) criterion: Criterion,
     pub(super) samples: Samples,
@@ -64,7 +65,7 @@ pub(super) struct ClosedLoops<'a> {
 }
 
 impl ClosedLoops<'_> {
-    /// Times every protocol of a scenario with each of these numbers of clients, and prints what came of it.
+    /// Times every protocol in a scenario with each of these numbers of clients, and prints the results.
     pub(super) fn run(
         &mut self,
         session: &mut Session,
@@ -74,13 +75,13 @@ impl ClosedLoops<'_> {
     ) {
         let measures = measures(self.args);
         let talks = talks(self.args, &self.manner);
-        // One for all, so that Criterion's pages set the protocols side by side.
+        // All protocols share one group, so that Criterion's pages show them side by side.
         let mut group = self.criterion.benchmark_group(&scenario.name);
         group.throughput(Throughput::Elements(1));
         let (mut times, mut without, mut reading) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut disturbed = Vec::new();
         for protocol in suite.all() {
-            // A closed loop waits for every answer, and an update may miss a replica permanently.
+            // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
                 let id =
                     |clients: &usize| format!("{}/{}/{}", scenario.name, protocol.name, parameter(*clients));
@@ -129,11 +130,11 @@ impl ClosedLoops<'_> {
         }
         quietly(talks, || group.finish());
         let table = times_table(&scenario.name, &times, self.samples.beside.as_deref());
-        // Criterion's own lines say the same.
+        // Criterion's own output already has these numbers.
         if !table.is_empty() && !talks {
             say!("{table}");
             disturbed.iter().for_each(|line| say!("{line}"));
-            // The overview's summary says it.
+            // The overview prints this note in its summary instead.
             reading.iter().filter(|_| !session.is_overview()).for_each(|line| say!("{line}"));
             if !without.is_empty() && !session.is_overview() {
                 let names = without.join(", ");
@@ -144,24 +145,24 @@ impl ClosedLoops<'_> {
         }
     }
 
-    /// Ends Criterion's part: the page that leads to those of all benchmarks.
+    /// Writes Criterion's index page, which links to the pages of all benchmarks.
     pub(super) fn finish(&self) {
         quietly(talks(self.args, &self.manner), || self.criterion.final_summary());
     }
 }
 
-/// Whether Criterion measures, and not merely tests, lists or profiles.
+/// Returns whether Criterion measures, rather than only testing, listing or profiling.
 pub(super) fn measures(args: &BenchArgs) -> bool {
     !args.test && !args.list && !args.profile
 }
 
-/// Whether Criterion's own lines are printed: when everything is to be, when a program reads them, and when there are no
-/// numbers that could stand in a table.
+/// Returns whether Criterion's own output is shown: in verbose mode, when a program reads it, or when there are no
+/// numbers for a table.
 pub(super) fn talks(args: &BenchArgs, manner: &Manner) -> bool {
     manner.verbose || manner.has_format || !measures(args)
 }
 
-/// Does something of Criterion's, without its lines unless these are to be printed.
+/// Runs `work`, and hides Criterion's output unless `talks` is set.
 pub(super) fn quietly(talks: bool, work: impl FnOnce()) {
     let aside = if talks { None } else { Aside::begin().ok() };
     work();
@@ -172,7 +173,7 @@ pub(super) fn parameter(clients: usize) -> String {
     format!("clients={clients}")
 }
 
-/// Commits `commands` and checks what the cluster did; the check is not timed.
+/// Commits `commands` commands and runs the safety check. Returns the time of the commits, without the check.
 pub(super) fn checked_round(
     closed: &ClosedStage,
     clients: usize,
@@ -189,15 +190,15 @@ pub(super) fn checked_round(
     Ok(took)
 }
 
-/// A cluster with its clients that has shown that it works.
+/// Launches a cluster with its clients, and verifies it with a short round of commands.
 pub(super) fn launched(pair: &Pair, folder: &std::path::Path) -> Result<ClosedStage, String> {
     let stage = ClosedStage::launch(pair, &pair.scenario, folder).map_err(|error| error.to_string())?;
     checked_round(&stage, 1, PROBE_COMMANDS, pair.limits.start)?;
     Ok(stage)
 }
 
-/// Times commits with `clients` requests in flight. What fails is returned, and no number is given. Returns the share
-/// of the time in which other programs had the cluster's core.
+/// Times commits with `clients` requests in flight. Returns the share of the time in which other programs occupied the
+/// cluster's core. A failure returns an error, and no time is reported.
 pub(super) fn closed_loop(
     group: &mut BenchmarkGroup<'_, WallTime>,
     args: &BenchArgs,
@@ -208,7 +209,7 @@ pub(super) fn closed_loop(
     let id = format!("{}/{}/{}", pair.scenario.name, pair.name, parameter(clients));
     let wanted = !args.list && args.wants(&id);
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
-    // Launched before Criterion looks, because it would take the launch for the first sample.
+    // Launch the cluster outside the benchmark, because Criterion would count the launch as the first sample.
     let stage = if wanted { Some(launched(pair, logs.path())?) } else { None };
     if args.profile && stage.as_ref().is_some_and(|closed| !closed.stage().cluster().processes().is_empty()) {
         let why = "`--profile-time` samples this process only, and the replicas run in others";
@@ -223,10 +224,10 @@ pub(super) fn closed_loop(
     Ok(core_use().zip(before).map_or(0.0, |(after, before)| after.share_waited_since(&before)))
 }
 
-/// Commands of each client in a round, at least, when there are several.
+/// The minimum number of commands per client in a round with several clients.
 const LEAST_EACH: u64 = 4;
 
-/// Has Criterion time rounds of this many commands, one of which may fail.
+/// Lets Criterion time `round`, which receives the number of commands to commit. Stops at the first round that fails.
 pub(super) fn timed(
     group: &mut BenchmarkGroup<'_, WallTime>,
     (name, clients): (&str, usize),
@@ -235,12 +236,12 @@ pub(super) fn timed(
 ) -> Result<(), String> {
     let aside = if talks { None } else { Aside::begin().ok() };
     let mut failure = None;
-    // Criterion knows no benchmark that fails, so a failure unwinds through it.
+    // Criterion has no way for a benchmark to fail, so a failure unwinds through it.
     let run = catch_unwind(AssertUnwindSafe(|| {
         group.bench_function(BenchmarkId::new(name, parameter(clients)), |bencher| {
             bencher.iter_custom(|commands| {
-                // Criterion asks for a few commands of what is slow. That would be the time of one, not what a command
-                // takes beside many others.
+                // For a slow protocol, Criterion asks for only a few commands. That would measure the latency of a
+                // single command rather than the time per command under concurrency.
                 let sent = if clients > 1 { commands.max(LEAST_EACH * clients as u64) } else { commands };
                 let mut work = || {
                     if interrupt::requested() {

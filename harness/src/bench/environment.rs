@@ -1,4 +1,4 @@
-//! The scenarios and protocols that the environment chooses for bench targets, whose flags are Criterion's.
+//! The environment variables that choose the scenarios and protocols of bench targets, whose flags belong to Criterion.
 
 use std::path::PathBuf;
 
@@ -8,13 +8,13 @@ use consensus_bench_data::scenario::{self, ScenarioError};
 
 use super::args::BenchArgs;
 
-/// Chooses the preset of the scenario targets; the default is `quick`.
+/// The variable that chooses the preset of the scenario targets. The default preset is `quick`.
 pub const PRESET_VARIABLE: &str = "CONSENSUS_BENCH_PRESET";
-/// The same as [`PRESET_VARIABLE`], which wins if both are set.
+/// An alias of [`PRESET_VARIABLE`], which takes precedence if both are set.
 pub const PROFILE_VARIABLE: &str = "CONSENSUS_BENCH_PROFILE";
-/// Protocols of the targets that take long, separated by commas, or `all`.
+/// The variable that chooses the protocols of slow bench targets: a comma-separated list, or `all`.
 pub const PROTOCOLS_VARIABLE: &str = "CONSENSUS_BENCH_PROTOCOLS";
-/// A scenario file to use instead of a preset.
+/// The variable that names a scenario file to use instead of a preset.
 pub const FILE_VARIABLE: &str = "CONSENSUS_BENCH_SCENARIOS";
 
 /// Returns the names of the protocols to measure in place of the `usual` ones. An empty list means all.
@@ -34,7 +34,7 @@ pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
     }
 }
 
-/// The preset that the environment names, if any.
+/// Returns the preset that the environment names, if any.
 fn chosen_preset() -> Option<String> {
     [PRESET_VARIABLE, PROFILE_VARIABLE].into_iter().find_map(variable)
 }
@@ -43,12 +43,14 @@ fn preset() -> String {
     chosen_preset().unwrap_or_else(|| scenario::usual_profile().into())
 }
 
-/// Whether the scenarios are those of the preset `quick`, whose loads are scaled to each protocol. Others run as written.
+/// Returns whether the scenarios come from the preset `quick`, whose loads are scaled to each protocol. Other scenarios
+/// run as written.
 pub(super) fn has_quick_loads() -> bool {
     variable(FILE_VARIABLE).is_none() && preset() == "quick"
 }
 
-/// A path as its writer meant it; one that is relative to the package is found as well.
+/// Resolves a path against the folder in which the user ran cargo. Falls back to the package's folder if the file
+/// exists only there.
 fn from_caller(path: PathBuf) -> PathBuf {
     let meant = folder_of_caller().join(&path);
     if !meant.is_file() && path.is_file() { path } else { meant }

@@ -1,7 +1,7 @@
-//! Filters that match nothing. A slip such as `raft_rs` for `raft-rs` must not look like a run in which all is well.
+//! Detects filters that match nothing. A typo such as `raft_rs` for `raft-rs` must not look like a successful run.
 //!
-//! A target cannot know whether cargo will run another one. So the first target without a match of its own runs what the
-//! filter matches among all scenarios, and fails if that is nothing.
+//! A bench target cannot know whether cargo will run another target after it. The first target without a match of its
+//! own therefore searches all scenarios, runs those that match, and fails if none does.
 
 use consensus_bench_data::store::Store;
 use consensus_bench_run::suite::Suite;
@@ -13,13 +13,13 @@ use crate::call::Call;
 
 /// The reason why a target runs nothing.
 pub(super) enum Unmatched {
-    /// An earlier target of the same `cargo bench` has run what the filter matches.
+    /// An earlier target of the same `cargo bench` has already run the matching benchmarks.
     Served,
-    /// The filter matches no benchmark, as the text explains.
+    /// The filter matches no benchmark. The string is the error message.
     Nothing(String),
 }
 
-/// Returns the pieces that a target runs under the filter, and whether an earlier target has run something that it matches.
+/// Returns the pieces that a target runs under the filter, and whether the filter has matched in an earlier target.
 pub(super) fn matched(
     own: Vec<Piece>,
     suite: &Suite,
@@ -41,15 +41,15 @@ pub(super) fn matched(
             }))
         }
         (false, earlier) => {
-            // Without the note, a later target only runs the same benchmarks again.
+            // If this cannot be recorded, a later target merely repeats the same benchmarks.
             call.map(|call| call.note_match(&store, stood_in));
             Ok((pieces, earlier.is_some()))
         }
     }
 }
 
-/// Returns the pieces with a match, and their benchmarks if they are other targets'. `earlier` holds those that earlier targets
-/// ran in place of others, once the filter has matched.
+/// Returns the matching pieces, and the ids of their benchmarks if they belong to other targets. `earlier` holds the
+/// ids that earlier targets ran on behalf of others, or is `None` if the filter has not matched yet.
 fn chosen(
     own: Vec<Piece>,
     suite: &Suite,
@@ -77,7 +77,8 @@ pub(super) fn everything(suite: &Suite) -> Result<Vec<Piece>, Unusable> {
     Ok([Piece::commit(suite)?].into_iter().chain(scenarios).collect())
 }
 
-/// What has to match something; none without a filter, and in lists, which may be empty.
+/// Returns the filter that must match a benchmark, or `None` without a filter or with `--list`, whose output may be
+/// empty.
 pub(super) fn asked(args: &BenchArgs) -> Option<&str> {
     let pattern = args.exact.as_deref().or(args.filter.as_ref().map(|filter| filter.as_str()));
     pattern.filter(|pattern| !pattern.is_empty() && !args.list)
@@ -100,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_is_explained_by_what_it_may_have_meant() {
+    fn mistyped_filter_gets_a_suggestion() {
         let explained = |pattern| explained(pattern, &["openraft", "raft-rs"]);
         assert_eq!(
             explained("raft_rs"),
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_that_the_filter_matches_runs_once_whichever_targets_cargo_starts() {
+    fn matching_scenario_runs_once_across_bench_targets() {
         let suite = Suite::default().select(&["no-op".into()]).unwrap();
         let run = |target: &str, filter: &str, earlier: Option<&[String]>| {
             let own = Piece::of(configured_plans().unwrap().take(target).unwrap(), &suite, Closed::Scenario)
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_filter_has_to_match() {
+    fn match_is_required_only_with_a_filter() {
         let parse = |line: &str| BenchArgs::parse(line.split_whitespace().map(String::from)).unwrap();
         assert_eq!(asked(&parse("--bench --baseline before raft_rs")), Some("raft_rs"));
         assert_eq!(asked(&parse("--bench --test --exact commit/raft_rs")), Some("commit/raft_rs"));

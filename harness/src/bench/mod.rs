@@ -1,7 +1,7 @@
-//! Bench targets: a scenario and one call. The only module that sees Criterion.
+//! The entry points of bench targets, each of which is a single call. Only this module uses Criterion.
 //!
-//! Ids read `scenario/protocol/parameter=value`. A target obeys Criterion's flags for Criterion's
-//! part (closed loop) and for the harness's own (open loop, in phases).
+//! Ids have the form `scenario/protocol/parameter=value`. Criterion's flags apply both to the closed loops that
+//! Criterion times and to the open loops that the harness measures.
 
 mod args;
 mod aside;
@@ -43,17 +43,17 @@ pub fn overview_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || overview::target(protocols, suite, &BenchArgs::from_env()))
 }
 
-/// The target `commit`: the closed loop alone, with 1, 64 and 256 clients.
+/// Runs the target `commit`, which has only the closed loop, with 1, 64 and 256 clients.
 pub fn commit(suite: &Suite) -> ExitCode {
     run(suite, || Ok(Target::of("commit", vec![Piece::commit(suite)?])))
 }
 
-/// As [`commit`], of some protocols only unless a filter or [`PROTOCOLS_VARIABLE`] asks for others.
+/// Runs [`commit`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others.
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || Ok(Target::of("commit", vec![Piece::commit(&usual("commit", protocols, suite)?)?])))
 }
 
-/// One benchmark of the target `commit` inside `group` of another target, whose name is given too.
+/// Runs one benchmark of the target `commit` in another target's `group`, whose name is `name`.
 pub fn commit_closed_loop(
     group: &mut BenchmarkGroup<'_, WallTime>,
     name: &str,
@@ -66,14 +66,14 @@ pub fn commit_closed_loop(
     closed::closed_loop(group, args, &protocol.pair(&scenario, Limits::default()), clients, true).map(drop)
 }
 
-/// The target of some scenarios: where one is about load, the closed loop with its clients under
-/// Criterion; then what the harness measures of it.
+/// Runs the named scenarios. For a load scenario, Criterion first times a closed loop with the scenario's clients. The
+/// harness then measures the scenario itself.
 pub fn scenarios(names: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || of_scenarios(names, suite))
 }
 
-/// As [`scenarios`], of some protocols only unless a filter or [`PROTOCOLS_VARIABLE`] asks for others: what
-/// takes long is not done for all by default.
+/// Runs [`scenarios`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others. This
+/// keeps slow scenarios from running for every protocol by default.
 pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || of_scenarios(names, &usual(names.first().unwrap_or(&""), protocols, suite)?))
 }
@@ -84,8 +84,8 @@ pub fn overview(_names: &[&str], _protocols: &[&str], suite: &Suite) -> Option<E
     take_over(suite)
 }
 
-/// The target of response times where this share of commands reads, in percent: every protocol that can read, in each of its
-/// ways, without Criterion.
+/// Measures response times with `percent` % reads, without Criterion. Every protocol that supports reads runs in each
+/// of its read modes.
 pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     run(suite, || {
         let plan = Plan { read_percent: Some(percent), ..configured_plans()?.take("latency")? };
@@ -93,7 +93,7 @@ pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     })
 }
 
-/// Every scenario of the preset over every protocol, without Criterion.
+/// Runs every scenario of the preset for every protocol, without Criterion.
 pub fn comprehensive(suite: &Suite) -> ExitCode {
     run(suite, || {
         let pieces = Piece::all(configured_plans()?.take_all(), suite, Closed::Nothing)?;
@@ -113,14 +113,14 @@ fn of_scenarios(names: &[&str], suite: &Suite) -> Result<Target, Unusable> {
     Ok(Target::of(names.first().unwrap_or(&"scenarios"), Piece::all(plans, suite, Closed::Scenario)?))
 }
 
-/// Returns the protocols that a target measures, and says how to get the others.
+/// Returns the protocols that a target measures, and prints how to select the others.
 fn usual(target: &str, protocols: &[&str], suite: &Suite) -> Result<Suite, Unusable> {
     let args = BenchArgs::from_env();
     let asked = chosen_protocols(protocols, &args);
     let selected = suite.select(&asked)?;
     let others = suite.all().len().saturating_sub(selected.all().len());
     if others > 0 && !args.list {
-        // As cargo says to what it starts.
+        // Cargo sets this variable for the programs that it starts.
         let package =
             std::env::var("CARGO_PKG_NAME").map_or_else(|_| String::new(), |name| format!(" -p {name}"));
         eprintln!(

@@ -1,7 +1,9 @@
-//! What an adapter and the harness cost: a library's closed loop beside the same library in a bare program.
+//! Measures the overhead of an adapter and the harness, by comparing a library's closed loop with the same library in a
+//! bare program.
 //!
-//! Both take turns in short blocks, because one after the other would compare two stretches of time and what else the
-//! machine did in them. Blocks that stand next to each other make a pair, and the pairs' ratios are the result.
+//! The two sides are interleaved in short blocks, because measuring one after the other would also compare the
+//! machine's noise in two periods. Adjacent blocks form a pair, and the result is computed from the ratios of the
+//! pairs.
 
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -26,26 +28,27 @@ use super::samples::{Samples, Time};
 use super::target::{failed, usage};
 use super::times::{Timed, shown};
 
-/// Blocks of each side that Criterion asks for, and how long all of them take together: short enough that what the
-/// machine does meanwhile hits both sides of a pair.
+/// The number of blocks that Criterion requests for each side, and their total duration. Blocks are short enough that
+/// the machine's noise affects both sides of a pair.
 const BLOCKS: usize = 30;
 const MEASURE: Duration = Duration::from_millis(500);
 const WARM_UP: Duration = Duration::from_millis(150);
-/// Seed of who goes first.
+/// The seed that determines which side runs first in each pair.
 const SEED: u64 = 1;
 
-/// Commits this many commands in a closed loop, and says how long that took.
+/// A function that commits the given number of commands in a closed loop and returns the elapsed time.
 pub type Commit = Box<dyn FnMut(u64) -> Duration>;
 
-/// A library in a bare program, beside its adapter.
+/// A library in a bare program, to be compared with its adapter.
 pub struct Bare<'a> {
-    /// The protocol that is the adapter.
+    /// The name of the adapter's protocol.
     pub protocol: &'a str,
-    /// Starts the bare cluster with its clients.
+    /// The function that starts the bare cluster with its clients.
     pub launch: &'a dyn Fn() -> Commit,
 }
 
-/// The target `overhead`: each bare program and its adapter with this many clients, and the ratio of the two.
+/// Runs the target `overhead`, which times each bare program and its adapter with `clients` clients and prints their
+/// ratio.
 pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     const GROUP: &str = "overhead";
     let criterion = configured_criterion(|criterion| {
@@ -63,7 +66,7 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     let talks = talks(&args, &manner);
     let mut criterion = samples.configure(criterion);
     let mut group = criterion.benchmark_group(GROUP);
-    // Blocks of one length, whose ratios count alike.
+    // All blocks have the same length, so that their ratios have equal weight.
     group.throughput(Throughput::Elements(1)).sampling_mode(SamplingMode::Flat);
     let (mut rows, mut code) = (Vec::new(), ExitCode::SUCCESS);
     for bare in bare {
@@ -72,7 +75,7 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
                 .run(&mut group, &samples, talks)
         });
         match row {
-            // A filter may leave nothing of a library.
+            // The filter may exclude both benchmarks of a library.
             Ok(row) if row.bare.is_none() && row.adapter.is_none() => {}
             Ok(row) => rows.push(row),
             Err(reason) => code = failed(&format!("{GROUP}/{}: {reason}", bare.protocol), EXIT_TOOL),
@@ -86,7 +89,7 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     code
 }
 
-/// What is measured together.
+/// A bare program and its adapter, which are measured together.
 struct Sides<'a> {
     protocol: &'a Registration,
     clients: usize,
@@ -95,12 +98,12 @@ struct Sides<'a> {
     args: &'a BenchArgs,
 }
 
-/// What came of it.
+/// The results for one library.
 struct Row {
     protocol: String,
     bare: Option<Timed>,
     adapter: Option<Timed>,
-    /// Times per commit of the blocks of a pair, the bare one first.
+    /// The times per commit of each pair of blocks: the bare program's, then the adapter's.
     pairs: Vec<(f64, f64)>,
 }
 
@@ -116,7 +119,7 @@ impl Sides<'_> {
         let parameter = parameter(self.clients);
         let ids = names.each_ref().map(|name| [self.scenario.name.as_str(), name, &parameter]);
         let wanted = ids.map(|id| !self.args.list && self.args.wants(&id.join("/")));
-        // A profile is of one side, and so is the time of one that stands alone.
+        // Do not interleave when profiling, or when the filter selects only one side.
         let in_turns = wanted == [true; 2] && measures(self.args);
         let mut pairs = Vec::new();
         let mut times = [None, None];
@@ -136,7 +139,8 @@ impl Sides<'_> {
         Ok(Row { protocol: pair.name, bare, adapter, pairs })
     }
 
-    /// Has Criterion time one side, while the other takes its turns too; returns the pairs of blocks.
+    /// Lets Criterion time one side while the other side is interleaved with it. Returns the times of the pairs of
+    /// blocks.
     fn benchmark(
         &self,
         group: &mut BenchmarkGroup<'_, WallTime>,
@@ -161,14 +165,14 @@ impl Sides<'_> {
             blocks.push((commands, took.map(|took| took.as_nanos() as f64 / commands as f64)));
             Ok(took[side])
         })?;
-        // Those before the last length came up only warmed up.
+        // Blocks whose length differs from the last block's belong to the warm-up.
         let length = blocks.last().map(|block| block.0);
         let measured = blocks.into_iter().filter(|block| Some(block.0) == length && runs == [true; 2]);
         Ok(measured.map(|(_, [bare, adapter])| (bare, adapter)).collect())
     }
 }
 
-/// Gives a side the time of its own blocks, where it has some.
+/// Replaces a side's time with an estimate from its blocks, if there are enough of them.
 fn of_blocks(timed: &mut Option<Timed>, blocks: impl Iterator<Item = f64>) {
     let blocks: Vec<f64> = blocks.collect();
     let found = hodges_lehmann(&blocks).zip(hodges_lehmann_interval(&blocks));
@@ -196,7 +200,7 @@ fn table(rows: &[Row], clients: usize) -> String {
     }
 }
 
-/// The adapter's time over the bare program's, with the interval of the signed-rank test.
+/// Formats the ratio of the adapter's time to the bare program's, with the confidence interval of the signed-rank test.
 fn ratio(pairs: &[(f64, f64)]) -> Option<String> {
     let logs = log_ratios(pairs);
     let (ratio, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
@@ -209,8 +213,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ratio_is_the_adapters_over_the_bare_programs_whatever_the_machine_does_to_a_pair() {
-        // The machine becomes four times as slow on the way, and one block of the adapter stalls.
+    fn overhead_ratio_is_robust_to_drift_and_outliers() {
+        // The machine gradually becomes four times as slow, and one block of the adapter stalls.
         let mut pairs: Vec<(f64, f64)> =
             (0..40).map(|pair| f64::from(1 + pair / 10)).map(|slow| (100.0 * slow, 125.0 * slow)).collect();
         pairs[7].1 *= 50.0;

@@ -1,5 +1,5 @@
-//! The overview, which answers the main questions for one protocol of each family. It leaves out what another scenario or the
-//! gate's exact tier measures too.
+//! The overview, which answers the main questions for one protocol of each family. It omits measurements that another
+//! scenario or the gate's exact tier already covers.
 
 use consensus_bench_data::caller::variable;
 use consensus_bench_data::plan::{Plan, Work};
@@ -18,26 +18,28 @@ const WITH_TABLES: [&str; 5] = ["cost", "wan", "long_life", "scalability", "stre
 /// The scenarios that only the summary and the report show.
 const SUMMARISED: [&str; 6] =
     ["virtual_byzantine", "low_load", "resources", "throughput", "durable", "fault_tolerance"];
-/// Faults of a list that run in real time.
+/// The number of faults that are kept from a scenario's list in real time.
 const FAULTS: usize = 1;
-/// Sizes of a sweep, and its numbers of clients. Only the best loop of each size is shown.
+/// The number of cluster sizes in a sweep, and its client counts. Only the best closed loop of each size is shown.
 const SIZES: usize = 3;
 const CLIENTS: [usize; 2] = [16, 256];
-/// The phases before the ladder of rates, in seconds. Each of its clusters repeats the warm-up.
+/// The maximum durations of the phases before the throughput search, in seconds. Each cluster of the search repeats the
+/// warm-up.
 const WARM_UP_S: f64 = 0.1;
 const RAMP_S: f64 = 0.5;
-/// The ladder ends when the highest rate is known this well. A shared machine's speed varies by more.
+/// The relative precision at which the throughput search ends. A shared machine's speed varies by more than this.
 const PRECISION: f64 = 0.06;
-/// A disk's speed varies by more still.
+/// The precision with a log on disk, whose speed varies even more.
 const PRECISION_WITH_LOG: f64 = 0.15;
 /// The length of a probe, in seconds.
 const PROBE_S: f64 = 0.2;
-/// The measured phase of `resources`, in seconds. The long life shows whether memory grows.
+/// The length of the measured phase of `resources`, in seconds. The scenario `long_life` shows whether memory grows.
 const RESOURCES_S: f64 = 1.0;
-/// That of `low_load`, which has enough requests for its p99.
+/// The length of the measured phase of `low_load`, in seconds. It includes enough requests for a p99.
 const LOW_LOAD_S: f64 = 2.0;
 
-/// Returns the overview of the protocols that are chosen, or all scenarios where the filter chooses among those.
+/// Returns the overview of the chosen protocols. Returns all scenarios instead if the filter selects individual
+/// scenarios.
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<Target, Unusable> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
     if args.list || variable(FILE_VARIABLE).is_some() {
@@ -71,7 +73,8 @@ fn is_byzantine(one: &Registration) -> bool {
     one.protocol.descriptor().family == protocol_core::Family::Byzantine
 }
 
-/// Returns the protocols whose benchmarks the filter wants, if it wants all benchmarks of each of them.
+/// Returns the protocols that the filter selects, or `None` if it selects no benchmark or only some of a protocol's
+/// benchmarks.
 fn named_protocols(pieces: &[Piece], suite: &Suite, args: &BenchArgs) -> Option<Vec<String>> {
     let mut named = Vec::new();
     for protocol in suite.all() {
@@ -85,7 +88,7 @@ fn named_protocols(pieces: &[Piece], suite: &Suite, args: &BenchArgs) -> Option<
     (!named.is_empty()).then_some(named)
 }
 
-/// Returns the plan with only its first faults and sizes in real time, and with a shorter ramp before a search.
+/// Shortens a plan that runs in real time: it keeps only the first faults and cluster sizes, and gets shorter phases.
 fn shortened(mut plan: Plan) -> Plan {
     if let Work::Throughput(_) = plan.work {
         for phase in &mut plan.scenario.phases {
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_takes_real_time_is_shortened_and_stays_valid() {
+    fn only_real_time_plans_are_shortened_and_stay_valid() {
         let plans = Plans::of_profile("quick").unwrap();
         let short = |name| shortened(plans.take(name).unwrap());
         let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));

@@ -1,4 +1,4 @@
-//! The pieces of a target: each is a scenario with its protocols.
+//! The pieces of a bench target. A piece is a scenario with its protocols.
 
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::args::BenchArgs;
 use super::closed::parameter;
 
-/// Clients of the `commit` target.
+/// The client counts of the `commit` target.
 const COMMIT_CLIENTS: [usize; 3] = [1, 64, 256];
 
 /// The reason why a target has no pieces.
@@ -25,11 +25,11 @@ pub(super) enum Unusable {
 /// The closed loops that Criterion times.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Closed {
-    /// None.
+    /// No closed loop.
     Nothing,
-    /// One with the scenario's clients, if the scenario is about load.
+    /// One closed loop with the scenario's clients, if it is a load scenario.
     Scenario,
-    /// Those of `commit`, and the harness measures nothing.
+    /// The closed loops of `commit`. The harness measures no rows.
     Only,
 }
 
@@ -53,7 +53,7 @@ impl Piece {
         Piece::of(commit_scenario()?.into(), suite, Closed::Only)
     }
 
-    /// Returns the numbers of clients of its closed loops.
+    /// Returns the client count of each closed loop.
     pub(super) fn clients(&self) -> Vec<usize> {
         match self.closed {
             Closed::Only => COMMIT_CLIENTS.into(),
@@ -62,12 +62,12 @@ impl Piece {
         }
     }
 
-    /// Returns whether the harness measures rows of it.
+    /// Returns whether the harness measures rows for this piece.
     pub(super) fn has_rows(&self) -> bool {
         self.closed != Closed::Only
     }
 
-    /// Returns the ids of its benchmarks of one protocol.
+    /// Returns the ids of this piece's benchmarks for one protocol.
     pub(super) fn ids_of(&self, protocol: &Registration, args: &BenchArgs) -> Vec<String> {
         let has_loops = protocol.protocol.descriptor().order != Order::Set;
         let loops = self.clients().into_iter().filter(|_| has_loops).map(parameter);
@@ -75,7 +75,7 @@ impl Piece {
         loops.chain(row).map(|last| format!("{}/{}/{last}", self.plan.scenario.name, protocol.name)).collect()
     }
 
-    /// Returns the ids of its benchmarks that the filter wants.
+    /// Returns the ids of this piece's benchmarks that match the filter.
     pub(super) fn wanted(&self, args: &BenchArgs) -> Vec<String> {
         let ids = self.suite.all().iter().flat_map(|protocol| self.ids_of(protocol, args));
         ids.filter(|id| args.wants(id)).collect()

@@ -1,4 +1,4 @@
-//! `--profile-time` for Criterion: the same files as `consensus-bench profile` writes, per benchmark.
+//! Implements Criterion's `--profile-time`. It writes the same files as `consensus-bench profile`, for each benchmark.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -11,8 +11,8 @@ use consensus_bench_profile::{
 };
 use criterion::profiler::Profiler;
 
-/// Commands that closed loops committed since the process began. Criterion's profiler and the benchmark that
-/// it watches know nothing of each other.
+/// The number of commands that closed loops have committed in this process. It is global because Criterion gives the
+/// profiler no access to the benchmark.
 static COMMITTED: AtomicU64 = AtomicU64::new(0);
 
 /// Counts commands that a closed loop committed.
@@ -20,7 +20,7 @@ pub(super) fn committed(commands: u64) {
     COMMITTED.fetch_add(commands, Relaxed);
 }
 
-/// Samples the whole process by CPU time. Waits are not seen.
+/// A profiler that samples the whole process by CPU time. It does not record time spent waiting.
 #[derive(Default)]
 pub struct PprofProfiler {
     running: Option<(Sampling, u64)>,
@@ -62,7 +62,7 @@ fn write(
     Ok(files)
 }
 
-/// What an id `scenario/protocol/parameter=value` says.
+/// Parses an id of the form `scenario/protocol/parameter=value`.
 fn named(id: &str) -> Profiled {
     let mut parts = id.splitn(3, '/').map(str::to_string);
     let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_says_scenario_protocol_and_clients() {
+    fn id_is_parsed_into_scenario_protocol_and_clients() {
         let named = named("high_load/raft-rs/clients=64");
         assert_eq!((named.scenario.as_str(), named.protocol.as_str()), ("high_load", "raft-rs"));
         assert_eq!(named.load, ProfiledLoad::Closed { clients: 64 });

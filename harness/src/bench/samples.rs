@@ -1,8 +1,9 @@
-//! Criterion's files: what it measured, and the baselines that other tools such as critcmp read.
+//! Criterion's files: its samples, and the baselines that other tools such as critcmp read.
 //!
-//! Criterion compares every benchmark with its stored samples and says that performance has improved or regressed. That
-//! is wrong where the machine is shared, because old samples come from another hour. It compares nothing when the
-//! baseline that it is given does not exist, so it gets such a name, and what it measured is copied to the right one here.
+//! Criterion compares every benchmark with its stored samples and reports that performance has improved or regressed.
+//! On a shared machine that verdict is unreliable, because the stored samples were taken at another time. Criterion
+//! skips the comparison if its baseline does not exist, so this module gives it a nonexistent name and then copies the
+//! new samples to the real baseline.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -13,16 +14,16 @@ use serde::Deserialize;
 
 use super::args::{BenchArgs, Manner};
 
-/// The name of a baseline that never exists: Criterion keeps the pages of a benchmark in `report`, and nothing below it has
+/// The name of a baseline that never exists. Criterion keeps a benchmark's pages in `report`, which has no entry with
 /// this name.
 const NOTHING_TO_COMPARE_WITH: &str = "report/nothing";
-/// Where Criterion leaves what it measured last.
+/// The folder in which Criterion stores its latest samples.
 const NEWEST: &str = "new";
-/// Under which name it keeps that when no other is given.
+/// The default name of Criterion's baseline.
 const USUAL: &str = "base";
 /// The files of a baseline.
 const FILES: [&str; 5] = ["benchmark.json", "estimates.json", "raw.csv", "sample.json", "tukey.json"];
-/// Criterion cuts names of folders after this many bytes.
+/// The length in bytes to which Criterion truncates folder names.
 const LONGEST_NAME: usize = 64;
 
 /// The typical time of an iteration, in nanoseconds, with its 95 % interval.
@@ -33,19 +34,19 @@ pub(super) struct Time {
     pub(super) upper: f64,
 }
 
-/// Criterion's folder, and what is to become of what it measures.
+/// Criterion's output folder, and the baselines to save, show and load.
 #[derive(Clone, Debug)]
 pub(super) struct Samples {
     home: PathBuf,
-    /// Keep them under this name.
+    /// The baseline under which new samples are saved.
     save: Option<String>,
-    /// Show those of this name beside them.
+    /// The baseline whose times are shown beside the new ones.
     pub(super) beside: Option<String>,
-    /// The name that Criterion reads its samples from; what it measures when there is none.
+    /// The baseline that Criterion loads its samples from, or `None` if it measures new ones.
     loads: Option<String>,
 }
 
-/// `estimates.json`.
+/// The contents of `estimates.json`.
 #[derive(Deserialize)]
 struct Estimates {
     mean: Estimate,
@@ -65,7 +66,7 @@ struct Interval {
 }
 
 impl Samples {
-    /// As the command line asks for it.
+    /// Creates the configuration from the command line.
     pub(super) fn of(args: &BenchArgs, manner: &Manner) -> Samples {
         let save = args.save_baseline.clone().or_else(|| args.baseline.is_none().then(|| USUAL.into()));
         Samples {
@@ -76,12 +77,12 @@ impl Samples {
         }
     }
 
-    /// Criterion with this folder, and without conclusions.
+    /// Configures Criterion to write to this folder and to skip its own comparison.
     pub(super) fn configure(&self, criterion: Criterion) -> Criterion {
         criterion.output_directory(&self.home).retain_baseline(NOTHING_TO_COMPARE_WITH.into(), false)
     }
 
-    /// The time of a benchmark that was measured since then; none when nothing was.
+    /// Returns the time of a benchmark, or `None` if Criterion has written no result after `since`.
     pub(super) fn measured(&self, id: [&str; 3], since: SystemTime) -> Option<Time> {
         match &self.loads {
             Some(name) => self.stored(id, name),
@@ -100,7 +101,7 @@ impl Samples {
         )
     }
 
-    /// The time under a name; none when there is none that can be read.
+    /// Returns the time stored in the baseline `name`, or `None` if it is missing or unreadable.
     pub(super) fn stored(&self, id: [&str; 3], name: &str) -> Option<Time> {
         let text = std::fs::read(self.folder(id).join(name).join("estimates.json")).ok()?;
         let Estimates { mean, slope } = serde_json::from_slice(&text).ok()?;
@@ -109,7 +110,7 @@ impl Samples {
         Some(Time { ns: point_estimate, lower: lower_bound, upper: upper_bound })
     }
 
-    /// Keeps what was measured of a benchmark under the name that was asked for.
+    /// Copies a benchmark's latest samples to the requested baseline, if any.
     pub(super) fn save(&self, id: [&str; 3]) -> Result<(), String> {
         let Some(name) = &self.save else { return Ok(()) };
         let (from, to) = (self.folder(id).join(NEWEST), self.folder(id).join(name));
@@ -119,7 +120,7 @@ impl Samples {
         copied.map_err(|error| format!("baseline `{name}` of Criterion in {}: {error}", to.display()))
     }
 
-    /// What to say when no benchmark of a group has the baseline that is asked for.
+    /// Returns an error message if no benchmark of `group` has the requested baseline.
     pub(super) fn missing(&self, args: &BenchArgs, group: &str) -> Option<String> {
         let name = args.baseline.as_ref().filter(|_| !args.lenient)?;
         let below = |folders: Vec<PathBuf>| -> Vec<PathBuf> {
@@ -140,7 +141,7 @@ impl Samples {
         })
     }
 
-    /// `home/group/function/parameter`, each as Criterion makes a folder's name of it.
+    /// Returns `home/group/function/parameter`, with each part sanitized as Criterion does for folder names.
     fn folder(&self, id: [&str; 3]) -> PathBuf {
         let named = |part: &str| {
             let safe: String =
@@ -151,7 +152,8 @@ impl Samples {
     }
 }
 
-/// `CRITERION_HOME`, or the folder `criterion` of cargo's target folder, wherever our own runs are kept.
+/// Returns `CRITERION_HOME`, or else the folder `criterion` in cargo's target directory, regardless of where the
+/// harness stores its runs.
 fn home() -> PathBuf {
     if let Some(home) = std::env::var_os("CRITERION_HOME") {
         return home.into();
@@ -164,7 +166,7 @@ fn home() -> PathBuf {
     target.unwrap_or_else(|| Store::from_environment("").home.with_file_name("")).join("criterion")
 }
 
-// The exports ask the same tool.
+// The tests of the exports run the same tool, so the module is shared.
 #[cfg(test)]
 #[path = "../../tools/exchange/src/export/installed.rs"]
 mod installed;
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn critcmp_itself_reads_what_a_bench_leaves_and_nothing_is_compared() {
+    fn critcmp_reads_saved_samples_and_criterion_skips_comparison() {
         let folder = tempfile::tempdir().unwrap();
         let samples = samples(folder.path(), Some("main"));
         for _ in 0..2 {
@@ -214,7 +216,7 @@ mod tests {
             samples.save(ID).unwrap();
             assert_eq!(samples.stored(ID, "main"), Some(time));
         }
-        // Where Criterion keeps what it concludes from stored samples.
+        // Criterion would store the result of a comparison in this folder.
         assert!(!samples.folder(ID).join("change").exists());
         assert_eq!(
             samples.measured(ID, SystemTime::now() + Duration::from_secs(1)),
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_baseline_that_no_benchmark_has_is_named_with_those_there_are() {
+    fn missing_baseline_error_lists_existing_baselines() {
         let folder = tempfile::tempdir().unwrap();
         let samples = samples(folder.path(), Some("main"));
         let asked = |name: &str| BenchArgs { baseline: Some(name.into()), ..BenchArgs::default() };

@@ -37,7 +37,7 @@ impl Target {
     }
 
     pub(super) fn run(self, suite: &Suite) -> ExitCode {
-        // First, because it ends the process with an explanation when a flag is wrong.
+        // This comes first, because it exits with an error message if a flag is invalid.
         let criterion = criterion();
         fit_terminal();
         let (args, manner) = (BenchArgs::from_env(), Manner::from_env());
@@ -113,14 +113,14 @@ fn session_options(
     manner: &Manner,
     has_rows: bool,
 ) -> Result<SessionOptions, HistoryError> {
-    // Without a terminal each start would leave a line, and cargo names every target that it runs.
+    // Without a terminal, each start would print a line, and cargo already names every target that it runs.
     let quiet = !manner.verbose && !std::io::stderr().is_terminal();
     Ok(SessionOptions {
         baselines: if has_rows { Baselines::from(args) } else { Baselines::default() },
         verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
-        // A mere test is not a measurement to remember.
+        // A test run is not recorded in the history.
         history: if args.test { None } else { Some(Retention::from_environment()?) },
-        // Nor does it take the place of one on the page of all targets.
+        // A test run also stays off the report that combines all targets.
         call: if args.test || args.list { None } else { Call::of_this_process() },
         is_test: args.test,
         ..SessionOptions::default()
@@ -135,7 +135,8 @@ fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &
     let with_id = |job: Job| (format!("{}/{}", job.pair.id(), plan.work.id()), job);
     let jobs = suite.all().iter().map(|protocol| with_id(job_of(protocol, &plan, Limits::default())));
     let mut wanted = Vec::from_iter(jobs.filter(|(id, _)| args.wants(id)));
-    // The floor belongs to the table, whichever protocols it has. Tools that run single benchmarks do not get it.
+    // The instrument's floor is part of every table, whichever protocols are selected. It is omitted for tools that run
+    // single benchmarks.
     if !(wanted.is_empty() || args.list || args.test || args.exact.is_some()) {
         wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
     }
@@ -163,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mere_test_leaves_neither_a_page_nor_a_place_among_the_targets() {
+    fn test_mode_is_left_out_of_reports() {
         let options = |test| {
             session_options(&BenchArgs { test, ..BenchArgs::default() }, &Manner::default(), true).unwrap()
         };

@@ -1,25 +1,25 @@
-//! Times per commit of the closed loops, as a target prints them.
+//! Formats the closed loops' times per commit for a bench target's output.
 
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
 use super::samples::Time;
 
-/// Characters of a line.
+/// The maximum width of a line, in characters.
 const COLUMNS: usize = 100;
 
-/// What became of one protocol with this many clients.
+/// The result for one protocol and client count.
 #[derive(Clone, Debug)]
 pub(super) struct Timed {
     pub(super) protocol: String,
     pub(super) clients: usize,
     pub(super) time: Time,
-    /// What the baseline has that was asked for.
+    /// The time in the requested baseline.
     pub(super) stored: Option<Time>,
 }
 
-/// The times of one scenario: a table of protocols and clients, or a line where all have the same clients. `beside` is
-/// the baseline that was asked for; nothing of nothing.
+/// Formats the times of one scenario as a table of protocols and client counts, or as a line if there is only one
+/// client count. `beside` is the requested baseline. Returns an empty string if there are no times.
 pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>) -> String {
     let (mut clients, mut protocols): (Vec<usize>, Vec<&str>) = Default::default();
     for timed in times {
@@ -35,7 +35,7 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
         let timed = times.iter().find(|one| one.protocol == protocol && one.clients == clients);
         timed.map_or_else(|| NOTHING.into(), shown)
     };
-    // Stored times were measured in another hour: they are shown, and nothing is concluded from them.
+    // Stored times were measured at another time, so they are shown without a verdict.
     let note = beside.map(|name| format!("; the times of `{name}` are in brackets, without a verdict"));
     let note = note.filter(|_| times.iter().any(|one| one.stored.is_some())).unwrap_or_default();
     if clients.len() == 1 {
@@ -59,7 +59,7 @@ fn in_words(clients: usize) -> String {
     if clients == 1 { "1 client".into() } else { format!("{clients} clients") }
 }
 
-/// A time with its interval, and in brackets the stored one.
+/// Formats a time with its confidence interval, followed by the stored time in brackets.
 pub(super) fn shown(timed: &Timed) -> String {
     let time = |time: &Time| quantity::in_unit(time.ns, "ns");
     let Time { ns, lower, upper } = timed.time;

@@ -1,4 +1,4 @@
-//! `consensus-bench baseline`: results kept under a name.
+//! `consensus-bench baseline`: manages results that are saved under a name.
 
 mod counts;
 

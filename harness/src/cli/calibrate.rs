@@ -1,4 +1,4 @@
-//! `consensus-bench calibrate`: measures what work costs on this machine.
+//! `consensus-bench calibrate`: measures the costs of work on this machine.
 
 use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -27,12 +27,12 @@ use super::lists::Trimmed;
 use super::validate::Validate;
 use super::{Format, step_line};
 
-/// Probes of each kind of machine time.
+/// The number of probes for each of the machine's timings.
 const PROBES: usize = 1_000;
 const PROBES_IN_BRIEF: usize = 80;
-/// What stands beside numbers of [`Design::brief`].
+/// The warning attached to numbers measured with [`Design::brief`].
 const BRIEF: &str = "measured only briefly, with --brief: unreliable";
-/// Costs that miss the loops that they were fitted to by more than this, in the median, are marked.
+/// The largest median error of the fit to the closed loops. Costs with a larger error are marked as disturbed.
 const FIT_ERROR_AT_MOST: f64 = 0.15;
 
 #[derive(Args)]
@@ -69,7 +69,7 @@ pub(super) enum CalibrateCommand {
     Validate(Validate),
 }
 
-/// What was measured, and where it went.
+/// The JSON output: the calibration and the path that it was written to.
 #[derive(Serialize)]
 struct Report<'a> {
     path: &'a Path,
@@ -130,7 +130,7 @@ impl Calibrate {
         Ok(EXIT_OK)
     }
 
-    /// Fills the calibration. Returns the protocols that can't be simulated, and why.
+    /// Fills in the calibration. Returns the protocols that were skipped, each with the reason.
     fn measure(
         &self,
         suite: &Suite,
@@ -164,7 +164,7 @@ impl Calibrate {
         if not_calibrated.len() == suite.all().len() {
             return Err(Failure::usage(NOT_SIMULATED));
         }
-        // How long the probes' threads wait says nothing: they share a core by design.
+        // The run delay of the probes is not checked, because their threads share a core by design.
         line.set_message("threads, links and the disk");
         calibration.machine_times =
             measure_machine(folder, probes).map_err(|error| Failure::of("this machine", error))?;
@@ -172,7 +172,7 @@ impl Calibrate {
         Ok(not_calibrated)
     }
 
-    /// Why the costs of one protocol are not to be trusted.
+    /// Returns the reasons why one protocol's costs are unreliable.
     fn doubts(&self, fit_error_median: f64, run_delay_share: f64) -> Vec<String> {
         let brief = self.brief.then(|| BRIEF.to_string());
         let missed = (fit_error_median > FIT_ERROR_AT_MOST).then(|| {
@@ -188,17 +188,19 @@ impl Calibrate {
         brief.into_iter().chain(missed).chain(waited).collect()
     }
 
-    /// Who asks for all protocols gets those that can be simulated and keep up with closed loops, which those
-    /// of gossip need not, and a report on the others. Whatever else goes wrong is an error.
+    /// Returns whether a protocol is skipped and reported instead of failing the command. This happens only when all
+    /// protocols were requested, and only for a protocol that cannot be simulated or a gossip protocol that cannot keep
+    /// up with a closed loop.
     fn passes_over(&self, order: Order, error: &RunError) -> bool {
         let is_too_slow = order == Order::Set && matches!(error, RunError::ClosedLoop(_));
         self.protocol.is_empty() && (is_not_simulated(error) || is_too_slow)
     }
 }
 
-/// The costs of protocols that the file has already, which stay. A file that is out of date or broken is replaced, with a
-/// line that says so; `is_own` is the one where this machine's costs belong. Elsewhere only what was a calibration of
-/// this machine is replaced: anything else may be there once.
+/// Returns the protocol costs to keep from the existing file. An outdated or corrupt file is replaced, with a message.
+///
+/// `is_own` is whether `path` is the default location of this machine's costs. A file elsewhere is replaced only if it
+/// was a calibration of this machine, because any other file may be the only copy.
 fn costs_before(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCosts>, Failure> {
     let kept = |reason| {
         let path = path.display();
@@ -236,7 +238,7 @@ fn costs_before(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCos
     Ok(left)
 }
 
-/// A folder for logs, on the disk where runs keep theirs.
+/// Creates a temporary folder for logs, on the disk where runs keep their logs.
 pub(super) fn scratch_folder(store: &Store) -> std::io::Result<tempfile::TempDir> {
     std::fs::create_dir_all(&store.home)?;
     tempfile::tempdir_in(&store.home)
@@ -292,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn brief_numbers_take_no_others_place_and_say_what_they_are() {
+    fn brief_calibration_needs_an_output_and_is_marked() {
         assert!(parsed(&["--brief"]).is_err());
         let brief = parsed(&["--brief", "--output", "costs.json"]).unwrap();
         assert_eq!(brief.doubts(0.0, 0.0), [BRIEF]);
@@ -303,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_cannot_be_measured_is_passed_over_and_only_when_all_are_asked_for() {
+    fn unmeasurable_protocols_are_skipped_only_when_all_are_selected() {
         let not_simulated =
             || RunError::Settings(LaunchError::NotSimulated { protocol: "toy", why: "it is a toy" });
         let all = parsed(&[]).unwrap();

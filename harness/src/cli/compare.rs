@@ -1,4 +1,5 @@
-//! `consensus-bench compare`: two runs or baselines, a run and the committed counts, two programs, or two protocols.
+//! `consensus-bench compare`: compares two runs or baselines, a run with the committed counts, two programs, or two
+//! protocols.
 
 use std::path::Path;
 use std::time::Duration;
@@ -53,7 +54,7 @@ pub(super) struct Compare {
     pub(super) judging: Judging,
 }
 
-/// The flags shared with the gate are listed by the operands that they apply to.
+/// Moves the flags shared with the gate under the help heading of the operands that they apply to.
 fn under_heading(flag: Arg) -> Arg {
     if flag.get_id() == "format" {
         flag.help("Output format; markdown and junit are only for programs and protocols")
@@ -64,17 +65,18 @@ fn under_heading(flag: Arg) -> Arg {
     }
 }
 
-/// What an operand names.
+/// The kind of an operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Stored results, and any unknown name: the error of the store lists what exists.
+    /// Stored results. An unknown name also has this kind, because the store's error lists the names that exist.
     Run,
     Program,
     Protocol,
 }
 
 impl Kind {
-    /// Stored results win over a protocol of the same name, and over the executable bit of their file.
+    /// Classifies an operand. Stored results take precedence over a protocol of the same name, and over the executable
+    /// bit of their file.
     fn of(operand: &str, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Kind {
         let is_unknown = || matches!(store.load(operand), Err(StoreError::UnknownReference { .. }));
         if operand == EXACT_BASELINE {
@@ -97,7 +99,8 @@ impl Kind {
     }
 }
 
-/// Some file systems mark every file as executable, so JSON never counts.
+/// Returns whether `path` is an executable file. JSON files never count, because some file systems mark every file as
+/// executable.
 fn is_executable(path: &Path) -> bool {
     #[cfg(unix)]
     let may_run = path.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::mode(&file) & 0o111 != 0);
@@ -119,7 +122,7 @@ impl Compare {
         }
     }
 
-    /// The kind of both operands; an error if they differ, or if a flag does not apply to them.
+    /// Returns the kind of both operands. Fails if their kinds differ, or if a flag does not apply to that kind.
     pub(super) fn kind(&self, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Result<Kind, Failure> {
         let (a, b) = (&self.a, &self.b);
         let mixed = |one: &str, is: &str, other: &str| {
@@ -131,7 +134,7 @@ impl Compare {
             (first, second) if first == second => first,
             (Kind::Program, _) => return Err(Failure::usage(mixed(a, "an executable program", b))),
             (_, Kind::Program) => return Err(Failure::usage(mixed(b, "an executable program", a))),
-            // It may be meant as a baseline that was never saved, which scripts tell by the exit code.
+            // The other operand may be a baseline that was never saved, which scripts detect by the exit code.
             (Kind::Protocol, _) => return Err(Failure::baseline(mixed(a, "a protocol", b))),
             _ => return Err(Failure::baseline(mixed(b, "a protocol", a))),
         };
@@ -143,7 +146,7 @@ impl Compare {
         }
     }
 
-    /// The first flag that was given and means nothing for this kind of operands.
+    /// Returns the first given flag that does not apply to this kind of operand.
     fn misfit(&self, kind: Kind) -> Option<&'static str> {
         let format = self.judging.format;
         let mut flags = Vec::new();
@@ -245,7 +248,8 @@ impl Compare {
     }
 }
 
-/// How a row ran otherwise than its committed counts. Those know their task, or else are of a built-in scenario.
+/// Describes how a row's conditions differ from those of its committed counts, or returns `None` if they match. Counts
+/// without a recorded task are assumed to come from a built-in scenario.
 fn other_than_committed(
     RowOfRun { run, row }: RowOfRun,
     committed: &ExactValues,
@@ -267,7 +271,7 @@ fn other_than_committed(
         let mut plan = built_in.all.iter().find(|plan| plan.scenario.name == row.scenario.name)?.clone();
         // Counts of other seeds are committed too, in rows of their own.
         plan.scenario.seed = row.scenario.seed;
-        // A protocol that can't have the size of a scenario's cluster has another.
+        // A protocol that does not support the scenario's cluster size runs with another size.
         if let Some(job) = registration.map(|one| job_of(one, &plan, Limits::default())) {
             (plan.scenario, plan.work) = (job.pair.scenario, job.work);
         }

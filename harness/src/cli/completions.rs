@@ -1,4 +1,4 @@
-//! `consensus-bench completions`: a script with which a shell completes commands and flags.
+//! `consensus-bench completions`: prints a shell script that completes commands and flags.
 
 use std::path::PathBuf;
 
@@ -26,7 +26,7 @@ impl Completions {
     }
 }
 
-/// Written to memory, because the generators panic if standard output is closed.
+/// Returns the completion script. It is generated in memory, because the generators panic if standard output is closed.
 pub(super) fn script(shell: Shell, mut definition: Command, program: &str) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut definition, program, &mut script);

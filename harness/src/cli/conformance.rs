@@ -1,4 +1,4 @@
-//! `consensus-bench conformance`: the checks of a protocol that has a manifest instead of Rust tests.
+//! `consensus-bench conformance`: runs the conformance checks for a protocol that has a manifest instead of Rust tests.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +21,8 @@ use protocol_program::Program;
 use super::failure::Failure;
 use super::settings;
 
-/// Most checks wait for their clusters, so more of them run at once than there are cores.
+/// The number of checks that run concurrently. It may exceed the number of cores, because most checks wait for their
+/// clusters.
 const AT_ONCE: usize = 4;
 
 #[derive(Args)]
@@ -70,7 +71,7 @@ impl Conformance {
             while let Some(check) = next() {
                 let verdict = check.run(&with_settings);
                 match &verdict {
-                    // The error below says why.
+                    // The program's failure is reported below.
                     _ if program.failure().is_some() => {}
                     Verdict::Passed => say!("ok       {}", check.name),
                     Verdict::Skipped(why) => say!("skipped  {}: {why}", check.name),
@@ -101,7 +102,7 @@ impl Conformance {
     }
 }
 
-/// A program with the values of `--set`, wherever a check sets no other.
+/// A program with the values of `--set`. A check's own settings take precedence.
 struct WithSettings<'a> {
     program: &'a Program,
     values: Vec<(&'static Tunable, f64)>,
@@ -129,7 +130,8 @@ impl<'a> WithSettings<'a> {
     }
 }
 
-/// What checks expect follows from their own times and commands.
+/// Returns whether the checks set this tunable themselves. Their expected results depend on their own timing and
+/// workload.
 fn is_chosen_by_checks(tunable: &Tunable) -> bool {
     let of_workload = [Operation::READ_PERCENT_OF_LOG, Operation::KEYS, Operation::SKEW, Operation::SIZES];
     Timing::default().in_force_ms(tunable).is_some() || of_workload.iter().any(|one| one.name == tunable.name)
@@ -160,7 +162,7 @@ impl Protocol for WithSettings<'_> {
     }
 }
 
-/// Measures where a command is when the server acknowledges it, and compares that with the manifest.
+/// Measures how a command is stored when the server acknowledges it, and compares that with the manifest's claim.
 fn check_server(server: &dyn Protocol) -> Result<u8, Failure> {
     let descriptor = server.descriptor();
     let Examined { seen, with_held_disks, doubt } = examine(server, COMMANDS).map_err(Failure::tool)?;

@@ -3,7 +3,7 @@
 use clap::Command;
 pub(super) use consensus_bench_command::help::*;
 
-/// The group that only programs with servers list. Its commands work in every program.
+/// The group that is listed only in programs with servers. Its commands work in every program.
 const SERVERS: &str = "Servers";
 
 /// Every visible command, in the order of the help.

@@ -1,4 +1,4 @@
-//! `consensus-bench list`: what there is to run.
+//! `consensus-bench list`: lists the protocols and scenarios.
 
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::{say, with_own_command};
@@ -48,7 +48,7 @@ fn print_scenarios(scenarios: &[Scenario]) {
     print_names(scenarios.iter().map(|one| (one.name.as_str(), one.about.as_str())));
 }
 
-/// Names with what they are beside them.
+/// Prints names with their descriptions in two columns.
 fn print_names<'a>(lines: impl Iterator<Item = (&'a str, &'a str)> + Clone) {
     let width = lines.clone().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
     lines.for_each(|(name, about)| say!("{}", labelled(&format!("  {name:width$}  "), about)));
@@ -62,7 +62,7 @@ fn print_protocol(registration: &Registration) {
         labelled(&format!("{} ({}): ", registration.name, protocol.family.name()), protocol.implementation)
     );
     say!("{}", labelled("  commit: ", &guarantee_in_words(protocol.commit_means)));
-    // They were checked when the protocol was registered.
+    // The settings were checked when the protocol was registered.
     let settings = Settings::checked(registration.settings.clone(), &protocol).unwrap_or_default();
     let mut sizes = [3, 5].map(|replicas| protocol.size_for(replicas)).to_vec();
     sizes.dedup();
@@ -86,7 +86,7 @@ fn print_protocol(registration: &Registration) {
     }
 }
 
-/// The quorums of clusters of 3 and 5 replicas, or of the next sizes that the protocol can have.
+/// Returns the quorums of clusters of 3 and 5 replicas, or of the next sizes that the protocol supports.
 fn listed_quorums(registration: &Registration) -> Vec<ClusterQuorums> {
     let protocol = registration.protocol.descriptor();
     ClusterQuorums::of(&protocol, &registration.settings, [3, 5].map(|replicas| protocol.size_for(replicas)))

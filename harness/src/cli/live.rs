@@ -1,4 +1,4 @@
-//! What runs right now, for Prometheus and whatever else reads OpenMetrics.
+//! An HTTP endpoint that serves the current run's metrics as OpenMetrics, for Prometheus and similar tools.
 
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -8,19 +8,19 @@ use std::time::Duration;
 use consensus_bench_exchange::export::escaped;
 use consensus_bench_load::progress::{Seen, now};
 
-/// A reader that is slower than this is left alone.
+/// The read and write timeout of a connection.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Of a question, at most.
+/// The maximum size of a request, in bytes.
 const LONGEST_QUESTION: u64 = 16 * 1024;
 const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Answers on this port of this machine, on a thread of its own, and gives the address; port 0 takes a free one.
+/// Serves the metrics on this port of localhost, on a new thread, and returns the address. Port 0 picks a free port.
 pub(super) fn serve(port: u16) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     let address = listener.local_addr()?;
     std::thread::Builder::new().name("live".into()).spawn(move || {
         for stream in listener.incoming().flatten() {
-            // Who leaves early gets no answer.
+            // Ignore errors from clients that disconnect early.
             answer(stream).ok();
         }
     })?;
@@ -46,7 +46,7 @@ fn answer(mut stream: TcpStream) -> io::Result<()> {
 }
 
 fn metrics(now: &[(String, Seen)]) -> String {
-    // Several that take turns are one step together, without a protocol.
+    // Skip the step that groups interleaved protocols, whose id names no protocol.
     let labelled = now.iter().filter_map(|(id, seen)| {
         let (scenario, protocol) = id.split_once('/')?;
         Some((format!("scenario=\"{}\",protocol=\"{}\"", escaped(scenario), escaped(protocol)), seen))
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn only_this_machine_is_answered_and_only_about_metrics() {
+    fn endpoint_serves_only_metrics_on_loopback() {
         let address = serve(0).unwrap();
         assert!(address.ip().is_loopback());
         let ask = |path: &str| {
@@ -136,7 +136,7 @@ mod tests {
             ask("/metrics?x=1").starts_with("HTTP/1.1 200 OK\r\n") && ask("/metrics").ends_with("# EOF\n")
         );
         assert!(ask("/etc/passwd").starts_with("HTTP/1.1 404 "));
-        // Someone who leaves without a question holds up nobody.
+        // A client that disconnects without a request does not block others.
         drop(TcpStream::connect(address).unwrap());
         assert!(ask("/metrics").contains("# EOF"));
     }

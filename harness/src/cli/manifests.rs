@@ -1,7 +1,8 @@
 //! Protocols that the command line names by the path of a manifest, as in `--protocol ./my-raft.toml`.
 //!
-//! A manifest is built and tried once. Then this program starts itself again with the manifest in its environment, where
-//! every process of the run finds it. Only the command line can add a manifest; results and receipts hold just its name.
+//! A manifest's program is built and tested once. This program then re-executes itself with the manifest in its
+//! environment, where every process of the run finds it. Only the command line can add a manifest; results and receipts
+//! hold just its name.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,10 +17,11 @@ use super::failure::Failure;
 use super::step_line;
 use crate::place::start_again;
 
-/// The manifest of a folder.
+/// The file name of the manifest in a folder.
 const USUAL: &str = "protocol.toml";
 
-/// Replaces each path of a manifest by the name of its protocol. It does not return if a manifest is new to this process.
+/// Replaces each path of a manifest with the name of its protocol. If a manifest is new to this process, the program
+/// re-executes itself and this function does not return.
 pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
     let mut named = named_manifests::all();
     let known = named.len();
@@ -41,12 +43,12 @@ pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
     Err(Failure::tool(start_again(std::env::args_os().skip(1).collect(), BTreeMap::from([variable]))))
 }
 
-/// The suite with the manifests of this process.
+/// Returns the suite extended with the manifests of this process.
 pub(super) fn added_to(suite: &Suite) -> Result<Suite, Failure> {
     manifests::added_to(suite, &named_manifests::all()).map_err(Failure::usage)
 }
 
-/// Refuses names that are no protocols but folders with a manifest, and says how to write them.
+/// Rejects a name that is not a protocol but a folder with a manifest, and suggests writing it as a path.
 pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Result<(), Failure> {
     match protocols.iter().find(|name| suite.get(name).is_err() && Path::new(name).join(USUAL).is_file()) {
         Some(name) => Err(Failure::usage(format!(
@@ -56,7 +58,7 @@ pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Resu
     }
 }
 
-/// Builds a manifest's program, tries it if it is a replica, and returns the name of its protocol.
+/// Builds a manifest's program, tests it if it is a replica program, and returns the name of its protocol.
 fn prepare(typed: &str) -> Result<String, Failure> {
     let located = read(Path::new(typed)).map_err(|why| Failure::usage(format!("{typed}: {why}")))?;
     let (name, line) = (located.manifest.name.clone(), step_line());
@@ -65,7 +67,7 @@ fn prepare(typed: &str) -> Result<String, Failure> {
     line.finish_and_clear();
     let failed = |why: String| Failure::tool(format!("{typed}: {why}"));
     built.map_err(failed)?;
-    // A manifest that gives no protocol is reported when the suite is known.
+    // If the manifest yields no protocol, the error is reported later, once the suite is known.
     if let Ok(protocol) = located.protocol(&[])
         && let Some(program) = Program::behind(&*protocol)
     {

@@ -1,4 +1,4 @@
-//! The arguments of every command that name protocols.
+//! Finds and normalizes the arguments that name protocols, for every command.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use consensus_bench_run::suite::Suite;
 
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
-/// Makes `all` what no name at all means: everything that can be done so. A protocol of that name is meant itself. What is
-/// named twice is meant once: results, logs and baselines go by names.
+/// Normalizes the selected names. `all` becomes the empty list, which selects every applicable protocol, unless a
+/// protocol has that name. Duplicates are removed, because results, logs and baselines are keyed by name.
 pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
     if let Subcommands::Run(run) = command {
         keep_first(&mut run.scenario);
@@ -20,7 +20,7 @@ pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
     }
 }
 
-/// The list by which a command selects protocols.
+/// Returns the list with which a command selects protocols.
 fn selection_of(command: &mut Subcommands) -> Option<&mut Vec<String>> {
     Some(match command {
         Subcommands::Run(run) => &mut run.protocol,
@@ -43,7 +43,7 @@ fn selection_of(command: &mut Subcommands) -> Option<&mut Vec<String>> {
     })
 }
 
-/// Every argument of a command that can name a protocol.
+/// Returns every argument of a command that can name a protocol.
 pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
     match command {
         Subcommands::List { protocols, .. } => protocols.iter_mut().collect(),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_named_twice_runs_once() {
+    fn duplicate_names_run_once() {
         let Subcommands::Run(run) = parsed("c|run|--protocol|b,a,b|--scenario|s|--scenario|s") else {
             panic!()
         };
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn all_is_what_no_name_means() {
+    fn all_is_equivalent_to_an_empty_selection() {
         for command in [
             "run",
             "explore",

@@ -1,5 +1,5 @@
-//! `consensus-bench new`: a package for protocols of one's own that builds, benches and judges itself, and further
-//! protocols for it.
+//! `consensus-bench new`: creates a package that builds, benchmarks and gates the user's own protocols, or adds a
+//! protocol to such a package.
 
 mod language;
 mod protocol;
@@ -17,7 +17,7 @@ use self::protocol::{Template, add_protocol, file_of, type_of};
 use self::source::Source;
 use super::failure::Failure;
 
-/// Files of a new package. `NAME`, `CRATE` and `SOURCE` are replaced.
+/// The files of a new package. The placeholders `NAME`, `CRATE` and `SOURCE` are replaced.
 const FILES: [(&str, &str); 9] = [
     (MANIFEST, include_str!("../../new/Cargo.toml.in")),
     (README, include_str!("../../new/README.md")),
@@ -27,10 +27,11 @@ const FILES: [(&str, &str); 9] = [
     (TESTS, include_str!("../../new/conformance.rs")),
     (".cargo/config.toml", include_str!("../../new/config.toml")),
     (POLICY, include_str!("../../new/policy.toml")),
-    // Policy and committed counts are found beside it.
+    // The policy and the committed counts are located relative to this folder.
     ("baselines/.gitkeep", ""),
 ];
-/// Files that GitHub reads at the top of a repository. `PLACE` is the package's folder within it.
+/// The GitHub workflows, which belong at the root of the repository. `PLACE` is the package's folder within the
+/// repository.
 const WORKFLOWS: [(&str, &str); 2] = [
     (".github/workflows/bench.yml", include_str!("../../new/bench.yml")),
     (".github/workflows/bench-comment.yml", include_str!("../../new/bench-comment.yml")),
@@ -42,7 +43,7 @@ const POLICY: &str = "ci/policy.toml";
 const IGNORED: &str = ".gitignore";
 /// The protocol that every new package has.
 const FIRST: &str = "primary-backup";
-/// Names that cargo refuses for packages, or that hide a crate which the package needs.
+/// Names that cargo refuses for packages, or that would shadow a crate that the package needs.
 const TAKEN: [&str; 10] = [
     "test",
     "core",
@@ -55,9 +56,9 @@ const TAKEN: [&str; 10] = [
     "protocol-tokio",
     "tokio",
 ];
-/// Crates that a module of the same name hides from the list of protocols.
+/// Crates that a module of the same name would shadow in the list of protocols.
 const HIDDEN: [&str; 3] = ["std", "consensus-bench", "protocol-core"];
-/// Words of the language, which can't name a module or a library.
+/// Rust keywords, which can't name a module or a library.
 const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final fn for gen \
                         if impl in let loop macro match mod move mut override priv pub ref return self static struct super \
                         trait true try type typeof unsafe unsized use virtual where while yield";
@@ -93,13 +94,14 @@ impl New {
         match (&self.protocol, &self.folder) {
             (Some(name), _) => {
                 add_protocol(Path::new(""), name, template)?;
-                // Only what is new is formatted.
+                // Format only the new file.
                 settle(Path::new("."), &["rustfmt", "--edition=2024", &format!("src/{}", file_of(name))]);
             }
             (None, Some(folder)) => {
                 make_package(folder, self.source.as_deref(), template)?;
-                // The lock file keeps all versions: a commit before the first build would otherwise contain one that the
-                // gate can't build with. A build does the same, and says why it can't.
+                // Update the lock file now, keeping all versions. Otherwise a commit made before the first build would
+                // contain a lock file that the gate can't build with. Errors are ignored, because a build does the same
+                // update and reports them.
                 settle(folder, &["cargo", "update", "--workspace", "--quiet"]);
                 settle(folder, &["cargo", "fmt", "--quiet"]);
             }
@@ -123,7 +125,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     let workflows = WORKFLOWS.map(|(file, text)| (top.join(file), placed(text, &place)));
     let mut files: Vec<(PathBuf, String)> = texts.into_iter().chain(workflows).collect();
     for (file, text) in &mut files {
-        // The reader of a README knows what NAME is in an example.
+        // `--protocol NAME` in the README is a placeholder for the reader, so it is kept.
         *text = text.replace("--protocol NAME", "--protocol \0").replace("NAME", &name).replace('\0', "NAME");
         *text = text.replace("CRATE", &name.replace('-', "_"));
         if file.ends_with(MANIFEST) {
@@ -153,14 +155,14 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     Ok(())
 }
 
-/// Writes the files of a new folder within a repository, unless one of them would replace a file.
+/// Writes the files of a new folder within a repository. Fails without writing if that would overwrite a file.
 fn write_files(
     mut files: Vec<(PathBuf, String)>,
     (folder, top): (&Path, &Path),
     built: &[&str],
     made: &str,
 ) -> Result<(), Failure> {
-    // A repository may have these; nothing else that is there may be lost.
+    // A repository may already have a README and workflows, which are kept. Any other existing file is an error.
     let (readme, ignored) = (folder.join(README), folder.join(IGNORED));
     let mut kept = WORKFLOWS.map(|(file, _)| top.join(file)).to_vec();
     kept.push(readme.clone());
@@ -191,7 +193,8 @@ fn write_files(
     Ok(())
 }
 
-/// The repository that a folder will be part of: not one that ignores it, as a home folder's may.
+/// Returns the root of the git repository that will contain `folder`. A repository that ignores the folder does not
+/// count, as may happen with one in the home folder.
 fn repository_of(folder: &Path) -> Option<PathBuf> {
     let top = folder.ancestors().find(|above| above.join(".git").exists())?;
     let mut git = Command::new("git");
@@ -200,14 +203,14 @@ fn repository_of(folder: &Path) -> Option<PathBuf> {
     (!is_ignored).then(|| top.to_path_buf())
 }
 
-/// Fits files to the package and to the style of its owner, where the tools for that are installed.
+/// Runs a command such as a formatter in `folder`. Failures are ignored, because the tool may not be installed.
 fn settle(folder: &Path, words: &[&str]) {
     let mut command = Command::new(words[0]);
     command.current_dir(folder).args(&words[1..]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status().ok();
 }
 
-/// The folder as the system calls it, which `.` or one that is still to be made does not say.
+/// Returns the canonical path of a folder, which may be `.` or may not exist yet.
 fn settled(folder: &Path) -> PathBuf {
     let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
     let there = absolute.ancestors().find_map(|above| Some((above, above.canonicalize().ok()?)));
@@ -217,14 +220,14 @@ fn settled(folder: &Path) -> PathBuf {
     })
 }
 
-/// As a shell takes it.
+/// Formats a path for a shell, with quotes if needed.
 fn shown(folder: &Path) -> String {
     let folder = folder.display().to_string();
     let is_plain = folder.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
     if is_plain { folder } else { format!("'{}'", folder.replace('\'', "'\\''")) }
 }
 
-/// A workflow for a package with this place in its repository.
+/// Replaces `PLACE` in a workflow with the package's folder within its repository.
 fn placed(text: &str, place: &str) -> String {
     let is_keyword = ["null", "true", "false"].iter().any(|word| place.eq_ignore_ascii_case(word));
     let is_plain =
@@ -233,7 +236,7 @@ fn placed(text: &str, place: &str) -> String {
     let line = |line: &str| match (line.split_once(": ").filter(|_| line.contains("PLACE")), place) {
         (Some((_, "PLACE")), "") => String::new(),
         (_, "") => line.replace("PLACE/", "") + "\n",
-        // YAML reads a string of JSON as it is, whatever ` #` or `: ` it has. Unquoted, `2024` would be a number.
+        // YAML reads a JSON string literally, even if it contains ` #` or `: `. Unquoted, `2024` would be a number.
         (Some((key, value)), _) if !is_plain || place.starts_with(|letter: char| !letter.is_alphabetic()) => {
             let value = if value == "PLACE" { place.into() } else { filled(value) };
             format!("{key}: {}\n", serde_json::Value::from(value))
@@ -343,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repository_may_begin_with_files_and_none_is_lost() {
+    fn existing_files_in_a_repository_are_kept() {
         let folder = tempfile::tempdir().unwrap();
         let package = folder.path().join("fresh");
         write(&package.join(".git/HEAD"), "").unwrap();
@@ -360,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn workflows_are_at_the_top_of_the_repository_and_know_where_the_package_is() {
+    fn workflows_go_to_repository_root_with_package_path() {
         let folder = tempfile::tempdir().unwrap();
         let [alone, within] = ["alone", "library/of mine/bench"].map(|name| folder.path().join(name));
         write(&folder.path().join("library/.git"), "gitdir: elsewhere").unwrap();
@@ -373,7 +376,7 @@ mod tests {
         assert!(alone.contains("hashFiles('Cargo.lock')") && !alone.contains("working-directory"), "{alone}");
         assert!(within.contains("hashFiles('of mine/bench/Cargo.lock')"), "{within}");
         assert!(within.contains("working-directory: \"of mine/bench\"\n"), "{within}");
-        // Another suite in the same repository leaves them.
+        // A second suite in the same repository leaves the workflows unchanged.
         let (other, shared) =
             (folder.path().join("library/other"), folder.path().join("library").join(workflow));
         write(&shared, "mine").unwrap();
@@ -383,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_sources_that_can_t_be_used_are_refused_before_anything_is_written() {
+    fn invalid_names_and_sources_are_refused_before_writing() {
         let folder = tempfile::tempdir().unwrap();
         for name in ["My-Suite", "1st", "a b", "-x", "x-", "a--b", "é", "consensus-bench", "loop"] {
             let error =
@@ -400,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn any_folder_is_one_value_of_the_workflow() {
+    fn folder_is_quoted_as_one_yaml_value() {
         let text =
             "path: |\n  PLACE/target\nkey: a-${{ hashFiles('PLACE/lock') }}\nworking-directory: PLACE\n";
         for (place, expected) in [

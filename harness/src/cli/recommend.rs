@@ -1,4 +1,4 @@
-//! `consensus-bench recommend`: what to change, by the results of a run, its profiles and the history.
+//! `consensus-bench recommend`: recommends changes based on a run's results, its profiles and the history.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ use crate::advice::{
 };
 use crate::call::newest_runs;
 
-/// Runs and profiles that are looked through for the newest one of a protocol.
+/// The maximum number of runs or profiles searched for a protocol's newest one.
 const LOOKED_THROUGH: usize = 100;
 
 #[derive(Args)]
@@ -68,7 +68,7 @@ impl Recommend {
         }
         let store = store();
         let mut all = Advice::default();
-        // What ends the trials does not take with it what is known by then.
+        // If a trial fails, the advice gathered so far is still printed before the error.
         let mut tried = Ok(());
         for (run, folder) in self.runs_or_profiles(suite, &store)? {
             let advice = self.advise_on(suite, &store, &run, folder, &mut tried)?;
@@ -90,8 +90,8 @@ impl Recommend {
         Ok(if interrupt::requested() { interrupt::EXIT_INTERRUPTED } else { EXIT_OK })
     }
 
-    /// Advice on all of one run, which is kept in its folder if it has one: before anything is tried, and after each
-    /// trial.
+    /// Returns the advice for a whole run. If the run has a folder, the advice is saved there before the trials and
+    /// after each trial.
     fn advise_on(
         &self,
         suite: &Suite,
@@ -124,7 +124,7 @@ impl Recommend {
         Ok(advice)
     }
 
-    /// Tries the first recommendations, if that was asked for.
+    /// Runs trials of the first recommendations, if `--verify` was given.
     fn try_first(
         &self,
         suite: &Suite,
@@ -146,7 +146,7 @@ impl Recommend {
             let mut one = one.clone();
             let was_tried = try_out(&mut one, pair, &plan, None);
             if interrupt::requested() {
-                // Its last block was cut short.
+                // The trial's last block was cut short, so its result is discarded.
                 break;
             }
             let failed = |error| Failure::tool(format!("verifying: {error}"));
@@ -164,7 +164,7 @@ impl Recommend {
         self.protocol.is_empty() || self.protocol.contains(protocol)
     }
 
-    /// Advice on the code of protocols whose profiles are of other work than the runs.
+    /// Adds advice on code from the newest profiles, for protocols that got no such advice from the runs.
     fn add_newest_profiles(&self, suite: &Suite, store: &Store, all: &mut Advice) {
         if self.run.is_some() {
             return;
@@ -184,7 +184,7 @@ impl Recommend {
         all.withheld.extend(found.withheld);
     }
 
-    /// As [`runs`](Recommend::runs), but none where there is only a profile.
+    /// Calls [`runs`](Recommend::runs) for the requested or newest runs. Returns an empty list if only profiles exist.
     fn runs_or_profiles(
         &self,
         suite: &Suite,
@@ -205,7 +205,7 @@ impl Recommend {
             }
             runs => runs?,
         };
-        // A later profile shows that the protocol runs again. Names of folders sort by time.
+        // A later profile shows that a failed protocol works again. Folder names sort by time.
         for (RunRows { run, rows }, _) in &mut runs {
             let works_since =
                 |name: &String| profiles.iter().any(|(id, protocol)| protocol == name && *id > run.run_id);
@@ -215,7 +215,8 @@ impl Recommend {
         Ok(runs)
     }
 
-    /// The newest runs, and for each protocol that is asked for and not in them the newest run that has it.
+    /// Returns the ids of the newest runs. For each requested protocol that they lack, the newest run with that
+    /// protocol is added.
     fn newest_with_protocols(&self, store: &Store) -> Vec<String> {
         let mut ids = newest_runs(store);
         let has = |id: &String, name: &String| {
@@ -235,8 +236,8 @@ impl Recommend {
         ids
     }
 
-    /// What to advise on: the runs with results of protocols that were asked for, each of which one of them has; with
-    /// their folders, where there are some.
+    /// Loads those of the named runs that have results of a requested protocol, each with its folder if it has one.
+    /// Fails if a requested protocol is in none of them.
     fn runs(
         &self,
         suite: &Suite,

@@ -1,4 +1,4 @@
-//! `consensus-bench record`: the load of real clients as a scenario.
+//! `consensus-bench record`: records the load of real clients as a scenario.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -17,9 +17,9 @@ use super::age;
 use super::failure::Failure;
 use crate::place::{Overheard, Unknown, overhear_all};
 
-/// More phases would be more than anyone reads.
+/// The maximum number of phases, which keeps the scenario readable.
 const MOST_PHASES: usize = 60;
-/// Keys that chance alone uses unevenly look like this.
+/// The Zipf exponent below which keys count as uniformly used. Chance alone produces such small exponents.
 const EVEN: f64 = 0.1;
 
 #[derive(Args)]
@@ -45,7 +45,7 @@ impl Record {
         let registration = suite.get(&self.protocol)?;
         let refused = |reason: String| Failure::tool(format!("{}: {reason}", self.protocol));
         let lasts = self.lasts.as_ref().map(|text| age("--for", text)).transpose()?;
-        // What was recorded must have somewhere to go.
+        // Check before recording that the output can be written.
         consensus_bench_model::calibration::make_room(&self.output)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose what was recorded: {error}");
@@ -73,7 +73,7 @@ impl Record {
         Ok(EXIT_OK)
     }
 
-    /// What sends the load again.
+    /// Returns the command that replays the load.
     fn command(&self, all: &Overheard) -> String {
         let protocol = self.protocol.trim_end_matches("-registers");
         let mut command =
@@ -102,7 +102,7 @@ fn skew(all: &Overheard) -> f64 {
     if exponent < EVEN { 0.0 } else { exponent }
 }
 
-/// The size that half of the written values stay below.
+/// Returns the median size of the written values.
 fn median_size(all: &Overheard) -> usize {
     let half = all.sizes.values().sum::<u64>().div_ceil(2);
     let mut below = 0;
@@ -125,7 +125,7 @@ fn summary(all: &Overheard) -> String {
     )
 }
 
-/// What is missing in the scenario, in words.
+/// Describes the requests that could not be parsed and are missing from the scenario.
 fn left_out(unknown: &Unknown) -> String {
     match unknown.count() {
         0 => String::new(),
@@ -133,7 +133,7 @@ fn left_out(unknown: &Unknown) -> String {
     }
 }
 
-/// The seconds from the first request to the last.
+/// Returns the request count of each second, from the first request to the last.
 fn active(all: &Overheard) -> &[u64] {
     let asked = |count: &u64| *count > 0;
     let first = all.per_second.iter().position(asked).unwrap_or(0);
@@ -168,7 +168,7 @@ mod tests {
     use crate::place::Heard;
 
     #[test]
-    fn what_was_heard_is_a_scenario_with_its_rates() {
+    fn recorded_traffic_becomes_a_scenario_with_its_rates() {
         let mut all = Overheard { connections: 2, ..Overheard::default() };
         for request in 0..600_u64 {
             let heard = Heard {
@@ -176,7 +176,7 @@ mod tests {
                 key: vec![(request % 8) as u8],
                 bytes: 100 + (request % 3) as usize,
             };
-            // 100 a second for 2 s, none for 1 s, then 400 in one.
+            // The load is 100 requests/s for 2 s, none for 1 s, and then 400 in one second.
             let ms = if request < 200 { 5_000 + 10 * request } else { 8_000 + 2 * (request - 200) };
             all.note(Duration::from_millis(ms), &heard);
         }

@@ -1,4 +1,5 @@
-//! `consensus-bench report`: a run, several runs as one, or two runs against each other, as a page.
+//! `consensus-bench report`: writes an HTML report of one run, of several runs combined, or of a comparison of two
+//! runs.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +18,7 @@ use super::failure::Failure;
 use super::store;
 use crate::call::newest_runs;
 
-/// The page of what is not one run, in the home.
+/// The file name, in the store's home, of a report that does not belong to a single run.
 const TOGETHER_FILE: &str = "together.html";
 
 #[derive(Args)]
@@ -86,7 +87,7 @@ impl Report {
         self.show(&material, &self.page_path(store, &material))
     }
 
-    /// In the format that was asked for; a page goes to this path unless another was asked for.
+    /// Writes the report in the requested format. HTML goes to `path` unless `--output` was given.
     fn show(&self, material: &Material, path: &Path) -> Result<u8, Failure> {
         if let Some(folder) = &self.data {
             self.write_data(material, folder)?;
@@ -94,7 +95,7 @@ impl Report {
         match self.format {
             ReportFormat::Html => self.write(&page(material), self.output.as_deref().unwrap_or(path))?,
             ReportFormat::Text => {
-                // A file is not a terminal, whatever standard output is.
+                // A file gets no colours, even if standard output is a terminal.
                 let colours = self.file().is_none() && terminal::colours();
                 self.print(&terminal::summary(material, colours))?;
             }
@@ -128,13 +129,14 @@ impl Report {
         Ok(EXIT_OK)
     }
 
-    /// In the run's folder. What is not one run has none, and no run's page is its.
+    /// Returns the path of the page in the run's folder. Material that is not a single run goes to the store's home, so
+    /// that it overwrites no run's page.
     fn page_path(&self, store: &Store, material: &Material) -> PathBuf {
         match &material.folder {
             Some(folder) => folder.join(DEFAULT_FILE),
             None => {
                 if self.output.is_none() {
-                    // Baselines may be there without any run; errors are reported when the page is written.
+                    // The home may not exist if there are only baselines. Errors are reported when the page is written.
                     std::fs::create_dir_all(&store.home).ok();
                 }
                 store.home.join(TOGETHER_FILE)
@@ -148,7 +150,7 @@ impl Report {
         Ok(())
     }
 
-    /// Says what was written where; not among what a program reads from standard output.
+    /// Prints where a file was written. The notice goes to standard error if a program may be reading standard output.
     fn notice(&self, text: std::fmt::Arguments<'_>) {
         match self.format {
             ReportFormat::Html => say!("{text}"),
@@ -156,7 +158,7 @@ impl Report {
         }
     }
 
-    /// Where text goes, if not to standard output.
+    /// Returns the output file for text, or `None` for standard output.
     fn file(&self) -> Option<&Path> {
         self.output.as_deref().filter(|path| !is_standard_output(path))
     }
@@ -165,7 +167,7 @@ impl Report {
         match self.file() {
             Some(path) => self.write(text, path),
             None => {
-                // What ends with its own line end gets no second one: OpenMetrics knows no empty lines.
+                // Avoid a second trailing newline, because OpenMetrics does not allow empty lines.
                 say!("{}", text.strip_suffix('\n').unwrap_or(text));
                 Ok(())
             }

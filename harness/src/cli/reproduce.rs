@@ -1,4 +1,4 @@
-//! `consensus-bench reproduce`: runs a receipt again, and says which of its numbers hold.
+//! `consensus-bench reproduce`: reruns a receipt and reports which of its numbers are reproduced.
 
 mod findings;
 
@@ -27,7 +27,8 @@ use super::failure::Failure;
 use super::lists::Trimmed;
 use crate::session::{Session, SessionOptions};
 
-/// The programs that we recommend for a receipt. The command that a receipt names is a stranger's text, and never advice.
+/// The only programs that an error message may recommend for a receipt. The command in a receipt is untrusted text, so
+/// it is never recommended as it is.
 const PROGRAMS: [&str; 3] = ["consensus-bench", "consensus-bench-extra", "consensus-bench-servers"];
 
 #[derive(Args)]
@@ -53,7 +54,7 @@ impl Reproduce {
         let jobs = claimed.rows.iter().map(|row| self.job(&claimed, row, suite, folder.path()));
         let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
         check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.pair.clone())))?;
-        // Older receipts have rows for what was not run.
+        // Older receipts have rows for jobs that did not run.
         let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());
         claimed.rows.retain(|row| row.safety.submitted > 0 || is_admitted(row));
         eprintln!("{}", estimate(&admission));
@@ -95,10 +96,10 @@ impl Reproduce {
         Ok(admission)
     }
 
-    /// The receipt, with the rows that were asked for.
+    /// Reads the receipt, and keeps only the rows of the requested protocols.
     fn chosen(&self) -> Result<Receipt, Failure> {
         let mut receipt = Receipt::read(&self.file).map_err(|error| Failure::usage(error.to_string()))?;
-        // Errors repeat these names between our own words.
+        // Error messages quote these names unescaped, so they are validated first.
         let is_name = |name: &str| {
             name.len() <= 100 && name.chars().all(|c| c.is_alphanumeric() || "-_.:@+".contains(c))
         };
@@ -129,7 +130,8 @@ impl Reproduce {
         Ok(receipt)
     }
 
-    /// What a row ran. A receipt is a stranger's file: it runs no command and names no file of this machine.
+    /// Rebuilds the job of a row. A receipt is untrusted, so it may neither run a command nor name a file on this
+    /// machine.
     fn job(&self, receipt: &Receipt, row: &ReceiptRow, suite: &Suite, folder: &Path) -> Result<Job, Failure> {
         if !row.scenario.hooks.is_empty() {
             return Err(self.refused("it has hooks, which `receipt` never writes; ask for the original"));

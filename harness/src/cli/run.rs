@@ -1,4 +1,4 @@
-//! `consensus-bench run`: the harness's own runs, real or virtual.
+//! `consensus-bench run`: runs scenarios in real or virtual time, without Criterion.
 
 use std::path::PathBuf;
 
@@ -133,7 +133,7 @@ impl Run {
     }
 
     fn jobs(&self, suite: &Suite, plans: &[Plan]) -> Result<Vec<Job>, Failure> {
-        // A scenario's cluster grows to what a protocol can have, but not one that someone asks for.
+        // A scenario's cluster grows to a size that the protocol supports, but a size given with `--replicas` does not.
         for plan in plans {
             let suite = suite_for(suite, plan)?;
             for replicas in self.overrides.replicas.iter().filter(|&&replicas| replicas > 0) {
@@ -145,7 +145,7 @@ impl Run {
         let mut jobs = Vec::new();
         for plan in plans {
             jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
-            // Who names protocols can name the floor too.
+            // The floor is added only when all protocols run. Users who name protocols can name the floor too.
             let is_all = unless_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
             jobs.extend(floor_of(suite, plan, Limits::default()).filter(|_| is_all));
         }
@@ -184,7 +184,7 @@ impl Run {
         Ok(retention)
     }
 
-    /// The chosen scenarios, with all that the command line says instead of their file.
+    /// Returns the chosen scenarios with the command line's overrides applied.
     fn plans(&self) -> Result<Vec<Plan>, Failure> {
         let file = self.source.plans()?;
         let is_known = |name: &str| file.all.iter().any(|plan| plan.scenario.name == name);

@@ -1,4 +1,4 @@
-//! The definition of the command line: its help, and its current and former spellings.
+//! Tests of the command line's definition: its help, and its current and former spellings.
 
 use clap::{Command, ValueEnum};
 use clap_complete::Shell;
@@ -7,7 +7,7 @@ use consensus_bench_data::store::Store;
 use super::compare::Kind;
 use super::*;
 
-/// Independent of the terminal, and of how the test was called.
+/// Returns the command's definition, independent of the terminal and of how the test was started.
 fn program(has_servers: bool) -> Command {
     help::grouped(Arguments::command(), has_servers).term_width(100)
 }
@@ -83,7 +83,7 @@ fn former_flags_mean_the_same_as_current_ones() {
 }
 
 #[test]
-fn calibrate_has_the_former_commands_below_it() {
+fn former_commands_are_subcommands_of_calibrate() {
     let below = |words: &str| match parsed(words) {
         Subcommands::Calibrate(calibrate) => calibrate.command,
         _ => panic!("{words}"),
@@ -98,7 +98,8 @@ fn calibrate_has_the_former_commands_below_it() {
     assert!(matches!(parsed("pair a b --strict"), Subcommands::Pair(_)));
 }
 
-/// What `compare` makes of these words, where `raft`, `pbft` and `latest` are protocols and `PROGRAM` is a program.
+/// Returns the kind that `compare` assigns to these arguments. `raft`, `pbft` and `latest` are protocols, and `PROGRAM`
+/// is a program.
 fn compared(words: &str) -> Result<Kind, Failure> {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: "test".into() };
@@ -125,7 +126,7 @@ fn compare_tells_the_kind_of_its_operands() {
 
 #[cfg(unix)]
 #[test]
-fn compare_refuses_what_does_not_fit_in_one_line() {
+fn compare_rejects_mismatched_arguments_with_one_line_errors() {
     for (words, code, expected) in [
         ("old new --strict", 2, "`--strict` does not apply to runs and baselines"),
         ("old new --format junit", 2, "`--format junit` does not apply to runs and baselines"),
@@ -150,7 +151,7 @@ fn every_shell_gets_completions_under_the_name_of_the_program() {
     }
 }
 
-/// What has no help in a command and below it; `path` is how the command is typed.
+/// Lists the commands and flags without help in `command` and its subcommands. `path` is the command as it is typed.
 fn without_help(command: &Command, path: &str) -> Vec<String> {
     let flags = command.get_arguments().filter(|flag| !flag.is_hide_set() && flag.get_help().is_none());
     let own = command.get_about().is_none().then(|| path.to_owned());
@@ -158,7 +159,7 @@ fn without_help(command: &Command, path: &str) -> Vec<String> {
     own.into_iter().chain(flags.map(|flag| format!("{path}: {}", flag.get_id()))).chain(below).collect()
 }
 
-/// The help is the only reference of the command line.
+/// The help is the only reference for the command line.
 #[test]
 fn every_command_and_every_flag_has_help() {
     assert_eq!(without_help(&program(true), "consensus-bench"), [""; 0]);

@@ -1,4 +1,4 @@
-//! Released modules of the core that the documentation leaves out.
+//! Released modules of the core that are hidden from the documentation.
 
 #[doc(hidden)]
 pub mod analysis {

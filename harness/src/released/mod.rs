@@ -1,12 +1,13 @@
-//! What released commits exported from the inner crates, by name. Nothing else of those crates can be reached, so a new `pub`
-//! item there is not released by accident. `tests/it/api.rs` holds these paths, and refuses globs and whole modules here.
+//! Re-exports, by name, the items of the inner crates that released commits exported. Nothing else in those crates is
+//! reachable, so a new `pub` item there is not released by accident. `tests/it/api.rs` checks these paths, and rejects
+//! re-exports of globs and whole modules here.
 //!
-//! This file has the documented modules. The others stay for programs that use them.
+//! This file has the documented modules. The hidden modules remain for the programs that use them.
 
 pub(crate) mod core_modules;
 pub(crate) mod tool_modules;
 
-/// The allocator that counts what a commit takes from the heap.
+/// The allocator that counts heap allocations per commit.
 pub mod resources {
     pub use consensus_bench_run::resources::CountingAllocator;
     #[doc(hidden)]
@@ -16,7 +17,7 @@ pub mod resources {
     };
 }
 
-/// Results as plain data: what `results.json` holds.
+/// Results as plain data, as stored in `results.json`.
 pub mod results {
     pub use consensus_bench_data::results::{
         Advice, Analysis, Basis, Better, Bottleneck, Cell, CellLoad, Change, Class, ClusterConduct,
@@ -34,7 +35,7 @@ pub mod results {
     };
 }
 
-/// Scenarios as plain data: TOML in, structs out, checked before anything runs.
+/// Scenarios as plain data, which are parsed from TOML and validated before anything runs.
 pub mod scenario {
     pub use consensus_bench_data::scenario::{
         Arrivals, CostsConfig, DiskTrouble, ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks,

@@ -1,4 +1,4 @@
-//! Released modules of the tools, which the documentation leaves out.
+//! Released modules of the tools that are hidden from the documentation.
 
 #[doc(hidden)]
 pub mod advice {

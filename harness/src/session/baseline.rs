@@ -1,5 +1,5 @@
-//! What a run does with baselines: it saves its numbers with its program, and lets an earlier program run beside this
-//! one.
+//! A run's use of baselines: it saves its results with its program, and compares itself with an earlier program by
+//! running both.
 
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
@@ -18,33 +18,36 @@ use consensus_bench_run::suite::Suite;
 
 use super::{Report, Session, print_saved};
 
-/// Where there are no flags of ours: `cargo bench` has Criterion's.
+/// The variable that replaces `--fail-on-regression` under `cargo bench`, which accepts only Criterion's flags.
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
-/// The page of the last comparison, within the home.
+/// The file name of the last comparison's HTML page, in the store's home.
 const PAGE: &str = "compared.html";
 
 impl Session {
-    /// Ends with 3 when anything is worse than in the baseline, whatever the environment says.
+    /// Makes the run exit with 3 if anything is worse than in the baseline. `FAIL_VARIABLE` enables this even if
+    /// `fails` is false.
     pub(crate) fn failing_on_regression(self, fails: bool) -> Session {
         let from_environment =
             std::env::var_os(FAIL_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0");
         Session { fails_on_regression: fails || from_environment, ..self }
     }
 
-    /// Ends with 5 when a comparison judges nothing, as a bench target does, which has no flag for that.
+    /// Makes the run exit with 5 if a comparison yields no verdict. Bench targets always do this, because they have no
+    /// flag for it.
     pub(crate) fn needing_a_verdict(self) -> Session {
         Session { needs_a_verdict: true, ..self }
     }
 
-    /// Tells the session about protocols that it may compare without a row of its own.
+    /// Registers the suite's protocols, which the session may compare without having measured a row for them.
     pub(crate) fn knowing(mut self, suite: &Suite) -> Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
         self
     }
 
-    /// Says before the start which scenarios a baseline can't judge, and returns whether they may run. A run that is to fail
-    /// on a regression is refused. A `cargo bench` goes on, because cargo would skip its other targets, and fails at the end.
+    /// Warns about scenarios that can't be judged against the baseline, and returns whether the jobs may run. A run
+    /// with `--fail-on-regression` is refused. Under `cargo bench` the run continues and fails at the end, because
+    /// cargo would otherwise skip its other targets.
     pub(super) fn admits_to_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
         let Some(baseline) = self.baseline.as_ref().filter(|_| !self.is_overview()) else { return true };
         let is_run = |row: &Row| {
@@ -81,10 +84,11 @@ impl Session {
     fn compare_with(&mut self, baseline: &RecordedRows) {
         let deferred = self.overview.as_ref().map(|overview| overview.deferred.clone()).unwrap_or_default();
         let mut run = RunRows::new(self.results.clone(), &self.plans);
-        // An overview that is saved has measured what its comparison judges by blocks.
+        // An overview that is also saved has rows for the deferred scenarios. Drop them, because the comparison judges
+        // those scenarios by blocks.
         run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.scenario.name));
         let now = RecordedRows { name: "this run".into(), runs: vec![run] };
-        // The overview names in its answer what the baseline lacks.
+        // The overview reports rows that the baseline lacks in its answer instead.
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
@@ -123,7 +127,7 @@ impl Session {
         if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
             eprintln!("{line}");
         }
-        // The overview fails for what it did not compare, even where a regression does not fail it.
+        // An incomplete comparison fails the overview, even if regressions do not.
         let has_none =
             self.needs_a_verdict && answer.cells.iter().all(|cell| cell.verdict == Verdict::Unknown);
         let is_incomplete = (self.is_overview() || has_none) && answer.exit_code(true) == EXIT_BASELINE;
@@ -140,7 +144,8 @@ impl Session {
         }
     }
 
-    /// Keeps the code of an earlier failure, which may be the cause of this one. A violation always decides.
+    /// Sets the exit code unless an earlier failure has set it, since that failure may have caused this one. A safety
+    /// violation always takes precedence.
     fn end_with(&mut self, code: u8) {
         if self.worst == EXIT_OK || code == EXIT_UNSAFE {
             self.worst = code;

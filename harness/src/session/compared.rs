@@ -1,5 +1,5 @@
-//! The protocols of one scenario, run so that they can be compared in as little time as possible: in turns where the
-//! clock matters, and on all cores at once where it is virtual.
+//! Runs the protocols of a scenario so that they are comparable and finish quickly: interleaved in real time, and in
+//! parallel on all cores in virtual time.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -15,8 +15,8 @@ use consensus_bench_run::job::{Admission, Job};
 use super::Session;
 
 impl Session {
-    /// Says what is refused, and runs the other jobs, those of a scenario together. This program must answer as a part of
-    /// itself (see [`part`](crate::part)).
+    /// Prints the refusals and runs the admitted jobs, grouped by scenario. This program must be able to run as its own
+    /// child process, which measures a part of the run.
     pub(crate) fn run_compared(&mut self, admission: &Admission) {
         self.note_refusals(admission);
         let jobs = &admission.admitted;
@@ -45,7 +45,7 @@ impl Session {
         }
     }
 
-    /// Runs jobs by a function that gives the results of those that ran, each with its job's place.
+    /// Runs the jobs with `run`, which returns the row of each job that ran, with the job's index.
     fn run_together(
         &mut self,
         jobs: &[(String, Job)],
@@ -71,14 +71,15 @@ impl Session {
     }
 }
 
-/// Virtual time passes alike whatever else runs, a simulated life leaves out its waits for a core, and hooks expect to be alone.
+/// Returns whether the jobs can run in parallel. Virtual time is unaffected by other work, and a simulated life
+/// excludes its run delay. Jobs with hooks expect to run alone.
 fn can_run_at_once(jobs: &[(String, Job)]) -> bool {
     let fits =
         |job: &Job| (job.work.is_virtual() || job.has_simulated_life()) && job.pair.scenario.hooks.is_empty();
     jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(job))
 }
 
-/// Runs jobs on all cores, each on one. An interrupt starts no more of them.
+/// Runs the jobs in parallel, one per core. No further job starts after an interrupt.
 fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(jobs.len());
     let next = AtomicUsize::new(0);

@@ -1,4 +1,4 @@
-//! Runs every row again with the benchmark's knobs doubled, and says which numbers followed.
+//! Runs every row again with the benchmark's knobs doubled, and reports which numbers changed with them.
 
 use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
@@ -10,17 +10,17 @@ use consensus_bench_table::{labelled, shows_numbers};
 
 use super::Session;
 
-/// Numbers that one line names without `--verbose`.
+/// The maximum number of changed metrics listed on a line without `--verbose`.
 const NAMED: usize = 3;
 
 impl Session {
-    /// Runs every row again with each of these knobs doubled.
+    /// Makes the session run every row again with each of these knobs doubled.
     pub(crate) fn doubling(self, knobs: Vec<Knob>) -> Session {
         Session { knobs, ..self }
     }
 
-    /// Marks the numbers of a result that follow a knob. A knob that could not be tried fails the run, as the row's
-    /// numbers would pass for checked.
+    /// Marks the numbers of a result that change when a knob is doubled. If a doubled run fails, the whole run fails,
+    /// because the row's numbers would otherwise appear to have been checked.
     pub(super) fn double(&mut self, id: &str, job: &Job, folder: &RunFolder, result: &mut ScenarioResult) {
         if self.knobs.is_empty() || !(shows_numbers(result) || result.commands_lost().is_some()) {
             return;
@@ -37,7 +37,7 @@ impl Session {
         }
     }
 
-    /// Prints for every row which knobs were doubled, and which numbers followed.
+    /// Prints, for every row, which knobs were doubled and which numbers changed.
     pub(super) fn show_doubled(&self) {
         if self.knobs.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! The end of a run as people see it: its tables, its page, and the summary.
+//! The output at the end of a run: its tables, its HTML report and the summary.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ use crate::advice::{self, Background, code_advice};
 use crate::place::are_servers;
 
 impl Session {
-    /// Prints what was measured.
+    /// Prints the results.
     pub(super) fn show(&mut self, folder: &RunFolder) {
         match self.options.report {
             Report::Tables if self.details => {
@@ -43,7 +43,8 @@ impl Session {
         }
     }
 
-    /// Prints the small tables of the rows that have none yet, without the notes that earlier tables had.
+    /// Prints the short tables of the rows that have not been shown yet. Notes printed with earlier tables are not
+    /// repeated.
     pub(crate) fn show_new_rows(&mut self) {
         if self.details || self.only_compares() || self.options.report != Report::Tables {
             return;
@@ -53,17 +54,17 @@ impl Session {
         let mut rows = Vec::from_iter(&rows);
         if let Some(overview) = &self.overview {
             rows.retain(|row| !overview.summarised.contains(&row.scenario.name.as_str()));
-            // The summary has these notes.
+            // The overview's summary prints these notes, so mark them as already printed.
             self.said.extend(read_notes(&results_of(&rows)));
         }
         if !rows.is_empty() {
-            // Cargo has just named the target.
+            // Under `cargo bench` no blank line is needed, because cargo has just printed the target's name.
             let gap = if self.options.call.is_some() { "" } else { "\n" };
             say!("{gap}{}", new_tables(rows, &mut self.said));
         }
     }
 
-    /// Writes what to change beside the results, where the page finds it. A profile of the run comes later, if at all.
+    /// Writes the advice beside the results, where the HTML report reads it. The run has no profile yet at this point.
     pub(super) fn advise(&mut self, folder: &RunFolder) {
         let known = |name: &str| self.descriptors.get(name).cloned();
         let advice = advise_rows(&self.rows(), known, &Background::default());
@@ -72,8 +73,9 @@ impl Session {
         }
     }
 
-    /// Writes the page beside the results, and that of all targets of this `cargo bench` so far. Returns this run's material, and
-    /// the path of the larger page. A page that can't be written fails the run, but loses nothing else.
+    /// Writes the run's HTML report, and the combined report of all targets of this `cargo bench` so far. Returns this
+    /// run's material and the path of the combined report, or of the run's own if there is none. If a report can't be
+    /// written, the run fails but keeps its other outputs.
     pub(super) fn report(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
         let material =
             Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
@@ -89,7 +91,7 @@ impl Session {
         Some((material, of_all.unwrap_or(path)))
     }
 
-    /// Returns the path of the page of all targets, or `None` while there is but one target.
+    /// Writes the combined report of all targets and returns its path, or `None` if only one target has run.
     fn report_on_call(&self, folder: &RunFolder) -> Result<Option<PathBuf>, StoreError> {
         let Some(call) = self.options.call else { return Ok(None) };
         let runs = call.add(&self.store, &folder.id)?;
@@ -101,14 +103,14 @@ impl Session {
         Ok(Some(path))
     }
 
-    /// Prints the summary of the results, and where their page is.
+    /// Prints the summary of the results and the path of their report.
     pub(super) fn tell(&mut self, reported: Option<(Material, PathBuf)>) {
         let Some((mut material, mut path)) = reported.filter(|_| self.options.report == Report::Tables)
         else {
             return;
         };
         if self.is_overview() {
-            // The newest overview has a fixed address.
+            // The report of the newest overview has a fixed path.
             path = self.store.home.join(DEFAULT_FILE);
             material = self.with_measured_advice(material, &path);
         }
@@ -122,7 +124,8 @@ impl Session {
         say!("report: {}", path.display());
     }
 
-    /// Prints which place in the code costs most, or how to find it. Only replicas in this process can be profiled.
+    /// Prints the most expensive location in the code, or how to find it. Only replicas in this process can be
+    /// profiled.
     fn tell_of_code(&self) {
         let manifest = &self.results.manifest;
         let rows = self.plans.rows(&self.results);

@@ -1,5 +1,5 @@
-//! The parts of a session that only the overview has: scenarios that it leaves to the comparison with a baseline, and
-//! measured advice at its end.
+//! The parts of a session that only the overview uses: deferring scenarios to the comparison with a baseline, and
+//! measuring advice at the end.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use consensus_bench_run::suite::Suite;
 
 use super::Session;
 
-/// Profiles and trials together take at most 20 s: after this time no round of a trial starts.
+/// The time after which no further round of a trial starts, so that profiles and trials together take at most 20 s.
 const TIME_FOR_ADVICE: Duration = Duration::from_secs(18);
 
 /// The state of an overview.
@@ -26,7 +26,7 @@ pub(super) struct Overview {
     suite: Suite,
     /// The scenarios that the summary shows in place of their tables.
     pub(super) summarised: &'static [&'static str],
-    /// The scenarios in real time that are judged by short blocks of both programs.
+    /// The real-time scenarios that are judged by short blocks of both programs.
     pub(super) deferred: Vec<Deferred>,
 }
 
@@ -35,7 +35,7 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Returns the reason why the baseline is of no use.
+    /// Returns the reason if the baseline is unusable.
     pub(crate) fn become_overview(
         &mut self,
         suite: &Suite,
@@ -60,7 +60,7 @@ impl Session {
         self.is_overview() && self.has_baseline && baselines.save.is_none()
     }
 
-    /// Leaves a plan in real time to the overview's comparison, and returns whether the plan then needs no rows of its own.
+    /// Defers a real-time plan to the overview's comparison. Returns whether the plan then needs no rows of its own.
     pub(crate) fn defers(&mut self, plan: &Plan, suite: &Suite) -> bool {
         let is_judged_by_blocks = self.has_baseline && !plan.work.is_virtual();
         let Some(overview) = self.overview.as_mut().filter(|_| is_judged_by_blocks) else { return false };
@@ -73,8 +73,8 @@ impl Session {
         self.only_compares()
     }
 
-    /// Profiles each family and tries its best setting. Returns the material with only the advice that was measured, and
-    /// writes its page to `path`.
+    /// Profiles each family and runs a trial of its most promising setting. Writes the HTML report to `path`, and
+    /// returns the material with only the measured advice.
     pub(super) fn with_measured_advice(&mut self, mut material: Material, path: &Path) -> Material {
         let Some(suite) = self.overview.as_ref().map(|overview| &overview.suite) else { return material };
         if self.worst == EXIT_OK && !self.is_over() {

@@ -1,13 +1,13 @@
-//! How often a run writes its results. Each time all of them are written, so a run of a thousand quick scenarios that
-//! did it after each would do little else.
+//! Limits how often a run writes its results. Each write includes all results, so writing after each of a thousand
+//! quick scenarios would take most of the run's time.
 
 use std::time::{Duration, Instant};
 
-/// Writing takes about 1/N of the time that a run has taken so far. A run of real time, of which a
-/// pair takes seconds and writing milliseconds, writes after every pair.
+/// Writing takes at most about 1/`PARTS` of the run's time. A real-time run still writes after every pair, because a
+/// pair takes seconds and a write takes milliseconds.
 const PARTS: u32 = 10;
 
-/// What writing has cost a run so far.
+/// The time that a run has spent writing its results.
 pub(super) struct Pace {
     started: Instant,
     written_for: Duration,
@@ -19,7 +19,7 @@ impl Pace {
         Pace { started: Instant::now(), written_for: Duration::ZERO, last: Duration::ZERO }
     }
 
-    /// Whether there is time to write once more, which takes as long as the last time.
+    /// Returns whether there is time for another write, assuming that it takes as long as the last one.
     pub(super) fn is_due(&self) -> bool {
         is_due(self.started.elapsed(), self.written_for, self.last)
     }
@@ -38,7 +38,8 @@ fn is_due(running_for: Duration, written_for: Duration, next: Duration) -> bool 
 mod tests {
     use super::*;
 
-    /// How many results a run writes in all, where each takes so long to measure and a millisecond to write.
+    /// Simulates a run and returns the total number of results written. Each result takes `each` to measure and a
+    /// millisecond to write.
     fn written(results: u32, each: Duration) -> u32 {
         let (mut clock, mut written_for, mut last) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
         for so_far in 1..=results {
@@ -55,14 +56,14 @@ mod tests {
     #[test]
     fn writing_stays_a_small_part_however_many_results_there_are() {
         for results in [100, 1_000, 10_000, 100_000] {
-            // A millisecond for each of five that were measured.
+            // Writing may take one millisecond for every five spent measuring.
             let written = written(results, Duration::from_millis(5));
             assert!(written <= results, "{written} results were written for {results}");
         }
     }
 
     #[test]
-    fn a_run_of_real_time_writes_after_every_pair() {
+    fn real_time_run_writes_after_every_pair() {
         assert_eq!(written(100, Duration::from_secs(3)), (1..=100).sum::<u32>());
     }
 }

@@ -1,4 +1,4 @@
-//! The short profiles at the end of the overview, one for each family, and the advice on code that follows from them.
+//! The short profiles at the end of the overview, one for each family, and the advice on code derived from them.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -22,11 +22,11 @@ use super::Session;
 use crate::advice::{self, on_code, rank};
 
 const TIME: Duration = Duration::from_millis(1_300);
-/// Clients that keep a cluster busy, at least. An idle cluster spends its CPU time on wake-ups.
+/// The minimum number of clients, which keeps a cluster busy. An idle cluster spends its CPU time on wake-ups.
 const FEWEST_CLIENTS: usize = 64;
 
 impl Session {
-    /// Profiles what stands for each family in the material.
+    /// Profiles the protocol that represents each family in the material.
     pub(super) fn profile(&self, suite: &Suite, material: &Material) {
         for family in families(material) {
             let Some((run, result)) = subject(material, family.protocol).filter(|_| !self.is_over()) else {
@@ -62,7 +62,7 @@ impl Session {
     }
 }
 
-/// The result whose cluster is profiled: the first load with the most clients.
+/// Returns the row whose cluster is profiled: the first completed load scenario with the most clients.
 fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a Row)> {
     let rows = material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
     rows.filter(|(_, result)| result.protocol == protocol && result.placement.place.is_none())
@@ -70,8 +70,8 @@ fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults
         .min_by_key(|(_, result)| Reverse(result.scenario.clients))
 }
 
-/// A load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else the highest
-/// throughput of its other results.
+/// Returns a load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else
+/// the highest throughput in its other results.
 fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> LoadKind {
     let highest = |metric: &str| {
         let rows = material.results().filter(|row| row.protocol == result.protocol);
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_is_of_a_saturated_cluster() {
+    fn profile_uses_a_saturating_load() {
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/report-run/results.json");
         let mut run = read_results(stored.as_ref()).unwrap();
         let mut idle = run.results[0].clone();

@@ -1,4 +1,4 @@
-//! The short trials at the end of the overview, which recommends no setting without its measured gain and price.
+//! The short trials at the end of the overview, which recommends a setting only with its measured gain and cost.
 
 use std::time::{Duration, Instant};
 
@@ -15,11 +15,12 @@ use consensus_bench_run::suite::Suite;
 use super::Session;
 use crate::advice::{self, rank};
 
-/// The fewest rounds that give an interval. Disturbed ones are repeated.
+/// The plan of a trial, with the fewest rounds that give a confidence interval. Disturbed rounds are repeated.
 const PLAN: Plan = Plan { rounds: 6, block: Duration::from_millis(100), seed: 1 };
 
 impl Session {
-    /// Tries the most promising setting of each family, and keeps the outcome with its run. No round starts after `until`.
+    /// Runs a trial of each family's most promising setting, and stores the outcome with its run. No round starts after
+    /// `until`.
     pub(super) fn try_settings(&self, suite: &Suite, material: &Material, until: Instant) {
         for family in families(material) {
             let Some((one, run, result)) = candidate(material, family.protocol) else { continue };
@@ -40,7 +41,7 @@ impl Session {
         until: Instant,
     ) -> Result<(), Box<dyn std::error::Error>> {
         let pair = pair_of_row(result, one.cell.as_ref(), suite);
-        // A server takes seconds to start, for every block.
+        // Skip servers, which would take seconds to start for every block.
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
         let mut kept = advice::read(&folder)?.unwrap_or_default();
@@ -59,7 +60,8 @@ impl Session {
     }
 }
 
-/// The first untested setting of a protocol whose effect a trial can show, with the result that it was found in.
+/// Returns a protocol's first untested setting whose effect a trial can measure, with the run and the row that it was
+/// recommended for.
 fn candidate<'a>(
     material: &'a Material,
     protocol: &str,

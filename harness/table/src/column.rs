@@ -1,4 +1,5 @@
-//! A column with one cell for each row: its head, and what it shows. Short and full tables render the same columns.
+//! Table columns, each with a heading and a function that computes a row's cell. Short and full tables render the same
+//! columns.
 
 use consensus_bench_data::metric::{Form, Key};
 use consensus_bench_data::results::{Number, head_of};
@@ -6,21 +7,21 @@ use consensus_bench_data::row::Row;
 
 /// A column of a table with a line for each row.
 pub struct Column {
-    /// Its head, on one line.
+    /// The heading, on one line.
     pub head: String,
     cell: Box<CellOf>,
 }
 
 type CellOf = dyn Fn(&Row) -> Option<Shown>;
 
-/// What a cell shows.
+/// The content of a cell.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shown {
     /// The value, or any other text.
     pub value: String,
     /// The value's interval or range.
     pub bounds: Option<String>,
-    /// The number whose signs a legend has to explain.
+    /// The underlying number, whose symbols the legend must explain.
     pub number: Option<Number>,
 }
 
@@ -29,35 +30,35 @@ impl Column {
         Column { head: head.into(), cell: Box::new(cell) }
     }
 
-    /// A column of text.
+    /// Creates a column of text.
     pub(crate) fn text(head: impl Into<String>, text: impl Fn(&Row) -> Option<String> + 'static) -> Column {
         Column::new(head, move |row| Some(Shown { value: text(row)?, bounds: None, number: None }))
     }
 
-    /// A column of numbers.
+    /// Creates a column of numbers.
     pub(crate) fn number(head: impl Into<String>, of: impl Fn(&Row) -> Option<Number> + 'static) -> Column {
         Column::new(head, move |row| of(row).map(Shown::from))
     }
 
-    /// A metric under the head that its quantity declares.
+    /// Creates a column for a metric, with the heading that its quantity declares.
     pub(crate) fn metric(name: impl Into<String>) -> Column {
         let name = name.into();
         Column::number(head_of(&name), move |row| row.number(&name))
     }
 
-    /// The same under another head.
+    /// Replaces the heading.
     pub(crate) fn headed(self, head: impl Into<String>) -> Column {
         Column { head: head.into(), ..self }
     }
 
-    /// Its cell of a row; none where the row has nothing to show.
+    /// Returns the cell for `row`, or `None` if the row has nothing to show.
     pub fn of(&self, row: &Row) -> Option<Shown> {
         (self.cell)(row)
     }
 }
 
 impl Shown {
-    /// Value and bounds with a separator between them, such as a line break.
+    /// Joins the value and the bounds with a separator, such as a line break.
     pub fn text_with(&self, separator: &str) -> String {
         self.bounds.iter().fold(self.value.clone(), |value, bounds| value + separator + bounds)
     }
@@ -65,7 +66,7 @@ impl Shown {
 
 impl From<Number> for Shown {
     fn from(number: Number) -> Shown {
-        // The bounds of a share would take more room than they are worth beside the times that it qualifies.
+        // Omit the bounds of a share, to leave room for the times beside it.
         let is_share = Key::of(&number.metric.name).quantity.form == Form::Share;
         let bounds = number.bounds_text().filter(|_| !is_share);
         Shown { value: number.value_text(), bounds, number: Some(number).filter(|_| !is_share) }

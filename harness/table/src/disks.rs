@@ -1,4 +1,4 @@
-//! Faults of disks: a row per fault and protocol, in real and in virtual time.
+//! The table of disk faults, with a row per fault and protocol, in real and in virtual time.
 
 use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric, Number};
@@ -48,28 +48,28 @@ fn cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
     ]
 }
 
-/// What a fault of a disk did, in words; none where it was not looked for.
+/// The observed effects of a disk fault, as text. A field is `None` if it was not measured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskSights {
-    /// How long nobody was served.
+    /// The duration of the outage.
     pub unavailable: Option<String>,
-    /// When another replica took over from one that led.
+    /// The time until another replica replaced the affected leader.
     pub another_leads: Option<String>,
     /// Whether the replica still answered reads.
     pub answers_reads: Option<String>,
-    /// What became of the replica, and of what it had acknowledged.
+    /// The fate of the replica and of the commands that it had acknowledged.
     pub replica: String,
-    /// How many flushes it changed.
+    /// The number of fsyncs that the fault delayed or failed.
     pub witness: Option<String>,
 }
 
 impl DiskSights {
-    /// Of one fault that was measured.
+    /// Describes a measured fault.
     pub fn of(fault: &FaultResult) -> Self {
         DiskSights::with(fault, |name| fault.number(name))
     }
 
-    /// The same with all that its row knows about its numbers.
+    /// Describes a measured fault, using its row to qualify the numbers.
     pub(crate) fn of_row(result: &Row, fault: &FaultResult) -> Self {
         DiskSights::with(fault, |name| of_fault(result, fault, name))
     }
@@ -94,7 +94,7 @@ impl DiskSights {
     }
 }
 
-/// What a share of the cycles says: all, none, or how many.
+/// Formats a share of the cycles as `all` or `none`, or as `all` with a count if only some cycles are included.
 fn answer(share: &Metric, all: &str, none: &str) -> String {
     let happened = (share.value * share.n as f64).round() as u64;
     match happened {
@@ -104,7 +104,7 @@ fn answer(share: &Metric, all: &str, none: &str) -> String {
     }
 }
 
-/// None when it neither stopped nor had to be restarted.
+/// Describes a replica that stopped or needed a restart, or returns `None` if neither happened.
 fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> Option<String> {
     let of = |share: Option<&Metric>, what: &str| {
         share.map(|share| answer(share, what, "")).filter(|said| !said.is_empty())
@@ -114,8 +114,8 @@ fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> Option<
     (!said.is_empty()).then_some(said)
 }
 
-/// What a replica did that stayed in service. One that reacts to an error tries a few flushes; one that ignores it goes on
-/// flushing for the writes that follow, though it may put several into one flush.
+/// Describes a replica that stayed in service. A replica that reacts to an error attempts only a few fsyncs. A replica
+/// that ignores the error keeps calling fsync for later writes, although it may batch several writes into one call.
 fn survivor(fault: &FaultResult, flushes_failed: Option<&Metric>) -> &'static str {
     const WRITES_PER_FLUSH: f64 = 10.0;
     let writes = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).max().unwrap_or(0) as f64;
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_outlives_failed_flushes_does_not_simply_go_on() {
+    fn replica_surviving_fsync_errors_is_flagged() {
         assert_eq!(sights(&[("flushes_held", 1.0), ("flushes_failed", 0.0)]).replica, "goes on");
         assert_eq!(sights(&[("flushes_failed", 1.0)]).replica, "runs on after error");
         assert_eq!(sights(&[("flushes_failed", 3_880.0)]).replica, "ignores errors");
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposer_whose_turn_is_over_was_not_replaced() {
+    fn rotating_proposer_does_not_count_as_replaced() {
         let seen = sights(&[("leader_rotates_share", 1.0), ("new_leader_ns", 2.46e6)]);
         assert_eq!(seen.another_leads.as_deref(), Some("rotates"));
     }

@@ -1,5 +1,5 @@
-//! How updates spread in virtual time: a row per protocol, topology, size and number of clients, of
-//! protocols that give every update to every replica.
+//! The table of how updates spread in virtual time, for protocols that deliver every update to every replica. It has a
+//! row per protocol, topology, cluster size and client count.
 
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
@@ -23,7 +23,7 @@ const HEADS: [&str; 13] = [
     "back\nafter",
 ];
 
-/// All combinations in which updates spread; nothing when there is none.
+/// Renders every combination that measured the spread of updates. Returns an empty string if there is none.
 pub fn dissemination_table(rows: &[&Row]) -> String {
     let mut table = Table::new(&HEADS);
     for result in shown_rows(rows) {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_shows_each_metric_in_its_unit_and_nothing_that_was_not_measured() {
+    fn row_shows_units_and_dashes_for_missing_metrics() {
         let spread = [
             ("spread_50_ns_p50", "ns", 25e6),
             ("spread_90_ns_p50", "ns", 50e6),

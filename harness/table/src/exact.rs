@@ -1,5 +1,5 @@
-//! Counts in virtual time: a row per protocol, topology, size and number of clients; what a protocol signs
-//! and checks, and how costs grow with the cluster, below.
+//! The table of counts in virtual time, with a row per protocol, topology, cluster size and client count. Further
+//! tables show cryptographic operations, and how costs grow with the cluster size.
 
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit};
@@ -8,7 +8,7 @@ use consensus_bench_data::row::Row;
 use super::Table;
 use super::quantity::{self, NOTHING};
 
-/// A column: its head, and what it shows of a row that has it.
+/// A column's heading, and the function that formats its value if a row has one.
 type Column = (&'static str, fn(&ExactCell) -> Option<String>);
 
 const PLACE: [&str; 3] = ["protocol", "topology", "n"];
@@ -38,7 +38,7 @@ replicas, with a 4-byte header per message. They exclude heartbeats, state trans
 Rounds: median number of one-way delays from when the leader receives a command until it has applied it, where
 all links are equal, without the client's hops. Floor: the theoretical minimum for this kind of protocol.";
 
-/// All combinations of rows that have some; nothing when none has.
+/// Renders the exact counts of every combination in the rows. Returns an empty string if there are none.
 pub fn exact_table(rows: &[&Row]) -> String {
     let rows: Vec<(&Row, &ExactResult)> =
         rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?))).collect();
@@ -74,7 +74,7 @@ pub fn exact_table(rows: &[&Row]) -> String {
     parts.join("\n\n")
 }
 
-/// The columns that at least one row has.
+/// Renders a table with the columns for which at least one row has a value.
 fn shown<'a>(cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>, columns: &[Column]) -> String {
     let cells: Vec<_> = cells.collect();
     let columns: Vec<&Column> =
@@ -128,7 +128,7 @@ fn time(cell: &ExactCell, name: &str) -> Option<String> {
     cell.metric(name).map(|metric| quantity::in_unit(metric.value, "ns"))
 }
 
-/// A number, and how many times its floor it is where there is one.
+/// Formats a number, followed by its ratio to the floor if it has one.
 fn over_floor(cell: &ExactCell, name: &str) -> Option<String> {
     let value = number(cell, name)?;
     let over = number(cell, &Key::new(name).with(Variant::OverFloor).name());
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_load_at_a_rate_says_its_rate() {
+    fn open_loop_cell_shows_its_rate() {
         let mut results = crate::samples::rows();
         let open = ExactCell { clients: 0, offered_per_s: Some(2_500.0), ..cell(3, &[]) };
         results[0].exact = Some(ExactResult { cells: vec![cell(3, &[]), open], ..ExactResult::default() });

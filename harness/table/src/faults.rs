@@ -1,4 +1,4 @@
-//! The fault-tolerance measurement: a row per fault and protocol.
+//! The table of fault tolerance, with a row per fault and protocol.
 
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
@@ -22,7 +22,7 @@ const HEADS: [&str; 11] = [
     "failed",
 ];
 
-/// All faults of rows that have some; nothing when none has.
+/// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
@@ -30,7 +30,7 @@ pub fn faults_table(rows: &[&Row]) -> String {
     for name in names_of(rows) {
         for result in rows {
             let Some(fault) = result.faults.iter().find(|fault| fault.fault == name) else { continue };
-            // Of a protocol of which nothing was measured a line below says all.
+            // A protocol without any measured fault gets only a note below the table.
             if result.faults.iter().any(|fault| fault.not_measured.is_none()) {
                 table.add_row(row(result, fault));
             }
@@ -56,7 +56,8 @@ pub fn faults_table(rows: &[&Row]) -> String {
     parts.join("\n")
 }
 
-/// How long these faults lasted, which is what their availability is a share of; none where no row has one.
+/// Describes the durations of these faults, to which their availability refers. Returns `None` if no row has an
+/// availability.
 pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
     let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
     // The faults of a timeline each have their own length.
@@ -65,7 +66,7 @@ pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
         let cycles = given
             .filter(|fault| fault.number("availability_ratio").is_some())
             .flat_map(|fault| &fault.cycles);
-        // The others took longer to be injected or taken back.
+        // Use the shortest cycle, because the others took longer to inject or undo the fault.
         let Some(shortest_ns) = cycles.map(|cycle| cycle.fault_ns).min() else { continue };
         let length = format!("{} s", (shortest_ns as f64 / 1e7).round() / 100.0);
         match lengths.iter_mut().find(|(known, _)| *known == length) {
@@ -73,7 +74,7 @@ pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
             None => lengths.push((length, vec![name])),
         }
     }
-    // The commonest length comes last, without its names.
+    // The most common length comes last, without the names of its faults.
     lengths.sort_by_key(|(_, names)| names.len());
     let (usual, _) = lengths.pop()?;
     if lengths.is_empty() {
@@ -83,7 +84,7 @@ pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
     Some(format!("Faults last {}, and otherwise {usual}", Vec::from_iter(others).join(", ")))
 }
 
-/// Names of all faults, in the order in which they first appear.
+/// Returns the names of all faults, in order of first appearance.
 pub(super) fn names_of<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
     let mut names: Vec<&str> = Vec::new();
     for fault in rows.iter().flat_map(|result| &result.faults) {
@@ -116,7 +117,7 @@ fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
     ]
 }
 
-/// What a reader must know about one fault, if anything.
+/// Returns the note for a measured fault that exceeds the protocol's tolerance, or `None` for any other fault.
 pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
     let about = format!("{}, {}", fault.fault, result.protocol);
     if fault.tolerated || fault.not_measured.is_some() {
@@ -130,7 +131,7 @@ pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
         _ if !result.safety.violations.is_empty() => {
             "SAFETY: acknowledged commands with too many replicas faulty".into()
         }
-        // Its count covers the whole timeline.
+        // The row's count covers the whole timeline.
         _ if result.has_unrecorded_timeline() => "the results do not say when".into(),
         _ => format!(
             "it acknowledged {} in that time, but none without a quorum",
@@ -140,7 +141,7 @@ pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
     Some(format!("! {about}: more than is tolerated: {became}"))
 }
 
-/// How long it took to recover from the log.
+/// Returns a note on how long the restart from the log took.
 fn restart(result: &Row, fault: &FaultResult) -> Option<String> {
     let took = fault.metrics.iter().find(|metric| metric.name == "restart_ns")?;
     Some(format!(
@@ -151,7 +152,7 @@ fn restart(result: &Row, fault: &FaultResult) -> Option<String> {
     ))
 }
 
-/// How bad it can get, where a fault was given often.
+/// Returns a note on the p90 and the longest outage, if the fault was injected often enough.
 fn worst(result: &Row, fault: &FaultResult) -> Option<String> {
     let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(|name| fault.number(name));
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
@@ -162,7 +163,7 @@ fn worst(result: &Row, fault: &FaultResult) -> Option<String> {
     ))
 }
 
-/// Which faults were not measured, and why: a line per reason.
+/// Lists the faults that were not measured, with one line per reason.
 pub fn faults_not_measured(result: &ScenarioResult) -> Vec<String> {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
     for fault in &result.faults {
@@ -180,7 +181,7 @@ pub fn faults_not_measured(result: &ScenarioResult) -> Vec<String> {
     reasons.into_iter().map(line).collect()
 }
 
-/// What became of a row's acknowledged commands in all its faults.
+/// Summarizes how many of a row's acknowledged commands were lost or applied twice, over all its faults.
 pub(super) fn verdict(result: &Row) -> String {
     let sum = |of: fn(&FaultResult) -> u64| result.faults.iter().map(of).sum::<u64>();
     let cycles: usize = result.faults.iter().map(|fault| fault.cycles.len()).sum();
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn many_cycles_show_how_bad_it_can_get() {
+    fn many_cycles_show_p90_and_longest_outage() {
         let mut results = crate::samples::rows();
         let cycles = (1..=20).map(|outage| cycle(50 * outage, true)).collect();
         results[0].faults = vec![fault("crash_leader", true, cycles, None)];

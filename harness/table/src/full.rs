@@ -12,14 +12,14 @@ use crate::notes::notes;
 use crate::numbers::{QUEUEING_MARK, in_halves};
 use crate::quantity::{self, NOTHING};
 
-/// Longer heads take several lines.
+/// The length above which a column heading is split into several lines.
 const LONG_HEAD: usize = 9;
 
-/// Rows as tables: those of each scenario, in the order in which scenarios first appear.
+/// Renders the full tables of each scenario, in order of first appearance.
 ///
 /// Times are response times, from the moment a request was due. Below each value is its 95 % interval or its range.
 pub fn full_tables(rows: &[Row]) -> String {
-    // The heading says what was run, and so rows under one heading ran the same.
+    // The heading describes what was run, so only rows with the same heading share a table.
     let tables = by_table(rows, |a, b| heading(a) == heading(b));
     let shown = |(index, rows): (usize, &Vec<&Row>)| {
         let is_namesake =
@@ -49,7 +49,7 @@ fn heading(row: &Row) -> String {
     heading + &links(scenario)
 }
 
-/// What links do beside moving messages; nothing when they do nothing else.
+/// Describes the links' delay, jitter, loss, duplication and bandwidth. Returns an empty string for ideal links.
 fn links(scenario: &Scenario) -> String {
     let network = &scenario.network;
     let mut traits = Vec::new();
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn guarantees_differ_by_what_is_promised_and_not_by_the_words_for_a_commit() {
+    fn guarantee_note_ignores_how_commits_are_described() {
         let said = |promises: [&str; 2], commits: [&str; 2]| {
             let mut rows = sample();
             for (row, (promise, commit)) in rows.iter_mut().zip(promises.into_iter().zip(commits)) {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn spinning_of_some_rows_only_is_said() {
+    fn rows_without_spinning_get_a_note() {
         let mut rows = sample();
         let said = |rows: &[Row]| crate::response_notes(&[&rows[0], &rows[1]]).join("\n");
         let spun = Metric::measured("spin_cpu_ns_per_request", 9e4, None, 1);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn elections_by_a_librarys_own_rules_are_told_of() {
+    fn library_specific_election_timeouts_get_a_note() {
         let mut rows = sample();
         assert!(!full_tables(&rows).contains("Failure detection of"));
         for (name, value) in ELECTION_WINDOW.into_iter().zip([201e6, 300e6]) {

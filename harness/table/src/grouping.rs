@@ -1,27 +1,29 @@
-//! Which rows stand in one table. Rates and sizes may be those that suit each protocol, but the same must have happened to
-//! all of them.
+//! Groups rows into tables. The rows of a table may have rates and sizes that suit each protocol, but must have had the
+//! same events.
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use consensus_bench_data::row::Row;
 
-/// What stands with a table whose scenario has the name of an earlier one.
+/// The warning for a table whose scenario has the same name as an earlier table's.
 pub const OTHER_WORK: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
 
-/// Each name once, in the order in which they first appear.
+/// Returns the names without duplicates, in order of first appearance.
 pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut seen = BTreeSet::new();
     names.filter(|name| seen.insert(*name)).collect()
 }
 
-/// Whether two rows have the same scenario name and kind of work, and the same events in episodes of the same name.
+/// Returns whether two rows have the same scenario name and kind of work, and the same events in episodes of the same
+/// name.
 pub fn share_a_table(a: &Row, b: &Row) -> bool {
     let kind = |row: &Row| (discriminant(&row.work), row.work.is_virtual(), row.topic());
     a.scenario.name == b.scenario.name && kind(a) == kind(b) && a.had_same_events(b)
 }
 
-/// Rows by their tables, in the order in which these first appear. `also` tells further rows apart.
+/// Groups rows into tables, in order of first appearance. `also` is an additional condition for two rows to share a
+/// table.
 pub fn by_table<'a>(
     rows: impl IntoIterator<Item = &'a Row>,
     also: impl Fn(&Row, &Row) -> bool,

@@ -1,4 +1,4 @@
-//! The latency measurement: every percentile, and the parts that a request's time is made of.
+//! The tables of the latency measurement: all percentiles, and the breakdown of a request's time.
 
 use consensus_bench_data::results::head_of;
 use consensus_bench_data::row::Row;
@@ -30,7 +30,7 @@ const PART_HEADS: [&str; 8] = [
     "fsync part\nof the wait",
 ];
 
-/// Percentiles and parts of the rows that have them; nothing when none has.
+/// Renders the percentiles and the breakdown of the rows that have them. Returns an empty string if no row does.
 pub fn latency_table(rows: &[&Row]) -> String {
     let rows: Vec<&Row> =
         shown_rows(rows).filter(|result| result.metric("response_ns_mean").is_some()).collect();
@@ -67,7 +67,7 @@ fn part_row(result: &Row) -> Vec<String> {
     let mut row = vec![result.row_name()];
     row.extend(addends);
     row.push(mean("service"));
-    // In memory there is nothing to flush.
+    // A log in memory has no fsync.
     let on_disk = result.fsync.is_some();
     row.push(if on_disk { mean(Part::Fsync.name()) } else { NOTHING.into() });
     row

@@ -1,5 +1,5 @@
-//! What is shown of each kind of work. A kind declares its columns in one function, from which the short table, the full
-//! tables and the page's table of all scenarios are made.
+//! The table layout of each kind of work. One function declares a kind's columns, which are used for the short table,
+//! the full tables, and the HTML report's table of all scenarios.
 
 mod counts;
 mod events;
@@ -17,40 +17,41 @@ pub use loads::is_rising;
 use crate::column::Column;
 use crate::sheet::Sheet;
 
-/// How the rows of one table are shown.
+/// The layout of the rows of one table.
 #[derive(Default)]
 pub struct Layout {
-    /// What the numbers of the short table are.
+    /// A description of the numbers in the short table.
     pub about: String,
     /// The columns of the short table.
     pub short: Vec<Column>,
-    /// What a reader has to know of those columns, a line each.
+    /// Notes on those columns, one line each.
     pub notes: Vec<String>,
-    /// A sheet that is the short table, instead of columns.
+    /// A sheet that replaces the columns as the short table.
     pub sheet: Option<&'static Sheet>,
     /// The episodes that have columns in the short table.
     pub episodes: Vec<String>,
-    /// The one number that stands for a row on the page.
+    /// The single metric that represents a row in the HTML report.
     pub headline: Headline,
-    /// Cluster and load, for the heading of the full tables.
+    /// A description of the cluster and the load, for the heading of the full tables.
     pub(crate) conditions: String,
     /// The columns of the first full table.
     pub(crate) full: Vec<Column>,
-    /// Further full tables, whose lines are phases, rates, cells or faults. One without lines is empty.
+    /// Functions that render further full tables, whose lines are phases, rates, cells or faults. A table without lines
+    /// is an empty string.
     pub(crate) details: Vec<fn(&[&Row]) -> String>,
 }
 
-/// The metric that a scenario is about.
+/// The main metric of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Headline {
-    /// Its name; empty where no row has one.
+    /// The metric's name, or an empty string if no row has such a metric.
     pub metric: String,
-    /// What to call it.
+    /// The metric's heading.
     pub head: String,
 }
 
 impl Layout {
-    /// The layout of rows that [share a table](crate::share_a_table).
+    /// Returns the layout of rows that [share a table](crate::share_a_table).
     pub fn of(rows: &[&Row]) -> Layout {
         let Some(&first) = rows.first() else { return Layout::default() };
         let shown = &Vec::from_iter(crate::shown_rows(rows));
@@ -74,12 +75,12 @@ impl Headline {
     }
 }
 
-/// What a scenario says about itself, or else this.
+/// Returns the scenario's description, or `otherwise` if it has none.
 fn about(row: &Row, otherwise: &str) -> String {
     if row.scenario.about.is_empty() { otherwise.into() } else { row.scenario.about.clone() }
 }
 
-/// The cluster and the requests of an open loop.
+/// Describes the cluster and the requests of an open loop.
 fn open_loop(row: &Row) -> String {
     let arrivals = match row.scenario.arrivals {
         Arrivals::Constant => "constant",
@@ -91,7 +92,7 @@ fn open_loop(row: &Row) -> String {
     )
 }
 
-/// The requests of work that brings its own sizes and loads.
+/// Describes the requests of work that defines its own cluster sizes and loads.
 fn closed_loop(row: &Row) -> String {
     format!("{}-byte payloads, closed loop", row.scenario.payload_bytes)
 }

@@ -1,7 +1,7 @@
-//! Tables: the one [`Table`] of terminal, page and Markdown, and results in it.
+//! The [`Table`] type, which renders for terminals, HTML and Markdown, and the tables of results built with it.
 //!
-//! Results have one table per scenario, a row per protocol. What disturbed, spoiled or
-//! changed a row stands below its table, so that no number is seen without it.
+//! Results have one table per scenario, with a row per protocol. Notes below a table list whatever disturbed,
+//! invalidated or changed its rows, so that no number is shown without its caveats.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
@@ -52,7 +52,7 @@ mod resources;
 pub use consensus_bench_data::quantity;
 pub use notes::{election_time_out, held_back};
 pub use resources::resources_table;
-// For the other crates of the harness.
+// These are exported for the other crates of the harness.
 #[doc(hidden)]
 pub use {
     column::{Column, Shown},
@@ -68,7 +68,7 @@ pub use {
     timeline::timeline_departures,
 };
 
-/// The rows whose numbers may be seen.
+/// Returns the rows whose numbers may be shown.
 pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> {
     rows.iter().copied().filter(|row| shows_numbers(row))
 }
@@ -76,31 +76,31 @@ pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> 
 #[doc(hidden)]
 pub use throughput::lowered_by_age;
 
-/// The results of rows, for the released functions that need nothing of their plans.
+/// Returns the results of the rows, for released functions that do not need the plans.
 #[doc(hidden)]
 pub fn results_of<'a>(rows: &[&'a Row]) -> Vec<&'a ScenarioResult> {
     rows.iter().map(|row| &row.result).collect()
 }
 
-/// Why a result's numbers are not shown.
+/// The reason why a result's numbers are not shown.
 enum NoNumbers {
     /// The safety check failed, or did not run.
     Withheld(&'static str),
-    /// It did not run to its end.
+    /// The run failed before its end.
     Failed(String),
     /// The protocol can't be measured in this way.
     NotMeasured(String),
 }
 
-/// Why a result's numbers are not to be shown, if they aren't.
+/// Returns the reason why a result's numbers must not be shown, or `None` if they may be.
 fn no_numbers(result: &ScenarioResult) -> Option<NoNumbers> {
     if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.clone()) {
         return Some(NoNumbers::NotMeasured(why));
     }
     match &result.outcome {
-        // Each fault has a cluster of its own, and so has its numbers whatever became of the others.
+        // Each fault runs on its own cluster, so its numbers are valid even if another fault's run failed.
         Outcome::Unsafe | Outcome::Failed { .. } if has_measured_fault(result) => None,
-        // Older versions kept no numbers of a documented loss.
+        // Older versions stored no numbers for a documented loss of writes.
         Outcome::Unsafe if verdict_of(result).is_documented_loss() => {
             Some(NoNumbers::Withheld("writes were lost, as documented"))
         }
@@ -117,7 +117,7 @@ fn no_numbers(result: &ScenarioResult) -> Option<NoNumbers> {
 }
 
 impl NoNumbers {
-    /// What stands in the first cell of its line.
+    /// Returns the word that replaces the row's first number.
     fn word(&self) -> &'static str {
         match self {
             NoNumbers::Withheld(_) => "withheld",
@@ -131,12 +131,12 @@ fn has_measured_fault(result: &ScenarioResult) -> bool {
     result.faults.iter().any(|fault| fault.not_measured.is_none() && !fault.metrics.is_empty())
 }
 
-/// Whether a result's numbers are for anyone to see.
+/// Returns whether a result's numbers may be shown.
 pub fn shows_numbers(result: &ScenarioResult) -> bool {
     no_numbers(result).is_none()
 }
 
-/// Why a result has no numbers to show, in words; none when it has some.
+/// Describes why a result has no numbers to show, or returns `None` if it has some.
 pub fn missing_numbers(result: &ScenarioResult) -> Option<String> {
     no_numbers(result).map(|reason| match reason {
         NoNumbers::Withheld(why) => format!("withheld: {why}"),

@@ -1,4 +1,4 @@
-//! What a table in virtual time has to say about the machines of its clusters.
+//! The note on the simulated machines that accompanies a table in virtual time.
 
 use consensus_bench_data::plan::{Deployment, Work};
 use consensus_bench_data::row::Row;
@@ -6,18 +6,18 @@ use consensus_bench_data::topology;
 
 use crate::{election_time_out, quantity};
 
-/// Commits for each client from which a closed loop's rate is within 10 %.
+/// The number of commits per client that a closed loop needs for its rate to be accurate within 10 %.
 const FEWEST_ROUNDS: u64 = 10;
 const OWN_LINKS: &str = "Each link has its bandwidth to itself, and clients' bytes are free. That flatters large clusters and \
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
-/// The deployment of a row in words, or a warning where links without one are too good.
+/// Describes a row's deployment, and warns if links without a shared network card are unrealistically fast.
 pub fn machines_note(row: &Row) -> Option<String> {
     let has_card = row.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
     let has_limit =
         |name: &&str| topology::resolve(name).is_ok_and(|known| known.bandwidth_bytes_per_s.is_some());
     let warning = (!has_card && row.work.topologies().iter().any(has_limit)).then(|| OWN_LINKS.to_string());
-    // They may have grown with the backlog of the card.
+    // State the timeouts, because they may have been raised to allow for the network card's backlog.
     let is_stated = has_card && row.scenario.timing.is_some() && row.work.event_load().is_none();
     let time_outs =
         election_time_out(row).filter(|_| is_stated).map(|span| format!("Election time-outs are {span}"));
@@ -30,7 +30,8 @@ pub fn machines_note(row: &Row) -> Option<String> {
         .reduce(|one, other| format!("{one}. {other}"))
 }
 
-/// When counting begins and ends, each client has a command that is partly done, so the error is up to clients ÷ commits.
+/// Returns a warning if too few commits were counted. When counting begins and ends, each client has a command in
+/// flight, so the relative error is up to clients ÷ commits.
 fn few_commits(row: &Row) -> Option<String> {
     let (Some(_), Work::Exact(plan)) = (&row.deployment, &row.work) else { return None };
     let clients = *plan.clients.iter().max()? as u64;

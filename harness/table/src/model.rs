@@ -1,4 +1,4 @@
-//! The one table of all outputs. It holds plain text, and each of its three renderers escapes that text for its medium.
+//! The table type used by all outputs. It holds plain text, which each of its three renderers escapes for its format.
 
 mod html;
 mod markdown;
@@ -11,14 +11,15 @@ use maud::Markup;
 pub use markdown::markdown_text;
 pub use terminal::{empty_table, lines_of};
 
-/// Heads and rows, to be shown [in a terminal](Table::terminal), [on a page](Table::html) or [as Markdown](Table::markdown).
+/// Column headings and rows, which can be rendered [for a terminal](Table::terminal), [as HTML](Table::html) or [as
+/// Markdown](Table::markdown).
 ///
 /// The first column names the row and is aligned to the left; the others are aligned to the right.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     heads: Vec<Cell>,
     rows: Vec<Row>,
-    /// The columns that are aligned to the right, if not all but the first.
+    /// The right-aligned columns, or `None` for all but the first.
     right: Option<Vec<usize>>,
     is_ruled: bool,
     is_compact: bool,
@@ -29,7 +30,7 @@ pub struct Table {
 
 #[derive(Clone, Debug)]
 enum Row {
-    /// Of the rows below it.
+    /// A heading for the rows below it.
     Heading(String),
     Cells {
         cells: Vec<Cell>,
@@ -37,7 +38,7 @@ enum Row {
     },
 }
 
-/// The content of a cell, made from any text. Its lines after the first are remarks.
+/// The content of a cell, which can be created from any text. Lines after the first are shown as remarks.
 #[derive(Clone, Debug, Default)]
 pub struct Cell {
     text: String,
@@ -56,22 +57,22 @@ enum Style {
 }
 
 impl Table {
-    /// A table without rows. Without heads it has no line for them.
+    /// Creates a table without rows. If `heads` is empty, the table has no header line.
     pub fn new(heads: &[&str]) -> Table {
         Table::with_heads(heads.iter().map(Cell::from))
     }
 
-    /// The same with heads that are more than text.
+    /// Creates a table whose column headings are styled cells.
     pub fn with_heads(heads: impl IntoIterator<Item = Cell>) -> Table {
         Table { heads: heads.into_iter().collect(), ..Table::default() }
     }
 
-    /// Aligns these columns to the right, and all others to the left. Pages leave that to their style sheet.
+    /// Aligns these columns to the right, and all others to the left. In HTML, the style sheet decides the alignment.
     pub fn right_aligned(self, columns: &[usize]) -> Table {
         Table { right: Some(columns.into()), ..self }
     }
 
-    /// Draws no rules around it and below its heads in a terminal.
+    /// Omits the rules around the table and below its header in a terminal.
     pub fn compact(self) -> Table {
         Table { is_compact: true, ..self }
     }
@@ -86,12 +87,12 @@ impl Table {
         Table { most_columns: Some(columns), ..self }
     }
 
-    /// Gives it a class of the page's style sheet.
+    /// Sets the table's CSS class.
     pub fn of_class(self, class: &'static str) -> Table {
         Table { class: Some(class), ..self }
     }
 
-    /// Puts it into a region of the page that scrolls, and that screen readers announce by this label.
+    /// Puts the table in a scrollable region of the HTML page, which screen readers announce with this label.
     pub fn scrolling(self, label: impl Into<String>) -> Table {
         Table { label: Some(label.into()), ..self }
     }
@@ -101,7 +102,7 @@ impl Table {
         self.add_row_of(None, cells);
     }
 
-    /// Adds a row that may belong to a protocol, so that a page hides it with that protocol.
+    /// Adds a row that may belong to a protocol. An HTML page hides the row when it hides that protocol.
     pub fn add_row_of(&mut self, protocol: Option<&str>, cells: impl IntoIterator<Item = impl Into<Cell>>) {
         let cells = cells.into_iter().map(Into::into).collect();
         self.rows.push(Row::Cells { cells, protocol: protocol.map(Into::into) });
@@ -112,7 +113,7 @@ impl Table {
         rows.into_iter().for_each(|cells| self.add_row(cells));
     }
 
-    /// The table with these rows added.
+    /// Returns the table with these rows added.
     pub fn with_rows(
         mut self,
         rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<Cell>>>,
@@ -121,12 +122,12 @@ impl Table {
         self
     }
 
-    /// Adds a heading of the rows that follow.
+    /// Adds a heading for the rows that follow.
     pub fn add_heading(&mut self, heading: impl Into<String>) {
         self.rows.push(Row::Heading(heading.into()));
     }
 
-    /// Whether it has no rows.
+    /// Returns whether the table has no rows.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
@@ -135,7 +136,8 @@ impl Table {
         self.right.as_ref().map_or(column > 0, |right| right.contains(&column))
     }
 
-    /// For media without cells that span columns: each heading as text, and the rows between them as tables.
+    /// Renders each heading as text and the rows between headings as separate tables, for formats whose cells can't
+    /// span columns.
     fn in_groups(
         &self,
         heading: impl Fn(&str) -> String,
@@ -162,27 +164,27 @@ impl Row {
 }
 
 impl Cell {
-    /// A name from a program or a file, which pages and Markdown show as code.
+    /// Creates a cell for a name from a program or a file, which HTML and Markdown show as code.
     pub fn code(name: impl Into<String>) -> Cell {
         Cell { text: name.into(), style: Style::Code, ..Cell::default() }
     }
 
-    /// Text that pages and Markdown show in bold.
+    /// Creates a cell that HTML and Markdown show in bold.
     pub fn strong(text: impl Into<String>) -> Cell {
         Cell { text: text.into(), style: Style::Strong, ..Cell::default() }
     }
 
-    /// Has pages show this in place of the text: the same with a sign, a colour or a picture.
+    /// Sets the markup that HTML shows instead of the text, such as the same text with a symbol, a colour or a picture.
     pub fn on_page(self, markup: Markup) -> Cell {
         Cell { markup: Some(markup), ..self }
     }
 
-    /// Has pages show this while the pointer is on the cell.
+    /// Sets the cell's tooltip in HTML.
     pub fn titled(self, title: Option<String>) -> Cell {
         Cell { title, ..self }
     }
 
-    /// Gives it a class of the page's style sheet.
+    /// Sets the cell's CSS class.
     pub fn of_class(self, class: Option<&'static str>) -> Cell {
         Cell { class, ..self }
     }

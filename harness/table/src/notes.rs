@@ -1,4 +1,4 @@
-//! What stands below the table of a scenario: what disturbed, spoiled or changed its rows.
+//! The notes below a scenario's table, which list whatever disturbed, invalidated or changed its rows.
 
 use consensus_bench_data::results::{
     ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE,
@@ -12,7 +12,7 @@ use super::{legend, missing_numbers, no_numbers, response_notes, results_of, sho
 
 const CPU_PER_COMMIT: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
-/// What a reader must know about the rows above.
+/// Returns the notes for a table of these rows.
 pub(super) fn notes(rows: &[&Row]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
@@ -93,8 +93,8 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     notes
 }
 
-/// What rows guarantee, and what they call a commit, where that differs. Adapters describe a commit in their own words, so
-/// only the guarantee says whether rows can be ranked together.
+/// Returns notes on the rows' guarantees and on their definitions of a commit, where these differ. Adapters describe a
+/// commit in their own words, so only the guarantee determines whether rows can be ranked together.
 pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
     let rows = &results_of(rows);
     let promise = |result: &ScenarioResult| {
@@ -113,7 +113,7 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
     notes
 }
 
-/// For how long a row's replicas wait for a silent leader, which decides most outages; none where nobody is elected.
+/// Formats a row's election timeout, which determines most outages. Returns `None` for protocols without elections.
 pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
     let [own_min, own_max] = ELECTION_WINDOW.map(|name| result.metric(name).map(|metric| metric.value / 1e6));
     let ends =
@@ -122,7 +122,8 @@ pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
     (ends[1] > 0.0 && elects && result.family != "gossip").then(|| span(ends))
 }
 
-/// Which rows count reads as commits: a line for each share of reads. A read costs less than a write.
+/// Returns notes on the rows that count reads as commits, with one line for each share of reads. This matters because a
+/// read costs less than a write.
 pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let percent = |result: &ScenarioResult| {
         let mut of_faults = result.faults.iter().flat_map(|fault| &fault.metrics);
@@ -136,7 +137,7 @@ pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     said_of_each(rows, percent).into_iter().map(line).collect()
 }
 
-/// What a CPU quota did to a run that used it up in this share of its periods.
+/// Describes the throttling of a run that used up its CPU quota in this share of the quota's periods.
 pub fn held_back(share: f64) -> String {
     format!(
         "the CPU quota was used up in {} of its periods; response times include throttling and machine stalls",
@@ -144,7 +145,7 @@ pub fn held_back(share: f64) -> String {
     )
 }
 
-/// How many replicas each step takes: one line for all protocols of which the same is to be said.
+/// Returns notes on the quorum size of each step. Protocols with the same quorums share a line.
 pub(super) fn quorum_notes(rows: &[&Row]) -> Vec<String> {
     let words =
         |result: &ScenarioResult| (!result.quorums.is_empty()).then(|| quorums_in_words(&result.quorums));
@@ -152,7 +153,8 @@ pub(super) fn quorum_notes(rows: &[&Row]) -> Vec<String> {
     said.map(|(words, names)| format!("Quorums of {names}, in replicas: {words}")).collect()
 }
 
-/// When a leader is missed. Servers have times of their own.
+/// Returns notes on heartbeat intervals and election timeouts. These may differ between rows, because servers have
+/// their own.
 fn timing_notes(rows: &[&Row]) -> Vec<String> {
     let words = |result: &ScenarioResult| {
         let elections = election_time_out(result).map(|span| format!(", elections after {span} of silence"));
@@ -165,7 +167,7 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
     said.into_iter().map(|(words, names)| format!("Failure detection of {names}: {words}")).collect()
 }
 
-/// What there is to say of each protocol, with the names of all of which it is the same.
+/// Groups protocols by the text that `words` returns for them. Returns each text with the protocols' names.
 fn said_of_each(
     rows: &[&ScenarioResult],
     words: impl Fn(&ScenarioResult) -> Option<String>,
@@ -183,12 +185,12 @@ fn said_of_each(
 }
 
 fn span(ends_ms: [f64; 2]) -> String {
-    // Whole nanoseconds, because stored milliseconds may have a rounding error.
+    // Round to whole nanoseconds, because stored milliseconds may have a rounding error.
     let [shortest, longest] = ends_ms.map(|ms| (ms * 1e6).round() / 1e6);
     if shortest == longest { format!("{longest} ms") } else { format!("{shortest} to {longest} ms") }
 }
 
-/// What the reads and writes of registers showed.
+/// Describes the result of the registers' linearizability check.
 fn linearizability(found: &RegisterCheck) -> String {
     let RegisterCheck { linearizable, operations, keys, violated_keys, stale_reads } = found;
     match (violated_keys, linearizable) {
@@ -204,7 +206,8 @@ fn linearizability(found: &RegisterCheck) -> String {
     }
 }
 
-/// How large the batches of a row came out; a library that owns its runtime reports only the first.
+/// Formats a row's commands per proposal and messages per wake-up. A library with its own runtime reports only the
+/// former.
 fn batches(result: &Row) -> Option<String> {
     let shown = |name: &str| result.metric(name).map(|metric| quantity::count(metric.value));
     let commands = shown("commands_per_proposal").filter(|_| no_numbers(result).is_none())?;
@@ -224,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_registers_showed_stands_with_what_was_promised() {
+    fn linearizability_note_states_result_and_guarantee() {
         let shown = |linearizable, violated_keys| {
             let check =
                 RegisterCheck { linearizable, operations: 90, keys: 7, violated_keys, stale_reads: 5 };
@@ -237,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_read_say_how_much() {
+    fn rows_with_reads_note_their_read_share() {
         let log = crate::samples::rows().remove(0);
         let mut abd = log.clone();
         (abd.protocol, abd.family) = ("abd".into(), "quorum".into());
@@ -259,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn times_of_their_own_stand_with_the_names() {
+    fn differing_timeouts_are_listed_by_protocol() {
         let results = crate::samples::rows();
         let one = results[0].clone();
         let mut other = one.clone();

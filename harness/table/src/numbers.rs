@@ -1,4 +1,4 @@
-//! Numbers in cells, and the lines that say what their signs mean.
+//! Formats numbers for cells, and the legends that explain their symbols.
 
 use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
@@ -8,10 +8,10 @@ use consensus_bench_data::scenario::PhaseKind;
 use super::Table;
 use super::quantity::{self, NOTHING};
 
-/// What stands behind the name of a row whose response times are mostly queueing.
+/// The mark after the name of a row whose response times are mostly queueing.
 pub const QUEUEING_MARK: &str = "§";
 
-/// A line for each sign that these numbers have.
+/// Returns a legend line for each symbol that these numbers use.
 pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
     let (mut bounds, mut lines) = (Vec::new(), Vec::new());
     for number in numbers {
@@ -39,7 +39,7 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
     (!bounds.is_empty()).then(|| bounds.join("; ")).into_iter().chain(lines).collect()
 }
 
-/// What has to be said of the response times of these rows: which are mostly queueing, and what the floor is.
+/// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
 pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let queueing = rows.iter().filter_map(|row| Some(format!("{} ({})", row.protocol, row.queueing()?)));
     let queueing = Vec::from_iter(queueing).join(", ");
@@ -65,7 +65,7 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         if rows.iter().flat_map(|row| &row.scenario.phases).all(|phase| phase.kind != PhaseKind::Stress) {
             notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
         }
-        // Rows of one run are treated alike, but a table may hold rows of several.
+        // Within one run either all rows spin or none does, but a table may hold rows of several runs.
         let slept = rows.iter().filter(|row| row.metric("spin_cpu_ns_per_request").is_none());
         let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
         if !slept.is_empty() {
@@ -77,7 +77,8 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     notes
 }
 
-/// That a constant load was too much for a row, whose times then say little about the protocol.
+/// Returns a note if a row could not sustain its constant load. Its response times then reflect the overload rather
+/// than the protocol.
 fn overload(row: &ScenarioResult) -> Option<String> {
     let phase =
         row.scenario.phases.get(row.scenario.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
@@ -91,7 +92,8 @@ fn overload(row: &ScenarioResult) -> Option<String> {
     ))
 }
 
-/// A ruled table of numbers above their bounds. One that is too wide comes in two halves, each with the names of the rows.
+/// Renders a ruled table of numbers with their bounds below them. A table that is too wide is split into two halves,
+/// each with the names of the rows.
 pub(super) fn in_halves(heads: &[&str], rows: &[Vec<String>]) -> String {
     const WIDEST: usize = 120;
     let part = |columns: std::ops::Range<usize>| {
@@ -106,23 +108,23 @@ pub(super) fn in_halves(heads: &[&str], rows: &[Vec<String>]) -> String {
     }
 }
 
-/// A number with its bounds on a second line.
+/// Formats a number with its bounds on a second line.
 pub(super) fn two_lines(number: Option<Number>) -> String {
     number.map_or_else(|| NOTHING.into(), |number| number.text_with("\n"))
 }
 
-/// A number without its bounds.
+/// Formats a number without its bounds.
 pub(super) fn value_only(number: Option<Number>) -> String {
     number.map_or_else(|| NOTHING.into(), |number| number.value_text())
 }
 
-/// A metric of one fault of a row; none where the fault was not measured.
+/// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
 pub(super) fn of_fault(result: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
     let in_row = result.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
     in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
 }
 
-/// The text of a median, with how many cycles reached it where not all did.
+/// Appends the number of cycles that had a value to the text of a median, unless all cycles had one.
 pub(super) fn of_cycles(text: String, number: &Number, fault: &FaultResult) -> String {
     let (reached, all) = (number.metric.n as usize, fault.cycles.len());
     if reached == all || number.kind == NumberKind::Absent {

@@ -1,23 +1,24 @@
-//! A table that is too wide, in parts that keep its names and numbers whole.
+//! Splits a table that is too wide into parts, without breaking its names and numbers.
 
 use std::collections::BTreeSet;
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Row, Table, Width};
 use textwrap::core::display_width;
 
-/// A line of a cell up to this width, such as `8.08 (2.02)`, is never broken.
+/// The width up to which a line of a cell, such as `8.08 (2.02)`, is never broken.
 const SHORT: usize = 16;
-/// Spaces before the text of a column: one of the table, which the first column lacks, and one of padding.
+/// The number of spaces before a column's text: one separator, which the first column lacks, and one of padding.
 const GAP: usize = 2;
 
-/// The widths that the text of a column can have.
+/// The minimum and maximum width of a column's text.
 #[derive(Clone, Copy)]
 struct Room {
     least: usize,
     most: usize,
 }
 
-/// Tables of at most `columns` with all columns of this one. Each begins with those that say which row it is.
+/// Splits a table into tables that are at most `columns` characters wide. Each part begins with the key columns, which
+/// identify the rows.
 pub(super) fn in_parts(table: &Table, columns: usize) -> Vec<Table> {
     let texts = |row: &Row| row.cell_iter().map(|cell| cell.content()).collect::<Vec<String>>();
     let Some(heads) = table.header().map(texts).filter(|heads| !heads.is_empty()) else {
@@ -27,7 +28,7 @@ pub(super) fn in_parts(table: &Table, columns: usize) -> Vec<Table> {
     let cells = |at: usize| rows.iter().filter_map(move |row| row.get(at));
     let mut rooms: Vec<Room> = heads.iter().enumerate().map(|(at, head)| room(head, cells(at))).collect();
 
-    // Keys get half of the width at most, and any other column fits beside them, if need be with broken words.
+    // Key columns get at most half of the width. Any other column must fit beside them, with broken words if necessary.
     let mut keys = Vec::from_iter(0..key_columns(&rows, heads.len()));
     while keys.len() > 1 && taken(&keys, &rooms) > columns / 2 {
         keys.pop();
@@ -46,7 +47,7 @@ pub(super) fn in_parts(table: &Table, columns: usize) -> Vec<Table> {
     parts.iter().map(|part| only(table, part, &rooms, columns.saturating_sub(taken(part, &rooms)))).collect()
 }
 
-/// The least width of a table of these columns.
+/// Returns the minimum width of a table with these columns.
 fn taken(part: &[usize], rooms: &[Room]) -> usize {
     part.iter().map(|&at| rooms[at].least + GAP).sum::<usize>() - 1
 }
@@ -63,13 +64,13 @@ fn room<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>) -> Room {
     room
 }
 
-/// How many of the first columns it takes to distinguish the rows.
+/// Returns the number of leading columns needed to distinguish the rows.
 fn key_columns(rows: &[Vec<String>], all: usize) -> usize {
     let distinct = |count| BTreeSet::from_iter(rows.iter().map(|row| &row[..row.len().min(count)])).len();
     (1..all).find(|&count| distinct(count) == rows.len()).unwrap_or(1)
 }
 
-/// The table with these columns only, which share what is `spare` as far as they need it.
+/// Returns the table with only the columns in `part`. The `spare` width is shared among the columns that need more.
 fn only(table: &Table, part: &[usize], rooms: &[Room], mut spare: usize) -> Table {
     let mut widths: Vec<usize> = rooms.iter().map(|room| room.least).collect();
     let mut by_need = part.to_vec();
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_says_which_row_it_is_and_values_stay_whole() {
+    fn each_part_repeats_key_columns_and_keeps_values_whole() {
         let parts: Vec<Vec<String>> = in_parts(&costs(), 45).iter().map(words).collect();
         assert_eq!(
             parts[0],

@@ -1,5 +1,4 @@
-//! The phases of a scenario that goes through stress and back, with the breaking point and the time of
-//! recovery.
+//! The table of a stress scenario's phases, with the breaking point and the recovery time.
 
 use consensus_bench_data::results::{Interval, PhaseResult};
 use consensus_bench_data::row::Row;
@@ -12,7 +11,7 @@ use super::{Table, shown_rows};
 
 const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/s", "p50", "p99", "success"];
 
-/// One row per phase; nothing for rows without stress or recovery beside a steady phase.
+/// Renders one line per phase. Rows are skipped unless they have a steady phase and a stress or recovery phase.
 pub fn phases_table(rows: &[&Row]) -> String {
     let has = |result: &Row, kind| result.phases.iter().any(|phase| phase.phase == kind);
     let rows: Vec<&Row> = shown_rows(rows)

@@ -1,5 +1,4 @@
-//! The order of protocols: a table per scenario with a line per metric, and where latency curves
-//! cross.
+//! The rankings of protocols: a table per scenario with a line per metric, and the rates at which latency curves cross.
 
 use consensus_bench_data::results::{
     Analysis, Basis, CurveComparison, CurveOutcome, Place, Ranking, Ratio, guarantee_in_words,
@@ -8,15 +7,15 @@ use consensus_bench_data::results::{
 use super::Table;
 use super::quantity::{self, NOTHING};
 
-/// With more places than this, a line of a table is too long unless cells have two.
+/// The maximum number of ranks for single-line cells. With more, the table would be too wide, so cells get two lines.
 const PLACES_ON_ONE_LINE: usize = 3;
 
 const LEGEND: &str = "\
 ×: ratio to the first row [bounds from both intervals or ranges]. = tied: the order is not certain.
 Judged by blocks (ratio of the same requests, with its 95 % interval), by the rows' intervals or ranges, or by values.";
 
-/// The rankings as tables, one for each scenario, network and storage, in the order in which these
-/// first appear; nothing when nothing was compared.
+/// Renders one ranking table for each scenario, network and storage, in order of first appearance. Returns an empty
+/// string if nothing was compared.
 pub fn ranking_table(analysis: &Analysis) -> String {
     let mut scenarios: Vec<Key> = Vec::new();
     let of_rankings = analysis.rankings.iter().map(key_of_ranking);
@@ -32,7 +31,7 @@ pub fn ranking_table(analysis: &Analysis) -> String {
     parts.join("\n\n")
 }
 
-/// Scenario, network, storage and promise.
+/// The scenario, network, storage and guarantee.
 type Key<'a> = [&'a str; 4];
 
 fn key_of_ranking(ranking: &Ranking) -> Key<'_> {
@@ -45,12 +44,12 @@ fn key_of_curves(curves: &CurveComparison) -> Key<'_> {
 
 fn of_scenario(analysis: &Analysis, key: Key) -> String {
     let [scenario, network, storage, promise] = key;
-    // What the heading says need not be said again with every protocol.
+    // The heading names the network and the storage, so remove them from the protocols' names.
     let suffix = format!(" [{network}, {storage}]");
     let short = |text: &str| text.replace(&suffix, "");
     let rankings: Vec<&Ranking> =
         analysis.rankings.iter().filter(|ranking| key_of_ranking(ranking) == key).collect();
-    // Said only where it distinguishes tables.
+    // Name the guarantee only if it distinguishes tables.
     let same_place = |ranking: &&Ranking| key_of_ranking(ranking)[..3] == key[..3];
     let several = analysis.rankings.iter().filter(same_place).any(|ranking| ranking.promise != promise);
     let among = if several {
@@ -77,7 +76,7 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
     let mut table = Table::new(&all_heads).ruled(!one_line);
     for ranking in rankings {
         let cells = ranking.places.iter().enumerate().map(|(index, place)| {
-            // The first has no ratio, and neither has what can't be compared with it.
+            // The first protocol has no ratio, nor does one that can't be compared with it.
             let value = || quantity::of_metric(&ranking.metric, place.value, &ranking.unit);
             let second = place.ratio_to_best.map_or_else(value, of_ratio);
             let separator = if one_line { " " } else { "\n" };
@@ -91,7 +90,7 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
     table.terminal()
 }
 
-/// How a row stands to the one before.
+/// Returns the mark for a protocol that is tied with the previous one, or an empty string.
 fn mark(ranking: &Ranking, index: usize, place: &Place) -> &'static str {
     let before = index.checked_sub(1).and_then(|before| ranking.places.get(before));
     if before.is_some_and(|before| before.place == place.place) { "= " } else { "" }
@@ -117,7 +116,8 @@ fn of_ratio(ratio: Ratio) -> String {
     }
 }
 
-/// Three digits, and more where these would hide a difference; what is less still is rounding.
+/// Formats a ratio with three digits, or more if three would hide a difference. Differences below 0.0001 count as
+/// rounding.
 fn factor(value: f64) -> String {
     let difference = (value - 1.0).abs();
     if (0.000_1..0.005).contains(&difference) { format!("{value:.4}") } else { quantity::count(value) }
@@ -128,13 +128,14 @@ fn ordinal(place: usize) -> String {
         1 => "1st".into(),
         2 => "2nd".into(),
         3 => "3rd".into(),
-        // No run has twenty protocols under one scenario; its heads would still be understood.
+        // This is wrong from 21 on, but no run has that many protocols in one scenario, and the heading would still be
+        // clear.
         _ => format!("{place}th"),
     }
 }
 
-/// What stands against the order, and who is not in it: said once, with the metrics that it is about
-/// unless it is about all.
+/// Returns the caveats of the rankings and the protocols that are not ranked. Each note appears once, with the metrics
+/// that it applies to unless it applies to all.
 fn notes(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> Vec<String> {
     let mut notes: Vec<(String, Vec<&str>)> = Vec::new();
     for ranking in rankings {

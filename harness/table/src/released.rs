@@ -1,4 +1,4 @@
-//! The functions of released versions that take results or scenarios where the tables need rows.
+//! Wrappers for released functions, which take results or scenarios where the tables now need rows.
 
 use consensus_bench_data::plan::{Topic, Work};
 use consensus_bench_data::results::{FaultResult, ScenarioResult};
@@ -13,15 +13,15 @@ use crate::throughput::limit_of_search;
 
 /// One line of a sheet.
 pub struct SheetLine<'a> {
-    /// What was done.
+    /// The name of the fault, change or group count.
     pub name: String,
-    /// To whom.
+    /// The result that the line belongs to.
     pub result: &'a ScenarioResult,
-    /// What came of it.
+    /// The measured values.
     pub cells: Vec<String>,
 }
 
-/// Results as tables: one for each scenario, in the order in which scenarios first appear.
+/// Renders one table for each scenario, in order of first appearance.
 ///
 /// Times are response times, from the moment a request was due. Below each value is its 95 %
 /// interval or its range.
@@ -29,34 +29,36 @@ pub fn scenario_table(results: &[ScenarioResult]) -> String {
     full_tables(&Vec::from_iter(results.iter().map(row)))
 }
 
-/// What ended the search for the highest rate, if not the system; none where it was the system.
+/// Returns the limit that ended the search for the highest rate, or `None` if the system under test was the limit.
 pub fn search_ended_by(result: &ScenarioResult) -> Option<&'static str> {
     limit_of_search(&row(result))
 }
 
-/// The sheet of a scenario that runs a series.
+/// Returns the sheet of a scenario that runs a built-in series.
 pub fn sheet_of(scenario: &Scenario) -> Option<&'static Sheet> {
     sheet_about(Topic::of_work(&Work::from(scenario)))
 }
 
-/// The sheet that shows all of these rows; none where their table is another one.
+/// Returns the sheet that covers all of these rows, or `None` if they use another kind of table.
 pub fn sheet_of_rows(rows: &[&ScenarioResult]) -> Option<&'static Sheet> {
     sheet_about(topic(rows))
 }
 
-/// All sheets that may have lines of these rows: for events of several topics, one for disks and one for members.
+/// Returns all sheets that may have lines for these rows. Events of several topics get one sheet for disks and one for
+/// members.
 pub fn sheets_of_rows(rows: &[&ScenarioResult]) -> Vec<&'static Sheet> {
     sheets_about(topic(rows))
 }
 
-/// A sheet's lines as a table; none without any.
+/// Renders a sheet as a table, or returns `None` if it has no lines.
 pub fn sheet_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
     let rows = Vec::from_iter(rows.iter().copied().map(row));
     crate::series::in_terminal(sheet, &Vec::from_iter(&rows))
 }
 
 impl Sheet {
-    /// The heads, and the lines of all results by what was done. Columns without any value are left out.
+    /// Returns the column headings, and the lines of all results grouped by name. Columns without any value are left
+    /// out.
     pub fn fill<'a>(&self, results: &[&'a ScenarioResult]) -> (Vec<&'static str>, Vec<SheetLine<'a>>) {
         let rows = Vec::from_iter(results.iter().copied().map(row));
         let (heads, lines) = crate::sheet::filled(self, &Vec::from_iter(&rows));
@@ -70,7 +72,7 @@ impl Sheet {
 }
 
 impl DiskSights {
-    /// Of one fault, with all that its result knows about its numbers.
+    /// Describes a fault, using its result to qualify the numbers.
     pub fn in_row(result: &ScenarioResult, fault: &FaultResult) -> Self {
         DiskSights::of_row(&row(result), fault)
     }

@@ -1,4 +1,4 @@
-//! What runs took from their machine, per second and per commit, and what held them back.
+//! The tables of resource usage, per second and per commit, with the bottlenecks.
 
 use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
@@ -6,7 +6,7 @@ use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 use super::numbers::{in_halves, two_lines};
 use super::{no_numbers, quantity};
 
-/// Heads of the first table: what is taken while time passes.
+/// The headings of the first table, which shows usage over time.
 const PER_SECOND: [&str; 10] = [
     "protocol",
     "cores,\nprocess",
@@ -20,11 +20,12 @@ const PER_SECOND: [&str; 10] = [
     "syncs/s",
 ];
 
-/// Heads of the second: what a commit takes.
+/// The headings of the second table, which shows usage per commit.
 const PER_COMMIT: [&str; 7] =
     ["per commit", "CPU", "allocations", "allocated\nbytes", "sent\nbytes", "syncs", "log\nbytes"];
 
-/// What the runs of one scenario took, as two tables with the bottlenecks below; empty without runs.
+/// Renders the resource usage of one scenario's rows as two tables, with the bottlenecks below. Returns an empty string
+/// if there are no rows.
 pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     if rows.is_empty() {
         return String::new();
@@ -89,14 +90,14 @@ fn per_commit(result: &ScenarioResult) -> Vec<String> {
     ]
 }
 
-/// A number without its unit, which the head has.
+/// Formats a number without its unit, which is in the heading.
 fn shown(result: &ScenarioResult, name: &str) -> String {
     let mut number = result.number(name);
     number.iter_mut().for_each(|number| number.metric.unit.clear());
     two_lines(number)
 }
 
-/// What a reader must know about a row, its bottlenecks first.
+/// Returns the notes for a row, starting with its bottlenecks.
 fn notes(result: &ScenarioResult) -> Vec<String> {
     let name = result.row_name();
     let (None, Some(resources)) = (no_numbers(result), &result.resources) else { return Vec::new() };
@@ -130,7 +131,7 @@ mod tests {
         files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results
     }
 
-    /// Name, value and interval of a metric.
+    /// The name, value and confidence interval of a metric.
     type Number = (&'static str, f64, Option<(f64, f64)>);
 
     fn with_metrics(mut result: ScenarioResult, metrics: &[Number]) -> ScenarioResult {

@@ -6,7 +6,7 @@ use consensus_bench_data::files;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::row::Row;
 
-/// The rows of the sample run.
+/// Returns the rows of the sample run.
 pub(crate) fn rows() -> Vec<Row> {
     files::parse_results(Path::new("sample"), files::SAMPLE)
         .unwrap()
@@ -16,7 +16,7 @@ pub(crate) fn rows() -> Vec<Row> {
         .collect()
 }
 
-/// The first of them, as if it had run this `measure` of a scenario file.
+/// Returns the first sample row, as if it had run this `measure` of a scenario file.
 pub(crate) fn planned(measure: &str) -> Row {
     let text = format!("[[scenario]]\nname = 'planned'\nstorage = 'wal'\nmeasure = {measure}");
     let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);

@@ -1,4 +1,4 @@
-//! The scalability measurement: throughput by replicas and clients, and the law fitted to it.
+//! The tables of scalability: throughput by replicas and clients, and the Universal Scalability Law fitted to it.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ const LEGEND: &str = "\
 Below each throughput are its 95 % interval and its efficiency: throughput per client, relative to the fewest clients.
 λ: commits/s of one client; σ: contention; κ: coherency (Universal Scalability Law, intervals of 95 % over the rounds).";
 
-/// The grids and fits of rows that have some, protocol by protocol; nothing when none has.
+/// Renders the throughput grid and the fits of each protocol. Returns an empty string if no row has them.
 pub fn scalability_table(rows: &[&ScenarioResult]) -> String {
     let shown = rows.iter().filter(|result| no_numbers(result).is_none());
     let mut parts: Vec<String> = shown
@@ -85,12 +85,12 @@ fn of_fit(fit: &UslFit) -> Vec<String> {
             (None, Some(limit)) => format!("towards {}", of_estimate(limit)),
             (Some(_), Some(peak)) => of_estimate(peak),
         },
-        // Cut and not rounded, like any share: 1 means that nothing is left.
+        // Round down, as for any share, so that 1 appears only for a perfect fit.
         format!("{:.3}", (fit.r_squared * 1e3).floor() / 1e3),
     ]
 }
 
-/// A value above its interval, whose upper end may be open.
+/// Formats a value above its confidence interval, whose upper end may be open.
 fn of_estimate(estimate: Estimate) -> String {
     let value = small(estimate.value);
     match (estimate.lower, estimate.upper) {
@@ -100,7 +100,7 @@ fn of_estimate(estimate: Estimate) -> String {
     }
 }
 
-/// Three digits; what is too small for them with a power of ten, as κ often is.
+/// Formats a value with three digits. Very small values, which are common for κ, use scientific notation.
 fn small(value: f64) -> String {
     if value != 0.0 && value.abs() < 1e-3 { format!("{value:.2e}") } else { quantity::count(value) }
 }
@@ -115,7 +115,7 @@ mod tests {
 
     use super::*;
 
-    /// Sizes with a peak, with a limit, without either, and too few to fit.
+    /// Returns a result whose four cluster sizes have a peak, a limit, neither, and too few points to fit.
     fn sample() -> ScenarioResult {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         let law = |lambda: f64, sigma: f64, kappa: f64| {

@@ -54,7 +54,8 @@ pub(crate) const GROUPS: Sheet = Sheet {
     lines: groups,
 };
 
-/// All sheets that may have lines of rows with this topic: for events of several topics, one for disks and one for members.
+/// Returns all sheets that may have lines for rows with this topic. Events of several topics get one sheet for disks
+/// and one for members.
 pub fn sheets_about(topic: Topic) -> Vec<&'static Sheet> {
     match topic {
         Topic::Events => vec![&DISKS, &MEMBERS],
@@ -62,7 +63,7 @@ pub fn sheets_about(topic: Topic) -> Vec<&'static Sheet> {
     }
 }
 
-/// The sheet that shows all of a topic; none where its table is another one.
+/// Returns the sheet that covers a whole topic, or `None` if the topic uses another kind of table.
 pub(crate) fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
     match topic {
         Topic::Disks => Some(&DISKS),
@@ -73,7 +74,7 @@ pub(crate) fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
     }
 }
 
-/// A sheet's lines as a table; none without any.
+/// Renders a sheet as a table, or returns `None` if it has no lines.
 pub fn in_terminal(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
     let (heads, lines) = filled(sheet, rows);
     let mut table = Table::new(&heads);
@@ -83,7 +84,7 @@ pub fn in_terminal(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
     (!table.is_empty()).then(|| table.terminal())
 }
 
-/// The same with its legend, what was not measured, and what the safety check found.
+/// Renders a sheet with its legend, the faults that were not measured, and the results of the safety check.
 pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
     let mut parts =
         Vec::from_iter(in_terminal(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
@@ -93,7 +94,7 @@ pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
     parts.join("\n")
 }
 
-/// The sheets that stand beside the table of faults, where some events are about disks or members.
+/// Renders the sheets that accompany the table of faults if some events affect disks or members.
 pub(crate) fn sheets_beside(rows: &[&Row]) -> String {
     let shown = |sheet: &Sheet| Some(format!("{}\n{}", in_terminal(sheet, rows)?, sheet.legend));
     Vec::from_iter(sheets_about(Topic::Events).into_iter().filter_map(shown)).join("\n\n")

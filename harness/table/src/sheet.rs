@@ -1,4 +1,4 @@
-//! The table of a built-in series as plain text, for the terminal, the report and the comparison alike.
+//! Sheets: the tables of the built-in series as plain text, shared by the terminal, the report and the comparison.
 
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::FaultResult;
@@ -6,31 +6,32 @@ use consensus_bench_data::row::Row;
 
 use super::quantity::NOTHING;
 
-/// A line of one result: what was done, and its cells.
+/// A line of one result: its name and its cells.
 pub(super) type Line = (String, Vec<Option<String>>);
 
-/// How the results of a series are shown.
+/// The definition of the table for a series.
 pub struct Sheet {
-    /// What it is about.
+    /// The title.
     pub title: &'static str,
-    /// What its columns mean.
+    /// The explanation of the columns.
     pub legend: &'static str,
-    /// Of what was done, of the protocol, and of each cell.
+    /// The headings of the line's name, of the protocol, and of each cell.
     pub(super) heads: &'static [&'static str],
     pub(super) lines: fn(&Row) -> Vec<Line>,
 }
 
 /// One line of a sheet, filled in.
 pub struct Filled {
-    /// What was done.
+    /// The name of the fault, change or group count.
     pub name: String,
-    /// To whom: the index of its row.
+    /// The index of the row that the line belongs to.
     pub row: usize,
-    /// What came of it.
+    /// The measured values.
     pub cells: Vec<String>,
 }
 
-/// The heads of a sheet, and the lines of all rows by what was done. Columns without any value are left out.
+/// Returns a sheet's column headings, and the lines of all rows grouped by name. Columns without any value are left
+/// out.
 pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<Filled>) {
     let of_row = |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
     let mut lines: Vec<(Line, usize)> = rows.iter().enumerate().flat_map(of_row).collect();
@@ -46,7 +47,7 @@ pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<Filled>) 
     (first.iter().copied().chain(used.iter().map(|&at| others[at])).collect(), shown.collect())
 }
 
-/// A line for each episode that was measured and is about one of these topics, or that has their metric among others.
+/// Returns a line for each measured episode that has one of these topics or has the given metric.
 pub(super) fn by_fault(
     result: &Row,
     (topics, metric): (&[Topic], &str),
@@ -62,7 +63,7 @@ pub(super) fn by_fault(
     measured.map(|fault| (fault.fault.clone(), cells(result, fault))).collect()
 }
 
-/// What the safety check found wrong after a fault.
+/// Describes the safety violation found after a fault, if any.
 pub(super) fn violation(fault: &FaultResult) -> Option<String> {
     match (fault.lost, fault.applied_twice) {
         (0, 0) => (fault.metrics.is_empty() && !fault.cycles.is_empty()).then(|| "safety violation".into()),

@@ -1,4 +1,4 @@
-//! The throughput measurement: how fast at most, and how fast sustainably; then latency against rate.
+//! The tables of throughput: the maximum and the sustainable rate, and then latency by rate.
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
@@ -13,10 +13,10 @@ const SUMMARY_HEADS: [&str; 6] =
 const CURVE_HEADS: [&str; 8] =
     ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
-/// What ended the search for the highest rate, if not the system; none where it was the system.
+/// Returns the limit that ended the search for the highest rate, or `None` if the system under test was the limit.
 pub fn limit_of_search(result: &Row) -> Option<&'static str> {
     let knee = result.throughput.as_ref()?.knee;
-    // A cluster that others run may be asked less than the scenario would try.
+    // An external cluster may have a rate limit below the scenario's highest rate.
     let is_limited = match &result.work {
         Work::Throughput(search) => knee.sustainable_per_s < Some(search.highest_per_s),
         _ => false,
@@ -29,7 +29,7 @@ pub fn limit_of_search(result: &Row) -> Option<&'static str> {
     }
 }
 
-/// The summaries of rows that have one, and their curves; nothing when none has.
+/// Renders the throughput summaries and the curves of the rows. Returns an empty string if no row has a summary.
 pub fn throughput_table(rows: &[&Row]) -> String {
     let rows: Vec<(&Row, &ThroughputSummary)> =
         shown_rows(rows).filter_map(|result| Some((result, result.throughput.as_ref()?))).collect();
@@ -95,7 +95,8 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
     ]
 }
 
-/// Returns a sentence on the highest rates that are lower than those of the ladder's young clusters.
+/// Returns a sentence with the rates that young clusters reached in the search, for the rows whose highest rate is
+/// lower.
 pub fn lowered_by_age<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
     let young = Vec::from_iter(rows.filter_map(|row| {
         let [aged, young] =

@@ -1,14 +1,15 @@
-//! A timeline as it ran, from its row's record.
+//! Describes how a timeline actually ran, from its row's record.
 
 use consensus_bench_data::plan::{TIMELINE, nanos};
 use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
 
-/// Events that are listed, at most.
+/// The maximum number of events in a list.
 const MOST_LISTED: usize = 12;
-/// An event that is delayed by less than this counts as punctual.
+/// The delay below which an event counts as on time.
 const PUNCTUAL_NS: u64 = 20_000_000;
 
-/// The events of the cycle with the median outage, a line each; nothing for a row without the record of a timeline.
+/// Returns a line for each event of the cycle with the median outage. The list is empty if the row has no recorded
+/// timeline.
 pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
     let cycles = row.faults.iter().filter(|fault| fault.fault == TIMELINE).flat_map(|fault| &fault.cycles);
     let mut cycles = cycles.zip(row.record.cycles_of(TIMELINE)).enumerate();
@@ -24,7 +25,7 @@ pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
     lines
 }
 
-/// Where a timeline did not run as it was planned, in any cycle: a line for each event, with its worst cycle.
+/// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle.
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
     let mut strikes =
@@ -39,7 +40,7 @@ pub fn timeline_departures(row: &Row) -> Vec<String> {
     listed(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
 }
 
-/// The strikes of a cycle, each with the number of equal events before it.
+/// Returns the strikes of a cycle, each with the number of equal events before it.
 fn numbered(record: &CycleRecord) -> impl Iterator<Item = (usize, &Strike)> {
     let before = |index: usize, one: &Strike| {
         record.strikes[..index].iter().filter(|other| other.event == one.event).count()
@@ -68,7 +69,7 @@ fn missed(record: &CycleRecord) -> impl Iterator<Item = String> {
     })
 }
 
-/// What was not as planned.
+/// Describes how a strike differed from the plan, if it did.
 fn remark(strike: &Strike) -> Option<String> {
     let due_s = strike.event.at_s.unwrap_or(0.0);
     let late = (strike.began_ns >= nanos(due_s) + PUNCTUAL_NS).then(|| format!("due at {due_s} s"));

@@ -1,4 +1,4 @@
-//! Fault tolerance in virtual time: a row per fault and protocol, over all seeds.
+//! The table of fault tolerance in virtual time, with a row per fault and protocol over all seeds.
 
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
@@ -21,7 +21,7 @@ const HEADS: [&str; 10] = [
     "failed",
 ];
 
-/// All faults of rows that have some; nothing when none has.
+/// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
@@ -29,7 +29,7 @@ pub fn virtual_faults_table(rows: &[&Row]) -> String {
     for name in names_of(rows) {
         for result in rows {
             let Some(fault) = result.faults.iter().find(|fault| fault.fault == name) else { continue };
-            // Of a protocol of which nothing was measured a line below says all.
+            // A protocol without any measured fault gets only a note below the table.
             if result.faults.iter().any(|fault| fault.not_measured.is_none()) {
                 table.add_row(row(result, fault));
             }
@@ -60,7 +60,7 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
     )
 }
 
-/// The faults that have a cluster of their own size.
+/// Returns a note on the faults whose cluster size differs from the scenario's.
 fn other_sizes(row: &Row) -> Option<String> {
     let episodes = row.episodes().into_iter().filter(|episode| episode.members != row.scenario.replicas);
     let others = Vec::from_iter(episodes.map(|episode| format!("{} of {}", episode.name, episode.members)));
@@ -74,7 +74,7 @@ fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
         Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
-    // Whole numbers, so without digits behind the point.
+    // These are whole numbers, so they are shown without decimals.
     let sum = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| one.value.to_string());
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![

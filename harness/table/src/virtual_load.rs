@@ -1,4 +1,5 @@
-//! Loads in virtual time where work costs something: a row per protocol, topology, size and load.
+//! The table of loads in virtual time with non-zero costs of work. It has a row per protocol, topology, cluster size
+//! and load.
 
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
@@ -19,7 +20,7 @@ const HEADS: [&str; 10] = [
     "busiest card,\nbytes/commit",
 ];
 
-/// All loads of rows that have some; nothing when none has.
+/// Renders the loads of all rows. Returns an empty string if there are none.
 pub fn virtual_load_table(rows: &[&Row]) -> String {
     let found = rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?)));
     let cells: Vec<Vec<String>> = found
@@ -28,7 +29,7 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
     if cells.is_empty() {
         return String::new();
     }
-    // Only deployments have cards.
+    // Only deployments have network cards.
     let columns = HEADS.len() - usize::from(rows.iter().all(|row| row.deployment.is_none()));
     let mut table = Table::new(&HEADS[..columns]);
     table.add_rows(cells.into_iter().map(|row| row[..columns].to_vec()));

@@ -1,4 +1,4 @@
-//! Tables and text in a terminal that is narrower than they are.
+//! Fits tables and text to the width of the terminal.
 
 use std::sync::OnceLock;
 
@@ -8,26 +8,27 @@ use textwrap::{Options, WordSplitter};
 
 use super::parts::in_parts;
 
-/// Columns of the terminal; unset where tables are as wide as they want.
+/// The terminal's width in columns. If it is unset, the width of tables is unlimited.
 static COLUMNS: OnceLock<u16> = OnceLock::new();
 
-/// From now on tables are no wider than the terminal, if standard output is one. In files and pipes they stay whole.
+/// Limits all later tables to the terminal's width, if standard output is a terminal. In files and pipes, tables stay
+/// whole.
 pub fn fit_terminal() {
     if let Some((width, _)) = terminal_size::terminal_size_of(std::io::stdout()) {
         COLUMNS.set(width.0).ok();
     }
 }
 
-/// A space at which lines are not broken. It comes out as an ordinary one.
+/// A non-breaking space. It is printed as an ordinary space.
 pub const NO_BREAK: &str = "\u{a0}";
 
-/// Text in lines of at most `columns`, fewer in a narrower terminal. All lines begin with `indent`, and all but the first
-/// with two more spaces. A longer word, such as a path, stays whole.
+/// Wraps text into lines of at most `columns` characters, or fewer in a narrower terminal. All lines begin with
+/// `indent`, and all but the first with two more spaces. A longer word, such as a path, is not broken.
 pub fn wrapped(text: &str, indent: &str, columns: usize) -> Vec<String> {
     broken(text, (indent, &format!("{indent}  ")), columns)
 }
 
-/// Text behind a label. What the terminal has no room for goes on below the text's beginning.
+/// Formats text after a label. Text that is too wide for the terminal wraps, aligned with its first line.
 pub fn labelled(label: &str, text: &str) -> String {
     broken(text, (label, &" ".repeat(display_width(label))), u16::MAX.into()).join("\n")
 }
@@ -42,12 +43,13 @@ fn broken(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<Strin
     textwrap::wrap(text, options).iter().map(|line| line.replace(NO_BREAK, " ")).collect()
 }
 
-/// The table as the terminal can show it: whole, or in parts below each other.
+/// Returns the table whole if it fits the terminal, and otherwise in parts to be printed below each other.
 pub(super) fn fitting(table: &Table) -> Vec<Table> {
     COLUMNS.get().map_or_else(|| vec![table.clone()], |&columns| narrowed(table, columns.into()))
 }
 
-/// Intervals go first, which the report has too; then heads and texts are wrapped; then columns move to further tables.
+/// Narrows a table in steps: it first drops the confidence intervals, which the HTML report also has, then wraps
+/// headings and text, and finally moves columns to further tables.
 fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
     let mut table = table.clone();
     let is_too_wide = |table: &Table| table.lines().any(|line| display_width(line.trim_end()) > columns);
@@ -60,7 +62,7 @@ fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
     if is_too_wide(&table) { in_parts(&table, columns) } else { vec![table] }
 }
 
-/// A cell without the intervals and ranges behind its values: `[356, 546]` and `(356 to 546, n=3)`.
+/// Removes confidence intervals and ranges, such as `[356, 546]` and `(356 to 546, n=3)`, from a cell.
 fn without_intervals(text: &str) -> String {
     let without = |line: &str| {
         let mut line = line.to_string();
@@ -85,7 +87,7 @@ mod tests {
     use crate::{empty_table, quantity};
 
     #[test]
-    fn intervals_go_and_changes_stay() {
+    fn intervals_are_removed_and_other_text_is_kept() {
         for (cell, expected) in [
             ("84.8 µs [78.9, 101]", "84.8 µs"),
             ("451 ms (356 to 546, n=3), stops", "451 ms, stops"),
@@ -112,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn text_goes_on_below_its_beginning() {
+    fn wrapped_text_aligns_after_its_label() {
         assert_eq!(broken("one two three", ("  a  ", "     "), 12), ["  a  one two", "     three"]);
         assert_eq!(labelled("  a  ", "one two three"), "  a  one two three", "in a pipe it stays whole");
     }

@@ -1,8 +1,10 @@
-//! What programs can name in `consensus_bench`, the contract, conformance and the adapters is what two lists say.
+//! Checks the public paths of `consensus_bench`, the contract, the conformance crate and the adapters against two
+//! lists.
 //!
-//! `api/released.txt` has the paths of released commits, and never loses a line. A line also holds what programs may list in
-//! full, so a new field or variant of such a type changes it. `api/added.txt` has the paths that became public since: they may
-//! still go, and a release moves them to the first list. Signatures and implemented traits are not compared.
+//! `api/released.txt` has the paths of released commits, and never loses a line. A line also holds the members that
+//! programs may list exhaustively, so a new field or variant of such a type changes it. `api/added.txt` has the paths
+//! that have become public since then. They may still be removed, and a release moves them to the first list.
+//! Signatures and implemented traits are not compared.
 
 mod source;
 mod surface;
@@ -15,10 +17,10 @@ use source::Source;
 use surface::Surface;
 
 const HARNESS: &str = "consensus_bench";
-/// The library among the protocols that programs reach only through another.
+/// The only library under `protocols` that programs reach only through another library.
 const INNER: &str = "protocol_data_plane";
 
-/// The lines of all promised libraries, and the exports of whole modules of the harness.
+/// The API lines of all released libraries, and the harness's re-exports of whole modules.
 static PRESENT: LazyLock<(BTreeSet<String>, Vec<String>)> = LazyLock::new(|| {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut source = Source::default();
@@ -34,7 +36,7 @@ static PRESENT: LazyLock<(BTreeSet<String>, Vec<String>)> = LazyLock::new(|| {
     (promised.iter().flat_map(|library| surface.lines(library)).collect(), surface.holes(HARNESS))
 });
 
-/// The name and the root file of each library directly below a folder.
+/// Returns the name and the root file of each library directly below a folder.
 fn libraries_in(parent: &Path) -> Vec<(String, PathBuf)> {
     let folders = std::fs::read_dir(parent).unwrap().map(|entry| entry.unwrap().path());
     // The contract's former package only re-exports it, under the same name.

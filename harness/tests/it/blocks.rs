@@ -1,4 +1,4 @@
-//! Whose CPU time a block counts when the replicas are processes.
+//! Tests which processes' CPU time a block counts when the replicas are processes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ fn a_trial_counts_the_processes_of_replicas() {
 }
 
 #[test]
-fn nothing_watches_this_process_for_replicas_in_others() {
+fn profiling_is_refused_for_replicas_in_other_processes() {
     let folder = tempfile::tempdir().unwrap();
     for load in [ProfiledLoad::Closed { clients: 1 }, ProfiledLoad::Open { rate_per_s: 100.0 }] {
         let error = run_load(&pair(), load, LENGTH, folder.path(), || Ok(()), Ok).unwrap_err();

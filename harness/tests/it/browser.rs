@@ -1,5 +1,5 @@
-//! The page in a real browser: it opens from disk without a fault, its marks are where they belong, its
-//! filter and its links work, and it holds axe-core's rules of accessibility.
+//! Tests the HTML report in a real browser: it opens from disk without errors, its marks are in the right places, its
+//! filter and links work, and it passes axe-core's accessibility rules.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use consensus_bench::report::material::Material;
 use consensus_bench::report::page::{compare_page, page};
 use consensus_bench::store::{Recorded, Store};
 
-/// Names that Chromium has, by system.
+/// The names of Chromium's executable on different systems.
 const CHROMIUM: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// What the check needs and this machine may not have: a browser, Node, and the packages of `ci/browser`.
+/// Returns the paths of Chromium and of `ci/browser`, or an error if the browser, Node or the npm packages are missing.
 fn needed() -> Result<(PathBuf, PathBuf), String> {
     let is_there =
         |name: &&str| Command::new(name).arg("--version").output().is_ok_and(|ran| ran.status.success());
@@ -27,18 +27,18 @@ fn needed() -> Result<(PathBuf, PathBuf), String> {
     if !check.join("node_modules/puppeteer-core").is_dir() || !check.join("node_modules/axe-core").is_dir() {
         return Err("`npm ci` was not run in ci/browser".into());
     }
-    // The check wants a path, and the shell knows where a name is.
+    // The check needs a full path, so search `PATH`.
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|folder| folder.join(chromium)).find(|path| path.is_file());
     Ok((found.ok_or("Chromium is not in PATH")?, check))
 }
 
 fn found_or_told() -> Option<(PathBuf, PathBuf)> {
-    // Not through `eprintln`, which the test runner keeps to itself when a test passes.
+    // Avoid `eprintln`, whose output the test runner hides when a test passes.
     needed().map_err(|why| writeln!(std::io::stderr(), "the page was not opened in a browser: {why}")).ok()
 }
 
-/// What is wrong with a page; nothing where no browser is installed.
+/// Returns the problems that the browser check finds in a page, or an empty string if no browser is installed.
 pub fn faults_of(page: &str) -> String {
     let ran = found_or_told().map(|(chromium, folder)| check(page, [&chromium, &folder]));
     ran.map(|ran| String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned())
@@ -52,7 +52,7 @@ fn check(page: &str, [chromium, check]: [&Path; 2]) -> Output {
     Command::new("node").arg(check.join("check.mjs")).arg(chromium).arg(&path).output().unwrap()
 }
 
-/// The stored run with a profile of raft-rs, of which this many samples saw hashing.
+/// Returns the stored run with a profile of raft-rs that has `hashing` samples in a hash function.
 fn profiled_run(home: &Path, hashing: u64) -> Material {
     let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/report-run");
     let stack = |function: &str, samples| Stack {
@@ -70,7 +70,7 @@ fn profiled_run(home: &Path, hashing: u64) -> Material {
 }
 
 #[test]
-fn the_page_works_in_a_browser_and_a_spoiled_one_is_found_out() {
+fn page_passes_browser_check_and_broken_page_fails() {
     let Some((chromium, folder)) = found_or_told() else { return };
     let (home, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (a, b) = (profiled_run(home.path(), 100), profiled_run(other.path(), 300));

@@ -1,4 +1,5 @@
-//! Safety sweeps from outside: what is found, reported, shrunk and refused.
+//! Tests of safety sweeps through the public API: finding, reporting and shrinking violations, and refusing invalid
+//! input.
 
 mod bare_majority;
 mod first_adapter;
@@ -17,7 +18,7 @@ fn options(replicas: usize) -> Sweep {
 }
 
 #[test]
-fn a_protocol_without_virtual_time_and_a_wrong_size_are_refused_by_name() {
+fn unsimulated_protocol_and_wrong_size_give_typed_errors() {
     let toy = Toy::new(Conduct::Good);
     let refused = |replicas| sweep(&toy, &Settings::default(), &options(replicas), || {}).unwrap_err();
     assert!(matches!(refused(3), ExploreError::Launch(LaunchError::NotSimulated { .. })));
@@ -25,7 +26,7 @@ fn a_protocol_without_virtual_time_and_a_wrong_size_are_refused_by_name() {
 }
 
 #[test]
-fn a_panic_is_a_violation_in_order_of_seed_and_shrinks_to_nothing() {
+fn panic_is_a_violation_and_shrinks_to_empty_schedule() {
     let toy = Toy::new(Conduct::Panics);
     let report = sweep(&toy, &Settings::default(), &options(3), || {}).unwrap();
     let seeds: Vec<u64> = report.findings.iter().map(|finding| finding.seed).collect();

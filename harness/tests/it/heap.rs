@@ -1,4 +1,4 @@
-//! The counting allocator, in a program that has it.
+//! Tests the counting allocator, which is this program's global allocator.
 
 use std::sync::mpsc::{channel, sync_channel};
 
@@ -12,7 +12,7 @@ fn now() -> HeapCounts {
 }
 
 #[test]
-fn each_way_to_take_memory_is_counted_once_for_the_thread_that_took_it() {
+fn each_allocation_is_counted_once_for_its_thread() {
     let before = now();
     let boxed = Box::new([7_u8; 100]);
     let zeroed = vec![0_u8; 1_000];
@@ -46,8 +46,8 @@ fn other_threads_count_for_the_process_and_not_for_this_one() {
     assert!(spent.allocated_bytes_of_others() >= BLOCKS * 4_096);
     assert!(spent.thread_allocations < BLOCKS);
 
-    // Of these blocks this thread takes none and gives back all: the level falls all the same. Other
-    // tests take and give back at the same time, but far less than this, which nobody touches.
+    // This thread frees memory that another thread allocated, and the live bytes must still fall. Other tests allocate
+    // and free concurrently, but far less than this block, whose pages are never touched.
     let big: Vec<u8> = std::thread::spawn(|| vec![0; 1 << 30]).join().unwrap();
     let full = now();
     drop(big);

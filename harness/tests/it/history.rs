@@ -1,4 +1,4 @@
-//! The history as it is on disk: what a killed process leaves behind, and what earlier versions wrote.
+//! Tests the history's database file: its state after a process is killed, and files written by earlier versions.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -12,23 +12,24 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rusqlite::Connection;
 
-/// A database of version 1 as SQL. It is not refreshed: later versions must go on reading it.
+/// A database of version 1 as SQL. It is never regenerated, because later versions must still read it.
 const STORED_HISTORY: &str = include_str!("history-v1.sql");
 
-/// Tells the writer of the kill test where to write.
+/// The variable that tells the kill test's writer where to write.
 const DATABASE: &str = "CONSENSUS_BENCH_KILL_TEST_DATABASE";
 
-/// How often a writer is killed.
+/// The number of times that a writer is killed.
 const KILLS: u32 = 16;
 
-/// Writers that are killed while they make the database or shortly after.
+/// The number of writers that are killed while they create the database, or shortly after.
 const EARLY_KILLS: u32 = 6;
 
 fn run() -> RunResults {
     files::parse_results(Path::new("results-v1.json"), files::SAMPLE).unwrap()
 }
 
-/// A result that is known by its number, in what is in a row of the database and in what is not.
+/// Returns a result that carries `number` twice: in a field that has a column in the database, and in one that has
+/// none.
 fn numbered(number: u64) -> ScenarioResult {
     let mut result = run().results.remove(0);
     result.safety.submitted = number;
@@ -36,8 +37,8 @@ fn numbered(number: u64) -> ScenarioResult {
     result
 }
 
-/// The process that is killed. It writes entries that last and entries that the next one drops, and
-/// says the id and the number of each that lasts once it is recorded.
+/// The process that is killed. It alternates lasting entries with entries that the next write prunes, and prints the id
+/// and the number of each lasting entry once it is recorded.
 #[test]
 #[ignore = "started by the kill test, and ends only when it is killed"]
 fn writer_of_the_kill_test() {
@@ -66,15 +67,15 @@ fn start_writer(path: &Path) -> (Child, BufReader<ChildStdout>) {
     (writer, output)
 }
 
-/// The entry that a line of the writer tells of; none for the lines of the test's harness, and for
-/// one that the kill cut off.
+/// Parses a line of the writer's output. Returns `None` for lines of the test harness, and for a line that the kill cut
+/// off.
 fn reported(line: &str) -> Option<(EntryId, u64)> {
     let (_, reported) = line.strip_suffix('\n')?.split_once("recorded ")?;
     let (id, number) = reported.split_once(' ')?;
     Some((id.parse().unwrap(), number.parse().unwrap()))
 }
 
-/// The next entry that the writer tells of; none when it is dead.
+/// Returns the next entry that the writer reports, or `None` once it has exited.
 fn next_told(output: &mut BufReader<ChildStdout>) -> Option<(EntryId, u64)> {
     loop {
         let mut line = String::new();
@@ -87,7 +88,7 @@ fn next_told(output: &mut BufReader<ChildStdout>) -> Option<(EntryId, u64)> {
     }
 }
 
-/// What the library does not look at: whether the file itself is sound.
+/// Checks the integrity of the database file, which the library itself does not do.
 fn check_integrity(path: &Path) {
     let connection = Connection::open(path).unwrap();
     let text = |sql: &str| connection.query_row(sql, [], |row| row.get::<_, String>(0));
@@ -104,7 +105,7 @@ fn a_process_killed_at_any_moment_leaves_every_recorded_entry_whole() {
     let folder = tempfile::tempdir().unwrap();
     let path: PathBuf = folder.path().join("home/history.sqlite");
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64;
-    // Shown when the test fails.
+    // The seed is shown when the test fails.
     println!("seed {seed}");
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut recorded: Vec<(EntryId, u64)> = Vec::new();
@@ -118,11 +119,11 @@ fn a_process_killed_at_any_moment_leaves_every_recorded_entry_whole() {
         for _ in 0..wanted {
             recorded.push(next_told(&mut output).expect("the writer ended by itself"));
         }
-        // This is the moment, not a wait for something.
+        // This sleep chooses the moment of the kill; it does not wait for an event.
         std::thread::sleep(Duration::from_micros(then));
         writer.kill().unwrap();
         writer.wait().unwrap();
-        // Its output before it died.
+        // Read the output that the writer printed before it died.
         recorded.extend(std::iter::from_fn(|| next_told(&mut output)));
 
         let mut history = History::open(&path).unwrap();
@@ -131,7 +132,7 @@ fn a_process_killed_at_any_moment_leaves_every_recorded_entry_whole() {
             let entry = history.get(*id).unwrap();
             assert_eq!(entry.result, numbered(*number), "entry {id}");
         }
-        // Those that it did not come to tell of are whole too.
+        // Entries that the writer had no time to report must be complete too.
         for entry in history.entries(&Filter::default()).unwrap() {
             let number = entry.result.safety.submitted;
             assert_eq!(entry.result, numbered(number), "entry {}", entry.summary.id);
@@ -146,7 +147,7 @@ fn a_process_killed_at_any_moment_leaves_every_recorded_entry_whole() {
 }
 
 #[test]
-fn a_history_of_the_first_version_is_brought_up_and_goes_on() {
+fn version_1_history_is_migrated_and_stays_writable() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.sqlite");
     Connection::open(&path).unwrap().execute_batch(STORED_HISTORY).unwrap();

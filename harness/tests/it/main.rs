@@ -1,4 +1,4 @@
-//! The harness from outside: as a library author runs it, and as a program that reads its files sees it.
+//! Integration tests of the harness, from the viewpoint of a library author and of programs that read its files.
 #![allow(clippy::unwrap_used)]
 
 mod api;

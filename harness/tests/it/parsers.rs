@@ -1,11 +1,10 @@
-//! Whatever reads files reads damaged ones too: what ships, cut, flipped, and with nonsense instead of
-//! numbers.
+//! Tests every parser on damaged copies of the shipped files: truncated, with changed bytes, or with invalid numbers.
 
 mod promise;
 
 use proptest::prelude::*;
 
-/// Replacement for a number.
+/// Extreme and invalid values that replace a number.
 const NONSENSE: [&str; 24] = [
     "1e999",
     "-1e999",
@@ -33,24 +32,24 @@ const NONSENSE: [&str; 24] = [
     "99999999999999999999999999999999999999999999",
 ];
 
-/// Entries of an array instead of a number.
+/// The length of an array that replaces a number.
 const HUGE: usize = 20_000;
 
-/// Arrays within each other instead of a number.
+/// The depth of the nested arrays that replace a number.
 const DEEP: usize = 5_000;
 
-/// What is done to a file. Places are shares of it.
+/// A kind of damage to a file. Positions are fractions of the file.
 #[derive(Clone, Debug)]
 enum Damage {
-    /// It ends there.
+    /// The file is truncated.
     Cut(f64),
-    /// A byte is another.
+    /// A byte is replaced.
     Flip(f64, u8),
-    /// A number is something else.
+    /// A number is replaced with this text.
     Number(f64, String),
-    /// A line is gone.
+    /// A line is removed.
     NoLine(f64),
-    /// A line is there twice.
+    /// A line is duplicated.
     LineTwice(f64),
 }
 
@@ -97,7 +96,7 @@ impl Damage {
     }
 }
 
-/// The file with one of its lines this many times.
+/// Returns the file with one of its lines repeated `times` times.
 fn changed_lines(bytes: &[u8], at: f64, times: usize) -> Vec<u8> {
     let lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
     let at = at_share(at, lines.len());
@@ -112,7 +111,7 @@ fn at_share(share: f64, count: usize) -> usize {
     (share * count as f64) as usize
 }
 
-/// Start and end of everything that looks like a number.
+/// Returns the start and end of everything that looks like a number.
 fn numbers(bytes: &[u8]) -> Vec<(usize, usize)> {
     let is_part = |byte: &u8| byte.is_ascii_digit() || matches!(byte, b'.' | b'-' | b'+' | b'_' | b'e');
     let mut found = Vec::new();
@@ -128,7 +127,7 @@ fn numbers(bytes: &[u8]) -> Vec<(usize, usize)> {
     found
 }
 
-/// A parser with the files that it reads: all valid, so that what is broken in them is what was damaged.
+/// A parser with sample files. The files are valid, so any error comes from the damage.
 struct Parser {
     promise: fn(&[u8]) -> bool,
     files: Vec<Vec<u8>>,
@@ -152,7 +151,7 @@ fn results() -> Parser {
     Parser::new(promise::results, &["data/results-v1.json", baseline])
 }
 
-/// Only the first rows of what is committed: there are thousands of numbers in them already.
+/// Uses only the first rows of the committed counts, which already hold thousands of numbers.
 fn exact() -> Parser {
     let mut parser = Parser::new(promise::exact, &["../baselines/exact.json"]);
     for text in &mut parser.files {
@@ -199,7 +198,7 @@ fn imported() -> Parser {
 }
 
 #[test]
-fn numbers_are_found_where_they_are() {
+fn numbers_are_located_in_text() {
     let found: Vec<&str> = [b"a1 = [2, -3.5e-7]\n\"p99\": 12" as &[u8]]
         .iter()
         .flat_map(|bytes| numbers(bytes).into_iter().map(|(start, end)| &bytes[start..end]))
@@ -209,16 +208,16 @@ fn numbers_are_found_where_they_are() {
 }
 
 #[test]
-fn what_ships_can_be_read() {
+fn shipped_files_parse() {
     for parser in [results(), exact(), noise(), policy(), scenario(), topology(), imported()] {
-        // Files that are refused as they are would make every other test here pass.
+        // If the undamaged files were rejected, every other test here would pass trivially.
         assert!(parser.files.iter().all(|file| (parser.promise)(file)));
         assert!(parser.files.iter().map(|file| numbers(file).len()).sum::<usize>() >= 10);
     }
 }
 
 #[test]
-fn every_piece_of_nonsense_in_every_number_is_told() {
+fn parsers_handle_every_invalid_value_in_every_number() {
     for parser in [policy(), topology(), imported()] {
         for file in &parser.files {
             for (start, end) in numbers(file) {

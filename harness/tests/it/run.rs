@@ -1,4 +1,4 @@
-//! A pair of protocol and scenario, whatever the protocol does.
+//! Tests running a pair of protocol and scenario, with well-behaved and misbehaving protocols.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -57,7 +57,7 @@ fn a_good_cluster_gives_numbers_that_add_up() {
     assert!(result.safety.checked && result.safety.violations.is_empty());
     let steady = &result.phases[1];
     let sent: u64 = steady.intervals.iter().map(|interval| interval.sent).sum();
-    // A phase that the machine disturbs gets more intervals than the twelve that it has, each of about 25 requests.
+    // A disturbed phase gets more than its usual twelve intervals, each of about 25 requests.
     let due = 25 * steady.intervals.len() as u64;
     assert!(sent > 0 && sent < due + due / 3, "{sent} of about {due}");
     assert_eq!(sent, steady.intervals.iter().map(|interval| interval.succeeded).sum::<u64>());
@@ -67,9 +67,9 @@ fn a_good_cluster_gives_numbers_that_add_up() {
 }
 
 #[test]
-fn numbers_outlive_a_log_of_histograms_that_cant_be_written() {
+fn numbers_are_kept_when_histogram_log_is_unwritable() {
     let folder = tempfile::tempdir().unwrap();
-    // Nothing can take the place of a folder that is not empty.
+    // A non-empty folder can't be replaced by a file.
     std::fs::create_dir_all(folder.path().join("brief.toy.1-steady.hlog/taken")).unwrap();
     let result = run_in(folder.path(), "brief", Conduct::Good);
     assert_eq!(result.outcome, Outcome::Completed);
@@ -110,7 +110,7 @@ fn unsafe_clusters_are_found_and_give_no_numbers() {
 }
 
 #[test]
-fn answers_that_all_come_too_late_are_told_from_none() {
+fn late_responses_are_distinguished_from_missing_ones() {
     let text = BRIEF.replace("timeout_ms = 2000", "timeout_ms = 5");
     let scenario = scenario::parse("brief", &text).unwrap().remove(0);
     let result = run_scenario(tempfile::tempdir().unwrap().path(), scenario, Conduct::Late);

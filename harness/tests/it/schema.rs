@@ -1,4 +1,4 @@
-//! The committed JSON Schemas: what they say is what the types say, and real files agree with them.
+//! Tests that the committed JSON Schemas match the types, and that real files validate against them.
 
 use std::path::Path;
 
@@ -8,13 +8,13 @@ use consensus_bench::profile::Attribution;
 use consensus_bench_data::plan::PlannedRun;
 use serde_json::{Value, json};
 
-/// A report of schema version 1. It is not refreshed: later versions must go on reading it.
+/// A gate report of schema version 1. It is never regenerated, because later versions must still read it.
 const STORED_GATE: &str = include_str!("gate-v1.json");
 
-/// A profile of schema version 1, likewise.
+/// A profile of schema version 1, which is never regenerated either.
 const STORED_PROFILE: &str = include_str!("profile-v1.json");
 
-/// Refreshes the schemas, and compares with what it finds otherwise.
+/// The variable that makes the test rewrite the schemas. Without it, the test only compares them.
 const UPDATE: &str = "UPDATE_SCHEMA";
 
 fn schema() -> Value {
@@ -63,7 +63,7 @@ fn the_committed_schemas_are_those_of_the_types() {
 }
 
 #[test]
-fn a_report_of_the_gate_validates_and_what_is_none_does_not() {
+fn gate_schema_accepts_valid_and_rejects_invalid_reports() {
     let stored: Value = serde_json::from_str(STORED_GATE).unwrap();
     assert_eq!(errors(&gate_schema(), &stored), Vec::<String>::new());
     let report = GateReport::parse(Path::new("gate-v1.json"), STORED_GATE.as_bytes()).unwrap();
@@ -85,7 +85,7 @@ fn a_report_of_the_gate_validates_and_what_is_none_does_not() {
 }
 
 #[test]
-fn a_profile_validates_and_what_is_none_does_not() {
+fn profile_schema_accepts_valid_and_rejects_invalid_profiles() {
     let stored: Value = serde_json::from_str(STORED_PROFILE).unwrap();
     assert_eq!(errors(&profile_schema(), &stored), Vec::<String>::new());
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/profile-v1.json");
@@ -108,7 +108,7 @@ fn a_profile_validates_and_what_is_none_does_not() {
 }
 
 #[test]
-fn a_run_stored_by_the_first_version_is_read_and_validates_before_and_after() {
+fn version_1_run_validates_before_and_after_round_trip() {
     let stored: Value = serde_json::from_slice(files::SAMPLE).unwrap();
     assert_eq!(errors_in(&stored), Vec::<String>::new());
 
@@ -116,13 +116,13 @@ fn a_run_stored_by_the_first_version_is_read_and_validates_before_and_after() {
     assert_eq!(results.results.len(), 2);
     let written = serde_json::to_value(&results).unwrap();
     assert_eq!(errors_in(&written), Vec::<String>::new());
-    // What the first version did not know has its default, and nothing else changed.
+    // Fields that the first version lacked get their defaults, and nothing else changes.
     assert_eq!(lacking(&stored, &written, ""), Vec::<String>::new());
     let again = files::parse_results(Path::new("again"), written.to_string().as_bytes()).unwrap();
     assert_eq!(again, results);
 }
 
-/// Where `new` lacks or changes something that `old` has.
+/// Returns the paths at which `new` lacks or changes a value of `old`.
 fn lacking(old: &Value, new: &Value, at: &str) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => old
@@ -142,7 +142,7 @@ fn lacking(old: &Value, new: &Value, at: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_is_not_a_run_does_not_validate() {
+fn results_schema_rejects_invalid_runs() {
     let stored: Value = serde_json::from_slice(files::SAMPLE).unwrap();
     for (pointer, wrong) in [
         ("/schema_version", json!("one")),

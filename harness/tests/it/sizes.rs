@@ -1,4 +1,5 @@
-//! Ten times as much to do is ten times the work: counted in bytes taken from the heap, which are the same in every run.
+//! Tests that the work on a run grows linearly with its rows. Work is counted in allocated bytes, which are the same in
+//! every run.
 
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use consensus_bench::store::{Recorded, Store};
 const FEW: usize = 10;
 const MANY: usize = 100;
 
-/// A run with this many rows, each under its own name.
+/// Returns a run with this many rows, each under its own name.
 fn run_of(rows: usize) -> RunResults {
     let mut run = files::parse_results(Path::new("results-v1.json"), files::SAMPLE).unwrap();
     let row = run.results.remove(0);
@@ -20,7 +21,7 @@ fn run_of(rows: usize) -> RunResults {
     run
 }
 
-/// Checks that work on a run grows no faster than the run.
+/// Checks that `work` grows at most linearly with the run's rows.
 fn grows_with_its_rows(work: impl Fn(&RunResults)) {
     let [few, many] = [FEW, MANY].map(|rows| {
         let run = run_of(rows);

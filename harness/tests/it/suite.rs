@@ -1,4 +1,4 @@
-//! Any set of protocols under any set of scenarios, whatever some of them do.
+//! Tests running a suite of protocols under several scenarios, when some of the protocols misbehave.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,9 +71,9 @@ fn names_and_settings_are_checked_before_anything_runs() {
     assert!(size.to_string().contains("toy can't run 5 replicas: it supports 3 to 3"), "{size}");
 }
 
-/// A replica of this protocol comes back from a crash without what it knew, and so the cluster never catches up.
+/// A replica of this protocol loses its state in a crash, so the cluster never catches up.
 #[test]
-fn a_fault_that_fails_takes_no_numbers_from_the_others() {
+fn failed_fault_keeps_numbers_of_other_faults() {
     let fault =
         |kind: &str| format!("[[scenario.measure.fault]]\nkind = \"{kind}\"\ntarget = \"follower\"\n");
     let text = "[[scenario]]\nname = \"faults\"\nstorage = \"wal\"\n[scenario.measure]\n\

@@ -1,4 +1,4 @@
-//! Virtual time that takes too long of the real one: it is cut off, and what was cut off is not a result.
+//! Tests real-time limits on simulations: a simulation that exceeds its limit is stopped and yields no result.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::primary_backup::{Slip, WithSlip};
 
 const COMMANDS: u64 = 2_000;
 
-/// Commands one after the other; when each was answered, and the events of all.
+/// Commits commands one at a time. Returns the time of each response, and the total number of events.
 fn commit(mut simulation: Box<dyn Simulation>) -> (Vec<Time>, u64) {
     let mut answered = Vec::new();
     for id in (0..COMMANDS).map(CommandId) {
@@ -22,13 +22,13 @@ fn commit(mut simulation: Box<dyn Simulation>) -> (Vec<Time>, u64) {
 }
 
 #[test]
-fn what_can_be_stopped_does_the_same_as_what_can_not() {
+fn stoppable_simulation_behaves_like_plain_simulation() {
     let (toy, spec) = (WithSlip(Slip::None), SimulationSpec::uniform(3, Duration::from_millis(1), 1));
     assert_eq!(commit(simulate(&toy, &spec).unwrap()), commit(toy.simulate(&spec).unwrap()));
 }
 
 #[test]
-fn a_limit_ends_work_without_a_result_and_holds_for_work_within() {
+fn time_limit_stops_work_including_nested_work() {
     let spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
     let endless = || loop {
         commit(simulate(&WithSlip(Slip::None), &spec).unwrap());
@@ -41,7 +41,7 @@ fn a_limit_ends_work_without_a_result_and_holds_for_work_within() {
 }
 
 #[test]
-fn schedules_without_time_are_not_counted_as_run() {
+fn schedules_skipped_by_time_limit_are_not_counted() {
     let options = Sweep { plan: Plan::default(), seeds: 100, shrink_budget: 0 };
     let explore = || sweep(&WithSlip(Slip::None), &Settings::default(), &options, || {}).unwrap();
     let report = stoppable(Some(Instant::now()), explore).unwrap();
@@ -49,9 +49,9 @@ fn schedules_without_time_are_not_counted_as_run() {
     assert_eq!(explore().seeds, 100);
 }
 
-/// What callgrind counts is divided by them.
+/// Callgrind's counts are divided by this number of commits.
 #[test]
-fn commits_for_a_counter_are_at_least_as_many_as_asked_for() {
+fn count_commits_runs_at_least_the_requested_number() {
     let count =
         |commits| count_commits(&WithSlip(Slip::None), &Settings::default(), commits).unwrap().commits;
     assert!((100..164).contains(&count(100)), "{}", count(100));

@@ -1,4 +1,4 @@
-//! Clusters that behave well or badly on purpose, for the tests of the harness.
+//! Toy clusters that behave well or badly on purpose, for the tests of the harness.
 
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
@@ -14,12 +14,12 @@ use protocol_core::{
 
 pub const CPU_NS_OF_PROCESS: u64 = 7_000_000;
 
-/// How a toy behaves.
+/// The behaviour of a toy cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conduct {
     /// Applies every command on every replica, then answers.
     Good,
-    /// Takes commands and never answers.
+    /// Accepts commands and never answers.
     Silent,
     /// Answers after 20 ms.
     Late,
@@ -27,7 +27,7 @@ pub enum Conduct {
     Blocking,
     /// Never finishes launching.
     NeverLaunches,
-    /// Panics at the launch, in virtual time too.
+    /// Panics at launch, also in virtual time.
     Panics,
     /// Acknowledges every tenth command without applying it on replica 2.
     Forgets,
@@ -35,21 +35,23 @@ pub enum Conduct {
     AppliesTwice,
     /// Swaps two neighbouring commands on replica 2, early enough that both are always sent.
     Reorders,
-    /// Like a process that is asked first: replica 0 has applied only the first hundred commands at the first audit.
+    /// Replica 0 has applied only the first hundred commands at the first audit, like a process that is audited before
+    /// the others.
     AuditedEarly,
-    /// Applies what no client sent.
+    /// Applies a command that no client sent.
     Invents,
-    /// Panics when it is looked at from the hundredth command on.
+    /// Panics when it is observed, from the hundredth command on.
     PanicsWhenObserved,
     /// Answers after 20 ms, and reports a process that takes `CPU_NS_OF_PROCESS` for each command.
     InProcess,
 }
 
 impl Conduct {
-    /// Short ones only where they must run out: a busy machine may hold up any other toy for seconds.
+    /// Returns the time limits for this toy. They are short only where the test needs them to expire, because a busy
+    /// machine may delay any toy for seconds.
     pub fn limits(self) -> Limits {
         let second = Duration::from_secs(1);
-        // Replicas that never agree are waited for.
+        // The harness waits for the whole `settle` time if the replicas never agree.
         let patient = Limits { settle: second, ..Limits::default() };
         match self {
             Conduct::Silent | Conduct::NeverLaunches => Limits { start: 3 * second, ..patient },
@@ -62,7 +64,7 @@ impl Conduct {
 /// A toy protocol of three replicas.
 pub struct Toy {
     conduct: Conduct,
-    /// Clusters that were stopped.
+    /// The number of clusters that were stopped.
     pub stopped: Arc<AtomicU64>,
 }
 
@@ -76,7 +78,7 @@ struct ToyCluster {
     stopped: Arc<AtomicU64>,
     conduct: Conduct,
     slots: AtomicU64,
-    /// Held from taking a slot until it is applied: clients submit from several threads.
+    /// The lock held from taking a slot until it is applied, because clients submit from several threads.
     turn: Mutex<()>,
     logs: Vec<Mutex<AppliedLog>>,
     held_back: Mutex<Option<protocol_core::Command>>,
@@ -117,7 +119,7 @@ impl Protocol for Toy {
     }
 }
 
-/// Without a message: its backtrace can take longer than a cluster may take to stop.
+/// Panics without a message, because printing a backtrace can exceed a cluster's time limit for stopping.
 fn panic_quietly() -> ! {
     std::panic::resume_unwind(Box::new("on purpose"))
 }
@@ -167,7 +169,7 @@ impl Cluster for ToyCluster {
         let turn = self.turn.lock().unwrap();
         let slot = Slot(self.slots.fetch_add(1, SeqCst));
         match self.conduct {
-            // Kept, not dropped: a dropped reply would answer.
+            // Leak the request, because dropping its reply would answer it.
             Conduct::Silent => return std::mem::forget(request),
             Conduct::Blocking if slot.0 >= 100 => loop {
                 std::thread::park();

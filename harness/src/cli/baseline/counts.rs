@@ -1,5 +1,5 @@
-//! `consensus-bench baseline exact`: counts everything and writes what may be committed. A protocol that fails
-//! keeps no other one's rows from being written.
+//! `consensus-bench baseline exact`: computes the exact counts and writes the file to commit. If one protocol fails,
+//! the rows of the others are still written.
 
 use std::path::Path;
 
@@ -17,16 +17,16 @@ use super::super::failure::Failure;
 use super::super::step_line;
 use consensus_bench_gate::policy::workspace_policy;
 
-/// Violations of a row that are named, at most: under each seed the same one may come again.
+/// The maximum number of violations printed for a row. The same violation may recur under every seed.
 const NAMED_VIOLATIONS: usize = 3;
-/// How git begins a part of a file that two sides changed.
+/// The marker that starts a git merge conflict.
 const CONFLICT: &[u8] = b"<<<<<<< ";
 
-/// Protocols that are not counted, each with the reason.
+/// The protocols that are not counted, each with the reason.
 type Refused = Vec<(String, String)>;
 
 pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) -> Result<u8, Failure> {
-    // Read first: errors are reported before anything is counted.
+    // Read the file first, so that errors are reported before anything is counted.
     let before = committed(store, protocols.is_empty())?;
     let (policy, _) = workspace_policy(store, None)?;
     let plans = counted_plans(&policy)?;
@@ -34,7 +34,7 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
     let line = step_line();
     let (steady, refused) = repeatable(&suite.select(protocols)?);
     let counts = match steady.is_empty() {
-        // No names would select all of them.
+        // An empty list of names would select every protocol.
         true => Counts::default(),
         false => Counts::all(&suite.select(&steady)?, &policy, |what| line.set_message(what.to_string()))?,
     };
@@ -45,7 +45,7 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
     }
     let counted = &counts.counted;
     let code = report(counted, &refused);
-    // Counts of all protocols leave out removed ones. What failed is still there, and keeps its row.
+    // Counting all protocols drops the rows of removed protocols. A protocol that failed keeps its old row.
     let keeps = |row: &str| !protocols.is_empty() || has_failed(row, counted, &refused);
     let values = before.only(keeps).with(counts.values().without_zeros());
     let has_new_counts = code == EXIT_OK || counted.values().rows().next().is_some();
@@ -55,8 +55,9 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
     Ok(code)
 }
 
-/// The committed counts, none when there are none yet. Those of all protocols replace a file that can't be read,
-/// but not one with a conflict: that is someone's merge, which may hold others' changes.
+/// Reads the committed counts, which are empty if the file does not exist yet. When `all` protocols are counted, an
+/// unreadable file is replaced. A file with a merge conflict is always an error, because it may hold other people's
+/// changes.
 fn committed(store: &Store, all: bool) -> Result<ExactValues, Failure> {
     if store.committed.is_none() {
         return Err(StoreError::NoWorkspace.into());
@@ -80,8 +81,8 @@ fn has_conflict(path: &Path) -> bool {
     text.split(|&byte| byte == b'\n').any(|line| line.starts_with(CONFLICT))
 }
 
-/// The names of protocols that do the same again under the same seed, and the others with what differs: another
-/// count each time is nothing to hold a change against.
+/// Returns the names of the deterministic protocols, and the other protocols with the reason why they are not counted.
+/// Counts that vary under the same seed cannot serve as a baseline.
 fn repeatable(suite: &Suite) -> (Vec<String>, Refused) {
     let (mut steady, mut refused) = (Vec::new(), Vec::new());
     for registration in suite.all() {
@@ -94,7 +95,7 @@ fn repeatable(suite: &Suite) -> (Vec<String>, Refused) {
     (steady, refused)
 }
 
-/// Says what has no counts and why, and returns the exit code that goes with it.
+/// Prints the protocols and rows that have no counts, with the reasons, and returns the exit code.
 fn report(counted: &Counted, refused: &Refused) -> u8 {
     let mut code = EXIT_OK;
     for (name, why) in refused {
@@ -121,7 +122,7 @@ fn report(counted: &Counted, refused: &Refused) -> u8 {
     code
 }
 
-/// Whether a row, `scenario/protocol` and maybe a seed, could not be counted now.
+/// Returns whether a row could not be counted in this run. `row` is `scenario/protocol`, optionally with a seed.
 fn has_failed(row: &str, counted: &Counted, refused: &Refused) -> bool {
     let protocol = row.split('/').nth(1);
     refused.iter().any(|(name, _)| Some(name.as_str()) == protocol)
@@ -149,7 +150,7 @@ mod tests {
 
     const POLICY: &str = "[exact]\nscenarios = [\"cost\"]\nseeds = []\nseeded_scenarios = []\n";
 
-    /// A workspace without committed counts.
+    /// Creates a workspace without committed counts.
     fn workspace() -> (tempfile::TempDir, Store) {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
@@ -177,12 +178,12 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_counted_is_written_whatever_else_fails() {
+    fn counts_are_written_although_other_protocols_fail() {
         let (_folder, store) = workspace();
         assert_eq!(commit_counts(&suite(), &store, &["good".into()]).unwrap(), EXIT_OK);
         assert_eq!(rows(&store), ["cost/good"]);
 
-        // What fails now is still there, and what the suite has no more is not.
+        // Protocols that fail keep their rows, and protocols that left the suite lose theirs.
         let value = |row: &str| (row.to_string(), "messages".to_string(), 1.0);
         let before = ["cost/fails", "cost/gone", "cost/varies"].map(value);
         store.write_exact_baseline(&before.into_iter().collect()).unwrap();
@@ -190,7 +191,8 @@ mod tests {
         assert_eq!(rows(&store), ["cost/fails", "cost/good", "cost/varies"]);
         let counted = store.exact_baseline().unwrap();
         assert_eq!(counted.get("cost/fails", "messages"), Some(1.0));
-        // Two messages to and from each of two backups, whether or not commands are under way at the ends.
+        // One message goes to and one from each of two backups, even if commands are in flight when counting starts or
+        // ends.
         for clients in [1, 64] {
             let name = format!("lan_replicas_3_clients_{clients}_messages_per_commit");
             assert_eq!(counted.get("cost/good", &name), Some(4.0), "{name}");
@@ -198,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_there_was_no_time_for_keeps_its_committed_row() {
+    fn row_skipped_by_time_limit_keeps_its_committed_counts() {
         let scenarios =
             scenarios_of(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
         let suite = suite().select(&["good".into()]).unwrap();

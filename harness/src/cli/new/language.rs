@@ -1,4 +1,4 @@
-//! `new --language`: a replica program with its manifest, and workflows that need no Rust code of the user.
+//! `new --language`: creates a replica program with its manifest, and workflows that need no Rust code from the user.
 
 use std::path::{Path, PathBuf};
 
@@ -60,7 +60,7 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
     Ok(())
 }
 
-/// What tells `cargo install` where consensus-bench is.
+/// Returns the arguments that tell `cargo install` where to find consensus-bench.
 fn arguments_to_install(source: &Source) -> String {
     const PACKAGE: &str = "consensus-bench-suite";
     let quoted = |text: &str| shown(Path::new(text));

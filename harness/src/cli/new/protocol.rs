@@ -1,4 +1,4 @@
-//! A further protocol for a package: the example under another name, in the list and with tests.
+//! Adds a protocol to a package: copies the example under a new name, registers it, and adds its tests.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use consensus_bench_data::output::say;
 
 use super::{FIRST, Failure, MANIFEST, POLICY, TESTS, check, exists, write};
 
-/// In front of this line a protocol joins the list.
+/// The line before which a new protocol is inserted into the list.
 const LIST_ENDS: &str = "// `consensus-bench new --protocol NAME` adds";
 const CONTRACT: &str = "consensus-bench-protocol";
 const HOST: &str = "protocol-tokio";
@@ -51,7 +51,7 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
     Ok(())
 }
 
-/// Adds the host and tokio to a manifest, or says how to do so.
+/// Adds `protocol-tokio` and tokio to a Cargo manifest, or prints how to add them.
 fn add_host(manifest: &Path) -> Result<(), Failure> {
     let before = std::fs::read_to_string(manifest).unwrap_or_default();
     match Template::Tokio.add_dependencies(&before) {
@@ -68,7 +68,7 @@ fn add_host(manifest: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The text with a module among its others, in the order that rustfmt asks for.
+/// Returns `text` with the module declaration inserted in rustfmt's order.
 fn with_module(text: &str, declared: &str) -> String {
     let mut lines: Vec<&str> = text.lines().collect();
     let is_module = |line: &&str| line.starts_with("pub mod ");
@@ -78,7 +78,7 @@ fn with_module(text: &str, declared: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Every adapter has to pass the conformance suite.
+/// Adds the conformance tests, which every adapter must pass, for the new protocol.
 fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     let module = name.replace('-', "_");
     let manifest = std::fs::read_to_string(package.join(MANIFEST)).unwrap_or_default();
@@ -104,7 +104,7 @@ pub(super) fn file_of(protocol: &str) -> String {
     format!("{}.rs", protocol.replace('-', "_"))
 }
 
-/// `my-protocol` as `MyProtocol`.
+/// Converts `my-protocol` to `MyProtocol`.
 pub(super) fn type_of(protocol: &str) -> String {
     let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
     protocol.split('-').map(capital).collect()
@@ -113,9 +113,9 @@ pub(super) fn type_of(protocol: &str) -> String {
 /// The example that a new protocol starts from.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Template {
-    /// For a library that is called with inputs, and returns outputs.
+    /// The template for a library that is called with inputs and returns outputs.
     StateMachine,
-    /// For a library that spawns its own tasks.
+    /// The template for a library that spawns its own tasks.
     Tokio,
 }
 
@@ -128,7 +128,7 @@ impl Template {
         }
     }
 
-    /// Returns whether an example has this word, perhaps as the name of a type.
+    /// Returns whether any example contains this word, for example as the name of a type.
     pub(super) fn any_has_word(word: &str) -> bool {
         let words = |template: Template| template.example().split(|letter: char| !letter.is_alphanumeric());
         [Template::StateMachine, Template::Tokio].into_iter().flat_map(words).any(|other| other == word)
@@ -153,7 +153,7 @@ impl Template {
         let is_contract = |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == CONTRACT);
         let mut lines = manifest.lines().skip_while(|line| !line.trim_start().starts_with("[dependencies]"));
         let contract = lines.find(is_contract).filter(|line| !line.contains("workspace = "))?;
-        // The host lies beside the contract, in a clone as in a repository or a registry.
+        // The host crate is beside the contract, whether the source is a clone, a git repository or a registry.
         let (source, _) = contract.split_once('=')?.1.rsplit_once('}')?;
         let source = source.replace(&format!("protocols/{CONTRACT}"), &format!("protocols/{HOST}"));
         let host = format!("{HOST} ={source}}} # runs a library's tasks in real and in virtual time");

@@ -1,24 +1,25 @@
-//! Where a new package finds this one: an address that others reach too, wherever cargo knows one.
+//! The source from which a new package gets consensus-bench. If cargo has recorded a git address, that is used, because
+//! other machines can reach it too.
 
 use std::path::{Component, Path, PathBuf};
 
 use super::Failure;
 
-/// Where this program was built.
+/// The folder in which this crate was built.
 const BUILT_IN: &str = env!("CARGO_MANIFEST_DIR");
-/// Where cargo keeps what it fetched from git, within its own folder: there a folder for each repository, and in it one
-/// for each commit that begins like its name.
+/// The path of git checkouts within cargo's home. It has a folder for each repository, which has a folder for each
+/// commit, named by its abbreviated hash.
 const CHECKOUTS: &str = "/git/checkouts/";
-/// What cargo calls sources from git.
+/// The prefix of git sources in cargo's files.
 const GIT: &str = "git+";
-/// Where `cargo install` writes down what it installed, beside the folder with the programs.
+/// The file in which `cargo install` records its installations. It is beside the `bin` folder.
 const INSTALLED: &str = ".crates.toml";
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Source {
-    /// Of this machine alone.
+    /// A folder on this machine.
     Folder(PathBuf),
-    /// With a commit or a tag; without one the newest commit when it is first built.
+    /// A git repository, with a commit or a tag. Without a revision, the first build uses the newest commit.
     Git { address: String, revision: Option<String> },
     /// The registry, from which this program was installed.
     Registry,
@@ -28,7 +29,7 @@ impl Source {
     pub(super) fn find(asked: Option<&str>) -> Result<Source, Failure> {
         match asked {
             Some(source) => Self::asked(source),
-            // There a package's folder has its version, and no other package beside it that belongs to it.
+            // A registry package's folder name ends with its version, and its sibling crates are not beside it.
             None if BUILT_IN.ends_with(concat!("-", env!("CARGO_PKG_VERSION"))) => Ok(Source::Registry),
             None => match commit_of(BUILT_IN) {
                 Some(commit) => written_down(commit).ok_or_else(|| {
@@ -43,7 +44,7 @@ impl Source {
     }
 
     fn asked(source: &str) -> Result<Source, Failure> {
-        // Git takes `user@host:path` too, cargo does not.
+        // Git accepts `user@host:path`, but cargo does not.
         let address = match source.split_once(':') {
             _ if source.contains("://") => source.to_string(),
             Some((host, path)) if host.contains('@') && !host.contains('/') => {
@@ -74,8 +75,8 @@ impl Source {
         Ok(Source::Folder(folder))
     }
 
-    /// The same for a package in a repository that has the folder too, as a submodule: there everybody finds it from the
-    /// package.
+    /// Makes a folder source relative to `package` if both are in the same repository, as with a submodule. The path
+    /// then works in every clone.
     pub(super) fn seen_from(self, package: &Path, repository: Option<&Path>) -> Source {
         match self {
             Source::Folder(folder) if repository.is_some_and(|top| folder.starts_with(top)) => {
@@ -85,7 +86,8 @@ impl Source {
         }
     }
 
-    /// Fills the braces of dependencies, `{ SOURCE/folder }`. In a repository cargo finds a package by its name.
+    /// Replaces the placeholder in dependencies of the form `{ SOURCE/folder }`. A git source needs no folder, because
+    /// cargo finds a package there by its name.
     pub(super) fn put_into(&self, text: &str) -> String {
         let filled = |line: &str| {
             let Some((before, rest)) = line.split_once("SOURCE/") else { return line.to_string() };
@@ -105,7 +107,7 @@ impl Source {
         text.lines().map(|line| filled(line) + "\n").collect()
     }
 
-    /// The versions of libraries that this program was built with, if they are still there.
+    /// Returns the `Cargo.lock` that this program was built with, if it still exists.
     pub(super) fn lock(&self) -> Option<String> {
         let folder = match self {
             Source::Folder(folder) if folder.is_absolute() => folder,
@@ -116,13 +118,13 @@ impl Source {
     }
 }
 
-/// The beginning of the commit's name, for a folder of what cargo fetched from git.
+/// Returns the abbreviated commit hash if `folder` is within one of cargo's git checkouts.
 fn commit_of(folder: &str) -> Option<&str> {
     folder.split_once(CHECKOUTS)?.1.split('/').nth(1)
 }
 
-/// The address of this commit, as cargo wrote it down: in the lock file of the package whose program this is, or with
-/// what it installed.
+/// Looks up the git address that cargo recorded for this commit, in the lock file of this program's package or in the
+/// record of `cargo install`.
 fn written_down(commit: &str) -> Option<Source> {
     let program = std::env::current_exe().ok()?;
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
@@ -132,8 +134,8 @@ fn written_down(commit: &str) -> Option<Source> {
     files.find_map(|file| address_in(&std::fs::read_to_string(file).ok()?, commit))
 }
 
-/// `git+ADDRESS#COMMIT` in a text, for a commit whose name begins like this. The address may say what was asked for, as
-/// `?branch=main`.
+/// Finds `git+ADDRESS#COMMIT` in `text`, for a hash that starts with `commit`. A query such as `?branch=main` is
+/// removed from the address.
 fn address_in(text: &str, commit: &str) -> Option<Source> {
     let sources = text.split(['"', '(', ')']).filter_map(|part| part.strip_prefix(GIT)?.split_once('#'));
     let (address, revision) = sources.into_iter().find(|(_, revision)| revision.starts_with(commit))?;
@@ -141,14 +143,14 @@ fn address_in(text: &str, commit: &str) -> Option<Source> {
     Some(Source::Git { address: address.into(), revision: Some(revision.into()) })
 }
 
-/// How to get from one folder to another; both are absolute.
+/// Returns the relative path from one absolute folder to another.
 fn relative(from: &Path, to: &Path) -> PathBuf {
     let shared = from.components().zip(to.components()).take_while(|(one, other)| one == other).count();
     let up = from.components().skip(shared).map(|_| Component::ParentDir);
     up.chain(to.components().skip(shared)).collect()
 }
 
-/// As TOML writes a text.
+/// Formats `text` as a TOML string.
 fn quoted(text: &str) -> String {
     toml::Value::from(text).to_string()
 }
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cargo_fetched_from_git_is_found_there_by_others_too() {
+    fn git_address_is_recovered_from_cargo_files() {
         let folder = "/home/a/.cargo/git/checkouts/consensus-bench-f91e3fe72d2116a0/4596939/harness";
         assert_eq!(commit_of(folder), Some("4596939"));
         assert_eq!(commit_of("/home/a/consensus-bench/harness"), None);
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn dependencies_say_where_they_are() {
+    fn source_is_filled_into_dependencies() {
         let filled = |source: Source| source.put_into("a = { SOURCE/harness } # why");
         assert_eq!(
             filled(git("https://a.example/x", Some("123"))),
@@ -204,7 +206,7 @@ mod tests {
         assert_eq!(filled(git("https://a.example/x", None)), "a = { git = \"https://a.example/x\" } # why\n");
         let version = env!("CARGO_PKG_VERSION");
         assert_eq!(filled(Source::Registry), format!("a = {{ version = \"{version}\" }} # why\n"));
-        // What Rust would escape and TOML would not understand.
+        // Rust would escape this character in a way that TOML cannot parse.
         let folder = || Source::Folder("/a b/e\u{301}/x".into());
         assert_eq!(filled(folder()), "a = { path = \"/a b/e\u{301}/x/harness\" } # why\n");
         let [package, top] = ["/a b/suite", "/a b"].map(Path::new);

@@ -1,4 +1,4 @@
-//! What a new run showed of a receipt's numbers, and what difference it would have noticed.
+//! Prints how a new run compares with a receipt's numbers, and the smallest differences that it could detect.
 
 use consensus_bench_data::output::{printable, quoted, say};
 use consensus_bench_exchange::receipt::{Bounded, Compared, Comparison, Finding, Kind, Value};
@@ -15,7 +15,7 @@ const KINDS: [(Kind, &str); 5] = [
 ];
 const FINDINGS: [&str; 4] = ["agrees", "differs", "undecided", "not checked"];
 
-/// The numbers that matter, or all; then their sums by kind.
+/// Prints the important numbers (all with `verbose`), and then the totals for each kind.
 pub(super) fn print(comparison: &Comparison, verbose: bool) {
     let is_shown = |one: &&Compared| {
         verbose
@@ -49,7 +49,7 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
         say!("smallest detectable differences:\n{}", notes.join("\n"));
     }
     for row in &comparison.unchecked_rows {
-        // The name of a scenario is a stranger's text.
+        // A scenario's name is untrusted text.
         let is_plain = row.chars().all(|c| c.is_alphanumeric() || "-_.:@+/".contains(c));
         say!("only safety is checked for {}", if is_plain { row.clone() } else { quoted(row) });
     }

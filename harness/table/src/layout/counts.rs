@@ -17,11 +17,13 @@ use crate::exact::exact_table;
 use crate::quantity;
 use crate::virtual_load::virtual_load_table;
 
-/// Places that have a column, at most.
+/// The maximum number of topologies that get a column.
 const TOPOLOGIES: usize = 5;
-/// Without the client's round trip: a client is next to a leader, but far from most replicas that it asks in turn.
+/// The latency that excludes the client's round trip. That trip would not be comparable: a client is next to a leader,
+/// but far from most replicas if it asks them in turn.
 const LATENCY: &str = "leader_latency_ns_p50";
-/// The median of a mix of reads and writes is that of either, by a few requests more or less.
+/// The latency of writes alone. The median of a mix jumps between that of reads and that of writes when the mix shifts
+/// by a few requests.
 const WRITE_LATENCY: &str = "write_latency_ns_p50";
 const MESSAGES: &str = "messages_per_commit";
 
@@ -71,7 +73,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
 
 fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
     let mut all = shown.iter().flat_map(|row| cells(row).iter().map(move |cell| (row, cell)));
-    // The widest topology except the planet, for which some clusters are too small.
+    // Prefer the widest topology except the planet, for which some clusters are too small.
     let (row, cell) =
         all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
     let quantity = if has_places { LATENCY } else { MESSAGES };
@@ -85,13 +87,13 @@ fn cells(row: &Row) -> &[ExactCell] {
     row.exact.as_ref().map_or(&[], |exact| &exact.cells)
 }
 
-/// The cells with the first number of clients, from the smallest cluster to the largest.
+/// Returns the cells with the first client count, from the smallest cluster to the largest.
 fn under_first_load(row: &Row) -> impl DoubleEndedIterator<Item = &ExactCell> + Clone {
     let all = cells(row);
     all.iter().filter(move |cell| cell.clients == all[0].clients)
 }
 
-/// The load of those cells, in words.
+/// Describes the plan's first load.
 fn first_load(plan: &ExactPlan) -> String {
     match (plan.clients.first(), plan.rates_per_s.first()) {
         (None, Some(&rate)) => quantity::in_unit(rate, "1/s"),
@@ -99,7 +101,8 @@ fn first_load(plan: &ExactPlan) -> String {
     }
 }
 
-/// The smallest cluster that has a replica in every region of a topology, or else the largest one.
+/// Returns the latency column of a topology. It shows the smallest cluster that has a replica in every region, or else
+/// the largest cluster.
 fn latency(topology: &str) -> Column {
     let regions = topology::built_in(topology).map_or(1, |known| known.regions.len());
     let place = topology.to_string();
@@ -111,14 +114,14 @@ fn latency(topology: &str) -> Column {
     })
 }
 
-/// A cost from the smallest cluster to the largest.
+/// Returns a column with the range of a cost from the smallest cluster to the largest.
 fn of_sizes(name: &'static str) -> Column {
     let cost =
         move |cell: &ExactCell| cell.metric(name).map(|cost| quantity::in_unit(cost.value, &cost.unit));
     Column::text(head_of(name), move |row| range(row, cost))
 }
 
-/// What the smallest and the largest cluster have.
+/// Formats the values of the smallest and the largest cluster as a range.
 fn range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
     let mut all = under_first_load(row).filter_map(of);
     let first = all.next()?;
@@ -152,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topology_is_shown_with_a_cluster_that_fills_it() {
+    fn topology_column_uses_a_cluster_covering_every_region() {
         let cell = |topology: &str, replicas| ExactCell {
             topology: topology.into(),
             replicas,

@@ -1,4 +1,4 @@
-//! The columns of events under a constant load, on either clock.
+//! The columns of events under a constant load, in real or virtual time.
 
 use std::collections::BTreeSet;
 
@@ -18,9 +18,9 @@ use crate::quantity;
 use crate::series::{series_table, sheet_about, sheets_beside};
 use crate::virtual_faults::virtual_faults_table;
 
-/// Faults that have a column, at most.
+/// The maximum number of faults that get a column.
 const FAULTS: usize = 3;
-/// The faults of disks that say most, and what they are called. The sheet of all of them is too long for a short table.
+/// The most informative disk faults, with their headings. The sheet of all disk faults is too long for a short table.
 const DISKS: [(&str, &str); 3] = [
     ("disk_stall_leader", "leader disk stall"),
     ("flush_error_once_leader", "leader fsync error"),
@@ -67,7 +67,7 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
     Layout { about, short, notes: notes(shown, &episodes), episodes, sheet: sheet_about(topic), ..layout }
 }
 
-/// The timers behind outages that the column of election time-outs does not explain.
+/// Returns notes on the timers that cause outages which the column of election timeouts does not explain.
 fn notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
     let is_late = |episode: &Episode| {
         episodes.contains(&episode.name)
@@ -102,14 +102,15 @@ fn conditions(first: &Row, load: &EventLoad) -> String {
     }
 }
 
-/// The outage after the leader's crash, or else that of the first episode.
+/// Returns the headline: the outage after the leader's crash, or else the outage of the first episode.
 fn headline(measured: &[&FaultResult]) -> Headline {
     let chosen = measured.iter().find(|fault| fault.fault == LEADER_CRASH).or(measured.first());
     let episode = Part::Episode(chosen.map_or(LEADER_CRASH, |fault| &fault.fault).into());
     Headline { metric: episode.name_of(OUTAGE), head: format!("outage, {}", episode.in_words()) }
 }
 
-/// The episodes that get columns. Those beyond tolerance come last, as their outage is mostly their own length.
+/// Returns the episodes that get columns. Episodes beyond the protocol's tolerance come last, because their outage is
+/// mostly just their duration.
 fn first_episodes(mut measured: Vec<&FaultResult>) -> Vec<String> {
     measured.sort_by_key(|fault| !fault.tolerated);
     let mut seen = BTreeSet::new();
@@ -122,7 +123,8 @@ fn first_episodes(mut measured: Vec<&FaultResult>) -> Vec<String> {
         .collect()
 }
 
-/// The longest time without a commit during an episode, and the share of its time with commits.
+/// Returns an episode's columns for the outage (the longest time without a commit) and the availability (the share of
+/// its time with commits).
 fn outage(name: &str) -> [Column; 2] {
     let episode = Part::Episode(name.into());
     [
@@ -131,7 +133,7 @@ fn outage(name: &str) -> [Column; 2] {
     ]
 }
 
-/// What one fault of a disk did.
+/// Returns the column with the effects of one disk fault.
 fn disk((name, head): (&'static str, &str)) -> Column {
     Column::new(head, move |row| {
         let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;

@@ -1,4 +1,4 @@
-//! The columns of a long life.
+//! The columns of the long-life measurement.
 
 use consensus_bench_data::output::printable;
 use consensus_bench_data::row::Row;

@@ -1,4 +1,4 @@
-//! The columns of open loops: phases of load, latency, resources, the ladder of rates, and many groups.
+//! The columns of open loops: phases of load, latency, resources, the throughput search, and many groups.
 
 use consensus_bench_data::metric::{Key, Part, Variant};
 use consensus_bench_data::plan::{Work, groups_in};
@@ -120,13 +120,13 @@ pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
     }
 }
 
-/// Whether a row's load rises while it is measured.
+/// Returns whether a row's load rises during its measured phase.
 pub fn is_rising(row: &Row) -> bool {
     let phase = row.scenario.measured_phase().and_then(|index| row.scenario.phases.get(index));
     row.work == Work::Load && phase.is_some_and(|phase| phase.ramp.is_some())
 }
 
-/// The full table of a measured phase.
+/// Returns the layout with the full table of a measured phase.
 fn phases(first: &Row) -> Layout {
     let served =
         ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
@@ -136,8 +136,8 @@ fn phases(first: &Row) -> Layout {
     Layout { conditions: open_loop(first), full, ..Layout::default() }
 }
 
-/// Registers read under any load, and the protocols beside them would have no median of reads. So reads and writes stand
-/// apart only where every row has both.
+/// Returns the description and the columns for response times. Reads and writes get separate columns only if every row
+/// has both, because registers read under any load while the protocols beside them may have no reads.
 fn response_times(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
     let all_read = !shown.is_empty() && shown.iter().all(|row| row.metric("read_response_ns_p50").is_some());
     let (what, medians): (_, &[&str]) = match all_read {
@@ -150,8 +150,8 @@ fn response_times(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
     )
 }
 
-/// Columns of a constant load, between its rate and the CPU use at that rate. Below saturation most CPU time goes into
-/// waking up, so it is not the cost of a commit.
+/// Surrounds the columns of a constant load with its rate and the CPU usage at that rate. Below saturation most CPU
+/// time is spent on wake-ups, so it is not shown as the cost of a commit.
 fn at_its_rate(columns: impl Iterator<Item = Column>) -> Vec<Column> {
     let busy = Column::text("CPU, of a core", |row| {
         let cpu = row.number("cpu_ns_per_commit").filter(|cpu| cpu.kind.is_value())?;
@@ -161,13 +161,13 @@ fn at_its_rate(columns: impl Iterator<Item = Column>) -> Vec<Column> {
     [offered()].into_iter().chain(columns).chain([busy]).collect()
 }
 
-/// The full tables have the interval, for which the short one has no room.
+/// Removes a number's confidence interval, for which the short table has no room. The full tables show it.
 fn without_interval(mut number: Number) -> Number {
     (number.metric.lower, number.metric.upper) = (None, None);
     number
 }
 
-/// Returns the median p99 of the last intervals of the recovery, which an overload may have raised for good.
+/// Returns the median p99 of the last intervals of the recovery phase. An overload may have raised the p99 permanently.
 fn last_p99(row: &Row) -> Option<String> {
     let recovery = row.phases.iter().find(|phase| phase.phase == PhaseKind::Recovery)?;
     let last = recovery.intervals.iter().rev().take(5).filter(|interval| interval.succeeded > 0);
@@ -176,7 +176,7 @@ fn last_p99(row: &Row) -> Option<String> {
     Some(quantity::in_unit(*times.get(times.len() / 2)? as f64, "ns"))
 }
 
-/// The rates of the measured phase, which may differ between protocols.
+/// Returns the column with the offered rates of the measured phase, which may differ between protocols.
 fn offered() -> Column {
     Column::text("offered", |row| {
         let intervals = &row.phases.get(row.scenario.measured_phase()?)?.intervals;
@@ -187,7 +187,7 @@ fn offered() -> Column {
     })
 }
 
-/// The messages of a commit, and how many times their floor they are.
+/// Returns the column with the messages per commit and their ratio to the floor.
 fn messages_over_floor() -> Column {
     const MESSAGES: &str = "messages_per_commit";
     Column::new(format!("{} (÷ floor)", head_of(MESSAGES)), |row| {
@@ -199,8 +199,8 @@ fn messages_over_floor() -> Column {
     })
 }
 
-/// A value of the curve near half of the highest rate. At the highest rate itself response times are those of a queue, and
-/// depend on how close to the capacity the last probes came.
+/// Returns a column with a value from the point of the curve nearest to half the highest rate. At the highest rate
+/// itself, response times are mostly queueing and depend on how close the last probes came to the capacity.
 fn near_half_load(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
     Column::number(head, move |row| {
         let (found, Work::Throughput(search)) = (row.throughput.as_ref()?, &row.work) else { return None };

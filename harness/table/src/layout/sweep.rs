@@ -1,4 +1,4 @@
-//! The columns of closed loops over sizes of the cluster and numbers of clients.
+//! The columns of a sweep of closed loops over cluster sizes and client counts.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     }
 }
 
-/// The highest throughput that clusters of exactly this size had.
+/// Returns the column with the highest throughput of clusters of exactly this size.
 fn best_of_size(replicas: usize) -> Column {
     Column::number(counted(replicas, "replica"), move |row| {
         let clients = row.scalability.as_ref()?.best_of(replicas)?.clients;

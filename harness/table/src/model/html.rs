@@ -1,16 +1,16 @@
-//! A table on a page.
+//! Renders a table as HTML.
 
 use maud::{Markup, html};
 
 use super::{Cell, Row, Style, Table};
 
 impl Table {
-    /// Its HTML, in which all text is escaped.
+    /// Renders the table as HTML, with all text escaped.
     pub fn html(&self) -> Markup {
         let table = html! {
             table class=[self.class] {
                 @if !self.heads.is_empty() {
-                    // Heads are broken into lines only for a terminal.
+                    // Column headings are broken into lines only in a terminal.
                     thead { tr { @for head in &self.heads { th scope="col" { (head.html(true)) } } } }
                 }
                 tbody { @for row in &self.rows { (self.row_html(row)) } }

@@ -1,16 +1,16 @@
-//! A table in GitHub's Markdown.
+//! Renders a table as GitHub-flavoured Markdown.
 
 use consensus_bench_data::output::printable;
 
 use super::{Cell, Style, Table};
 
 impl Table {
-    /// Its Markdown, in which all text stays text: a line of heads, one of dashes, and one for each row. Each heading begins a
-    /// table of its own.
+    /// Renders the table as Markdown, with all text escaped: a header line, a line of dashes, and a line for each row.
+    /// Each heading starts a new table.
     pub fn markdown(&self) -> String {
         let line = |cells: Vec<String>| format!("| {} |", cells.join(" | "));
         let table = |rows: &[&[Cell]]| {
-            // Markdown has no table without heads, and drops cells that have none.
+            // A Markdown table needs a header, and drops cells in columns that have none.
             let columns = rows.iter().map(|cells| cells.len()).fold(self.heads.len(), usize::max);
             let head =
                 |column| self.heads.get(column).map(|head: &Cell| head.markdown(" ")).unwrap_or_default();
@@ -27,7 +27,7 @@ impl Table {
 }
 
 impl Cell {
-    /// The cell as it stands in a table of Markdown, which is also right within a sentence.
+    /// Renders the cell as Markdown on one line, for use in a table or in a sentence.
     pub fn inline_markdown(&self) -> String {
         self.markdown(" ")
     }
@@ -45,7 +45,7 @@ impl Cell {
     }
 }
 
-/// Text that Markdown shows as it is, on one line, in a table too.
+/// Escapes text so that Markdown shows it literally and on one line, also within a table.
 pub fn markdown_text(text: &str) -> String {
     let letters = Vec::from_iter(printable(text).chars());
     let is_in_word = |at: usize| {
@@ -56,13 +56,13 @@ pub fn markdown_text(text: &str) -> String {
     let mut shown = String::new();
     for (at, &letter) in letters.iter().enumerate() {
         match letter {
-            // Tables are cut into cells before backslashes are understood.
+            // Use an entity, because tables are split into cells before backslash escapes are processed.
             '|' => shown += "&#124;",
             // GitHub notifies a mentioned user, unless the mention is in a code span.
             '@' if !is_in_word(at) && letters.get(at + 1).is_some_and(|next| next.is_alphanumeric()) => {
                 shown += "`@`"
             }
-            // Within a word it marks nothing.
+            // An underscore within a word is not markup.
             '_' if is_in_word(at) => shown.push(letter),
             '\\' | '`' | '*' | '_' | '{' | '}' | '[' | ']' | '<' | '>' | '#' | '~' | '&' | '!' | '$' => {
                 shown.extend(['\\', letter]);

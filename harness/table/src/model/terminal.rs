@@ -1,4 +1,4 @@
-//! A table as lines of a terminal.
+//! Renders a table for a terminal.
 
 use comfy_table::{CellAlignment, ContentArrangement, TableComponent, presets};
 use consensus_bench_data::output::printable;
@@ -7,7 +7,7 @@ use super::{Cell, Table};
 use crate::width::fitting;
 
 impl Table {
-    /// Its lines, [as wide as the terminal](crate::fit_terminal) at most, and without characters that control one.
+    /// Renders the table as text without control characters, at most [as wide as the terminal](crate::fit_terminal).
     pub fn terminal(&self) -> String {
         self.in_groups(printable, |rows| lines_of(&self.laid_out(rows))).join("\n")
     }
@@ -15,7 +15,7 @@ impl Table {
     fn laid_out(&self, rows: &[&[Cell]]) -> comfy_table::Table {
         let text = |cell: &Cell| Vec::from_iter(cell.text.split('\n').map(printable)).join("\n");
         let mut table = comfy_table::Table::new();
-        // Without a terminal's width and colours, so that a table is the same in a file.
+        // Ignore the terminal's width and colours, so that a table looks the same in a file.
         table.force_no_tty().load_preset(if self.is_compact {
             presets::NOTHING
         } else {
@@ -41,13 +41,13 @@ impl Table {
     }
 }
 
-/// An empty table of the crate `comfy_table` in the style of ours, for programs that fill it themselves. [`Table`] does the same,
-/// and can be shown on a page and as Markdown too.
+/// Returns an empty `comfy_table` table in this crate's style, for programs that fill it themselves. [`Table`] serves
+/// the same purpose, and can also be rendered as HTML and Markdown.
 pub fn empty_table(heads: &[&str], rules: bool) -> comfy_table::Table {
     Table::new(heads).ruled(rules).laid_out(&[])
 }
 
-/// The lines of such a table without the blanks that fill them up, [as wide as the terminal](crate::fit_terminal) at most.
+/// Renders a `comfy_table` table without trailing spaces, at most [as wide as the terminal](crate::fit_terminal).
 pub fn lines_of(table: &comfy_table::Table) -> String {
     let parts = fitting(table);
     let lines = parts.iter().flat_map(comfy_table::Table::lines);

@@ -29,7 +29,7 @@ fn one_table_has_three_forms() {
     }
 }
 
-/// The text of all cells as a parser of Markdown finds it, and what else it finds.
+/// Parses Markdown, and returns the text of all cells and any other events that the parser found.
 fn read(markdown: &str) -> (Vec<String>, Vec<String>) {
     let (mut cells, mut others) = (Vec::<String>::new(), Vec::new());
     for event in Parser::new_ext(

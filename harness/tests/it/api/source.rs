@@ -1,5 +1,5 @@
-//! The modules of the workspace's libraries, read from their source. Macros are not expanded, and code for every platform
-//! and feature counts.
+//! Parses the modules of the workspace's libraries from their source. Macros are not expanded, and code for every
+//! platform and feature is included.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use syn::{Attribute, Fields, ImplItem, Item, TraitItem, Type, UseTree, Visibilit
 /// A library's name, and then the names of modules.
 pub type ModulePath = Vec<String>;
 
-/// What one module declares.
+/// The declarations of one module.
 #[derive(Default)]
 pub struct Module {
     pub definitions: Vec<Definition>,
@@ -23,14 +23,15 @@ pub struct Definition {
     pub is_public: bool,
     /// The keyword, such as `struct`.
     pub kind: &'static str,
-    /// What programs may list in full, so that it can't grow: fields, variants, or the methods that a trait requires.
+    /// The members that programs may list exhaustively, so that none can be added: fields, variants, or a trait's
+    /// required methods.
     pub fixed: Option<Vec<String>>,
-    /// Members that others may join.
+    /// The members of a list that may still grow.
     pub members: Vec<String>,
 }
 
 pub struct Import {
-    /// None for a glob.
+    /// The imported name, or `None` for a glob.
     pub name: Option<String>,
     pub is_public: bool,
     pub path: Vec<String>,
@@ -53,7 +54,8 @@ impl Source {
         self.add_items(path, &parsed.items, file.parent().unwrap(), children);
     }
 
-    /// `folder` holds the file of the items, and `children` the files of their modules.
+    /// Adds the items of a module. `folder` contains the items' file, and `children` contains the files of their
+    /// submodules.
     fn add_items(&mut self, path: &[String], items: &[Item], folder: &Path, children: &Path) {
         self.modules.entry(path.to_vec()).or_default();
         for item in items {
@@ -161,7 +163,7 @@ fn definition(item: &Item) -> Option<Definition> {
     (!is_for_tests(attributes)).then_some(Definition { name, is_public, kind, fixed, members })
 }
 
-/// The names of fields, or their positions in a tuple.
+/// Returns the names of fields, or their positions in a tuple.
 fn fields(fields: &Fields, counts: fn(&Visibility) -> bool) -> Vec<String> {
     let counted = fields.iter().enumerate().filter(|(_, field)| counts(&field.vis));
     counted.map(|(at, field)| field.ident.as_ref().map_or(at.to_string(), ToString::to_string)).collect()
@@ -174,7 +176,7 @@ fn variant(variant: &syn::Variant) -> String {
     format!("{}({})", variant.ident, fields(&variant.fields, |_| true).join(", "))
 }
 
-/// The name, and whether the trait provides the member.
+/// Returns a trait member's name, and whether it has a default.
 fn trait_member(item: &TraitItem) -> Option<(String, bool)> {
     match item {
         TraitItem::Const(item) => Some((item.ident.to_string(), item.default.is_some())),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::source::{ModulePath, Source};
 
-/// What a name stands for.
+/// The module or item that a name refers to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Target {
     Module(ModulePath),
@@ -12,7 +12,8 @@ enum Target {
     Item(ModulePath, usize),
 }
 
-/// Imports that are being followed, each as a module and a position. `use order::order` would lead to itself.
+/// The imports that are being resolved, each as a module and a position. They prevent cycles such as
+/// `use order::order`.
 type Followed<'a> = Vec<(&'a [String], usize)>;
 
 pub struct Surface<'a> {
@@ -34,14 +35,15 @@ impl<'a> Surface<'a> {
         surface
     }
 
-    /// A line for each path of a library: `PATH KIND`, with the fixed members in braces, or `PATH::MEMBER`.
+    /// Returns a line for each path of a library: `PATH KIND`, with the fixed members in braces, or `PATH::MEMBER`.
     pub fn lines(&self, library: &str) -> BTreeSet<String> {
         let mut lines = BTreeSet::new();
         self.walk(&[library.into()], library, &mut lines);
         lines
     }
 
-    /// The exports of a library that let through whatever becomes public elsewhere: globs, and modules of other libraries.
+    /// Returns the re-exports of a library that would expose any new public item elsewhere: globs, and modules of other
+    /// libraries.
     pub fn holes(&self, library: &str) -> Vec<String> {
         let mut holes = Vec::new();
         for (path, module) in self.source.modules.iter().filter(|(path, _)| path[0] == library) {
@@ -64,7 +66,7 @@ impl<'a> Surface<'a> {
             let mut targets = self.look_up(module, &name, &mut Vec::new());
             targets.retain(|(_, is_public)| *is_public);
             if targets.is_empty() {
-                // It is from outside the workspace, or made by a macro.
+                // The item comes from outside the workspace, or from a macro.
                 lines.insert(format!("{shown} use"));
             }
             for (target, _) in targets {
@@ -103,7 +105,8 @@ impl<'a> Surface<'a> {
         names
     }
 
-    /// What a name in a module stands for, and whether the module exports it. A function and a module may share a name.
+    /// Returns the targets of a name in a module, each with whether the module exports it. A function and a module may
+    /// share a name.
     fn look_up(&self, path: &[String], name: &str, followed: &mut Followed<'a>) -> Vec<(Target, bool)> {
         let (path, module) = self.source.modules.get_key_value(path).unwrap();
         let mut found = Vec::new();
@@ -115,7 +118,7 @@ impl<'a> Surface<'a> {
             found.push((target, definition.is_public));
         }
         for wanted in [Some(name), None] {
-            // A glob yields to every other name.
+            // Every other name shadows a glob.
             if wanted.is_none() && !found.is_empty() {
                 break;
             }
@@ -136,7 +139,7 @@ impl<'a> Surface<'a> {
         found
     }
 
-    /// What a path stands for where it is written.
+    /// Resolves a path that is written in the module `from`.
     fn resolve(&self, from: &[String], path: &[String], followed: &mut Followed<'a>) -> Vec<(Target, bool)> {
         let Some((last, before)) = path.split_last() else { return Vec::new() };
         let Some(module) = self.module_at(from, before, followed) else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! What only a bare majority finds, on the small Raft with a slip around it.
+//! Tests a bug that only a bare majority exposes, planted in a wrapper around the small Raft.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use protocol_core::{
 
 use super::planted::{MiniRaft, Planted};
 
-/// Refuses commands while it knows that a peer is down.
+/// A protocol that refuses commands while it knows that a peer is down.
 struct NeedsAll;
 
 impl Protocol for NeedsAll {

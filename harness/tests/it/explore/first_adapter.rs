@@ -1,4 +1,4 @@
-//! What `explore` says of someone else's first adapter.
+//! Tests the reports of `explore` for a user's first adapter.
 
 use consensus_bench::explore::{Plan, Promise, Schedule, Sweep, run, sweep};
 use protocol_core::Settings;
@@ -9,7 +9,7 @@ fn options(seeds: u64) -> Sweep {
     Sweep { plan: Plan::default(), seeds, shrink_budget: 200 }
 }
 
-/// It survives no crash and says so; all else that a schedule holds it does survive.
+/// The protocol declares that it survives no crash. It survives everything else in a schedule.
 #[test]
 fn a_protocol_that_tolerates_no_fault_gets_no_crash() {
     let report = sweep(&WithSlip(Slip::None), &Settings::default(), &options(100), || {}).unwrap();
@@ -17,9 +17,9 @@ fn a_protocol_that_tolerates_no_fault_gets_no_crash() {
     assert_eq!(report.acknowledged, 100 * (report.plan.commands as u64 + 3));
 }
 
-/// Whether a promise breaks may depend on the order, and then no smaller schedule is to be had.
+/// A violation that depends on a random order can't be reproduced, so its schedule can't be shrunk.
 #[test]
-fn what_goes_differently_each_time_is_named_and_not_shrunk() {
+fn nondeterminism_is_reported_and_not_shrunk() {
     let (toy, settings) = (WithSlip(Slip::DiesInSomeOrders), Settings::default());
     let schedule = Schedule::draw(&Plan::default());
     assert!(run(&toy, &settings, &schedule).unwrap().breaks(Promise::Health));

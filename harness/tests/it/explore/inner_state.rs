@@ -1,4 +1,4 @@
-//! Inner invariants on the small Raft, and the situations that a finding records.
+//! Tests of inner invariants on the small Raft, and of the situations that a finding records.
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ fn a_commit_without_a_quorum_is_found_although_no_client_sees_it() {
 }
 
 #[test]
-fn the_correct_protocol_keeps_the_invariants_and_a_pass_says_whether_they_were_checked() {
+fn correct_protocol_passes_and_unchecked_invariants_are_reported() {
     let (protocol, settings) = (&Showing(Planted::None), &Settings::default());
     let search =
         Search { name: "a", protocol, settings, plan: Plan::default(), series: Series::Varied(None) };
@@ -60,7 +60,7 @@ fn the_correct_protocol_keeps_the_invariants_and_a_pass_says_whether_they_were_c
 }
 
 #[test]
-fn a_schedule_says_when_its_faults_meet_another_situation() {
+fn replay_reports_when_faults_hit_a_different_situation() {
     let (case, first) = run(Quarry(Planted::None), COMMAND);
     let file = tempfile::NamedTempFile::new().unwrap();
     case.with_situations_of(&first).write(file.path(), &[]).unwrap();

@@ -1,4 +1,4 @@
-//! The search tried on a small Raft whose faults are known, because they were planted.
+//! Tests the search on a small Raft with planted bugs.
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -14,8 +14,9 @@ use protocol_core::{
 
 use super::planted::{MiniRaft, Planted};
 
-/// A seed below 1,000 that finds each fault, and in a cluster of which size. Runs are repeatable, so this holds until schedules
-/// are drawn differently; `how_often_each_fault_shows` then finds the new ones. Not always the first, whose run may be long.
+/// For each bug, a cluster size and a seed below 1,000 that finds it. Runs are deterministic, so these stay valid until
+/// schedules are drawn differently; `how_often_each_fault_shows` then finds new seeds. The seed is not always the
+/// lowest, whose run may be long.
 const FOUND: [(Planted, usize, u64); 8] = [
     (Planted::AcknowledgeBeforeQuorum, 3, 2),
     (Planted::ForgetVote, 3, 746),
@@ -52,7 +53,7 @@ fn plan(seed: u64) -> Plan {
 }
 
 #[test]
-fn the_correct_protocol_keeps_its_promises() {
+fn correct_protocol_has_no_violations() {
     for (replicas, seeds) in [(3, 60), (5, 20)] {
         let options = Sweep { plan: Plan { replicas, ..plan(0) }, seeds, shrink_budget: 0 };
         let report = sweep(&Quarry(Planted::None), &Settings::default(), &options, || {}).unwrap();
@@ -75,14 +76,14 @@ fn each_planted_fault_is_found_and_its_schedule_shrinks() {
         assert!(outcome(&shrunk).breaks(promise), "{fault:?}: {shrunk}");
         assert!(shrunk.size() <= schedule.size(), "{fault:?}");
         assert_eq!(outcome(&schedule), found, "{fault:?}: the same schedule, the same outcome");
-        // Without the fault the same schedule is survived.
+        // The correct protocol survives the same schedule.
         let correct = run(&Quarry(Planted::None), &settings, &schedule).unwrap();
         assert_eq!(correct.violations, [], "{fault:?}");
     }
 }
 
 #[test]
-fn a_vote_that_was_forgotten_is_told_as_two_votes_in_one_term() {
+fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
     let suite = Suite::of([Arc::new(Quarry(Planted::ForgetVote)) as Arc<dyn Protocol>]).unwrap();
     let (registration, settings) = (&suite.all()[0], Settings::default());
     let (name, protocol) = (&registration.name, &*registration.protocol);
@@ -106,9 +107,10 @@ fn a_vote_that_was_forgotten_is_told_as_two_votes_in_one_term() {
     assert_eq!(crate::browser::faults_of(&std::fs::read_to_string(written.diagram).unwrap()), "");
 }
 
-/// Plain schedules of three replicas never find figure 8 of the Raft paper, and need luck to crash between an answer and its flush.
+/// Plain schedules of three replicas never find figure 8 of the Raft paper, and only rarely crash a replica between a
+/// response and its fsync.
 #[test]
-fn varied_schedules_find_what_needs_the_right_moment() {
+fn varied_schedules_find_timing_dependent_bugs() {
     let survey = |planted, replicas, seeds| {
         let options = Sweep { plan: plan(0), seeds, shrink_budget: 30 };
         survey_varied(&Quarry(planted), &Settings::default(), &options, replicas, || {}).unwrap()
@@ -122,7 +124,7 @@ fn varied_schedules_find_what_needs_the_right_moment() {
     }
 }
 
-/// What a disk can do wrong is known to an author before any schedule is drawn.
+/// The conformance suite finds bugs in the handling of disk faults, without any random schedule.
 #[test]
 fn faults_of_disks_are_found_by_the_conformance_suite() {
     type Check = fn(&dyn Protocol);

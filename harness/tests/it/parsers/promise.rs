@@ -1,7 +1,8 @@
-//! What every parser promises of any bytes: no panic, and either an error of one line that names the file, or a
-//! value that can be written and reads back the same. Property tests and fuzz targets both call it.
+//! The property that every parser must satisfy for any input. It must not panic, and must return either a one-line
+//! error that names the file, or a value that survives a round trip. Property tests and fuzz targets both call these
+//! functions.
 //!
-//! Each function says whether there was a value.
+//! Each function returns whether the input parsed.
 
 #![allow(clippy::expect_used)]
 
@@ -18,19 +19,19 @@ use consensus_bench::scenario::{self, Scenario};
 use consensus_bench::topology;
 use serde::Serialize;
 
-/// What the file is called in errors.
+/// The file name used in errors.
 const FILE: &str = "some/file";
 
-/// Sizes of clusters that a topology is asked for links of.
+/// The cluster sizes for which a topology's links are computed.
 const CLUSTERS: [usize; 3] = [1, 3, 14];
 
-/// Results of a run.
+/// Checks the parser of a run's results.
 pub fn results(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| files::parse_results(Path::new(FILE), bytes);
     check(read(bytes), |run| read(&serde_json::to_vec(run).expect("results are JSON"))).is_some()
 }
 
-/// Exact values.
+/// Checks the parser of exact values.
 pub fn exact(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| ExactValues::parse(Path::new(FILE), bytes);
     let again = |values: &ExactValues| read(values.to_text().expect("exact values are JSON").as_bytes());
@@ -39,19 +40,19 @@ pub fn exact(bytes: &[u8]) -> bool {
     true
 }
 
-/// The noise of a machine.
+/// Checks the parser of a machine's noise.
 pub fn noise(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| Noise::parse(Path::new(FILE), bytes);
     check(read(bytes), |noise| read(&serde_json::to_vec(noise).expect("noise is JSON"))).is_some()
 }
 
-/// The gate's policy.
+/// Checks the parser of the gate's policy.
 pub fn policy(bytes: &[u8]) -> bool {
     let read = |text: &str| Policy::parse(Path::new(FILE), text);
     std::str::from_utf8(bytes).is_ok_and(|text| check(read(text), |policy| read(&toml_of(policy))).is_some())
 }
 
-/// Scenarios.
+/// Checks the parser of scenarios.
 pub fn scenario(bytes: &[u8]) -> bool {
     #[derive(Serialize)]
     struct File<'a> {
@@ -62,7 +63,7 @@ pub fn scenario(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_ok_and(|text| check(read(text), again).is_some())
 }
 
-/// A topology, which is also asked for what a run asks of it.
+/// Checks the parser of topologies, and calls the methods that a run would call on the result.
 pub fn topology(bytes: &[u8]) -> bool {
     let read = |text: &str| topology::parse(FILE, text);
     let Ok(text) = std::str::from_utf8(bytes) else { return false };
@@ -78,7 +79,7 @@ pub fn topology(bytes: &[u8]) -> bool {
     true
 }
 
-/// What other tools wrote.
+/// Checks the parsers of other tools' files.
 pub fn imported(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else { return false };
     let again = |imported: &Imported| {
@@ -96,7 +97,7 @@ pub fn imported(bytes: &[u8]) -> bool {
     .is_some()
 }
 
-/// Checks the promise; gives the value where there is one.
+/// Checks the property, and returns the value if the input parsed.
 fn check<T, E>(outcome: Result<T, E>, again: impl Fn(&T) -> Result<T, E>) -> Option<T>
 where
     T: PartialEq + Debug,

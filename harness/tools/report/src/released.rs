@@ -1,4 +1,5 @@
-//! The types and functions of released versions, whose material holds results without their plans. Each converts to rows.
+//! The released types and functions, whose material holds results without their plans. Each converts its results to
+//! rows.
 
 use std::path::{Path, PathBuf};
 
@@ -16,76 +17,75 @@ use crate::report::material::{self, Percentiles, RunProfile};
 use crate::report::story::{self, Family, Matrix, Story, Targets};
 use crate::report::{brief, data, page as pages, terminal};
 
-/// One side of a report: a run, several runs as one, or a baseline.
+/// The data for a report, or for one side of a comparison: a run, several runs combined, or a baseline.
 #[derive(Clone, Debug)]
 pub struct Material {
-    /// By what name it was asked for.
+    /// The name by which it was requested.
     pub name: String,
-    /// The folder of the one run that it is; none of several runs and of a baseline.
+    /// The run's folder, or `None` for several runs or a baseline.
     pub folder: Option<PathBuf>,
-    /// Its runs.
+    /// The runs.
     pub runs: Vec<RunResults>,
-    /// The order of protocols by metric, over the results of all runs.
+    /// The rankings of protocols by metric, over the results of all runs.
     pub rankings: Vec<Ranking>,
-    /// Response times of the measured phases.
+    /// The response times of the measured phases.
     pub percentiles: Vec<Percentiles>,
-    /// What to change; none if it was not computed yet.
+    /// The recommendations, or `None` if they have not been computed yet.
     pub advice: Option<Advice>,
-    /// Profiles of what ran.
+    /// The profiles of the runs.
     pub profiles: Vec<RunProfile>,
-    /// How metrics went over earlier runs.
+    /// The trends of metrics over earlier runs.
     pub trends: Vec<Trend>,
-    /// What is there and could not be read, a line each.
+    /// An error message for each file that exists but could not be read.
     pub not_read: Vec<String>,
 }
 
 /// The results of one scenario.
 #[derive(Clone, Debug)]
 pub struct Rows<'a> {
-    /// Its name.
+    /// The scenario's name.
     pub scenario: &'a str,
-    /// All rows, those without numbers too.
+    /// All rows, including those without numbers.
     pub all: Vec<&'a ScenarioResult>,
 }
 
 impl Material {
-    /// Bare results.
+    /// Creates material from results alone.
     pub fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
         Material::of(material::Material::of_runs(name, runs.into_iter().map(with_rows).collect()))
     }
 
-    /// What was recorded under one name, with all that lies beside it. Only the results themselves have to be
-    /// there.
+    /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
         material::Material::load(store, reference).map(Material::of)
     }
 
-    /// All targets of one `cargo bench`, by their runs.
+    /// Loads and combines the runs of all targets of one `cargo bench`.
     pub fn of_targets(store: &Store, runs: &[String]) -> Result<Material, StoreError> {
         material::Material::of_targets(store, runs).map(Material::of)
     }
 
-    /// What was recorded in a folder that is at hand.
+    /// Creates material from a run that is already loaded, and reads the other files in its folder.
     pub fn of_run(store: &Store, run: RunResults, folder: &Path) -> Material {
         Material::of(material::Material::of_run(store, with_rows(run), folder))
     }
 
-    /// Several as one. Of rows that more than one has, the last one's count.
+    /// Combines several materials. If a row occurs in more than one, the last occurrence is kept.
     pub fn together(parts: Vec<Material>) -> Material {
         Material::of(material::Material::together(parts.iter().map(Material::with_rows).collect()))
     }
 
-    /// All results, in the order in which they ran.
+    /// Returns all results, in the order in which they ran.
     pub fn results(&self) -> impl Iterator<Item = &ScenarioResult> {
         self.runs.iter().flat_map(|run| &run.results)
     }
 
-    /// All protocols, in the order in which they first appear.
+    /// Returns all protocols, in order of first appearance.
     pub fn protocols(&self) -> Vec<&str> {
         distinct(self.results().map(|result| result.protocol.as_str()))
     }
 
-    /// The results by scenario, in the order in which they first appear.
+    /// Returns the results grouped by scenario, in order of first appearance.
     pub fn scenarios(&self) -> Vec<Rows<'_>> {
         let rows = |scenario| Rows {
             scenario,
@@ -119,96 +119,98 @@ impl Material {
 }
 
 impl<'a> Rows<'a> {
-    /// Rows whose numbers may be seen.
+    /// Returns the rows whose numbers may be shown.
     pub fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
-    /// What a row is called in this scenario: its protocol, unless another row has the same.
+    /// Returns a row's name in this scenario: its protocol, or its full row name if another row has the same protocol.
     pub fn name_of(&self, result: &ScenarioResult) -> String {
         material::name_among(self.all.iter().copied(), result)
     }
 }
 
 impl Story {
-    /// Tells what the material says.
+    /// Summarizes the findings of the material.
     pub fn of(material: &Material) -> Story {
         Story::new(&material.with_rows())
     }
 }
 
 impl Matrix {
-    /// Looks through all results.
+    /// Builds the matrix from all results.
     pub fn of(material: &Material) -> Matrix {
         Matrix::new(&material.with_rows())
     }
 }
 
 impl Targets {
-    /// Looks at all results of one protocol. Loads that rise until something breaks, and faults, don't test
-    /// a target: they are meant to break it.
+    /// Checks all results of one protocol against their latency targets. Rising loads and faults are excluded, because
+    /// they are meant to miss the target.
     pub fn of(results: &[&ScenarioResult]) -> Targets {
         Targets::new(&Vec::from_iter(&rows(results.iter().copied())))
     }
 }
 
-/// The page of a run, of several runs as one, or of a baseline.
+/// Renders the HTML page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
     pages::page(&material.with_rows())
 }
 
-/// The page of two sides.
+/// Renders the HTML page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
     pages::compare_page(&a.with_rows(), &b.with_rows(), comparison)
 }
 
-/// The summary, without the path of the page.
+/// Renders the terminal summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
     terminal::summary(&material.with_rows(), colours)
 }
 
-/// Whether the summary is one table of families, because the material answers most questions for several of them.
+/// Returns whether the summary is one table of families, which it is when the material answers most questions for
+/// several families.
 pub fn is_by_family(material: &Material) -> bool {
     terminal::is_by_family(&material.with_rows())
 }
 
-/// All charts that the material has data for, thinned to at most this many points in a series.
+/// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     charts::cards(&material.with_rows(), most_points)
 }
 
-/// All charts as one JSON document.
+/// Serializes all charts as one JSON document.
 pub fn json(material: &Material) -> Result<String, serde_json::Error> {
     data::json(&material.with_rows())
 }
 
-/// Two files for each chart: `NAME.csv` and `NAME.json`.
+/// Returns the names and contents of two files for each chart: `NAME.csv` and `NAME.json`.
 pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::Error> {
     data::files(&material.with_rows())
 }
 
-/// A table for each scenario, in the order in which these first appear.
+/// Renders a short table for each scenario, in order of first appearance.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> String {
     brief::brief_tables(&rows(results))
 }
 
-/// The families that were measured most, in the order of their first results.
+/// Returns the families with the most measurements, in the order of their first results.
 pub fn families(material: &Material) -> Vec<Family<'_>> {
     let works = Vec::from_iter(material.results().map(|result| Work::from(&result.scenario)));
     story::families_among(&Vec::from_iter(material.results().zip(&works)), material.advice.as_ref())
 }
 
-/// A step with what was measured of it, and the command that verifies a change of the code, if there is one.
+/// Describes a recommended step with its measured effect. Also returns the command that verifies a code change, if
+/// there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
     story::step_in_words(&material.with_rows(), step)
 }
 
-/// A value with its interval or range, or as the bound that it is.
+/// Formats a value with its confidence interval or range, or as a bound if it is one.
 pub fn shown(metric: &Metric, result: &ScenarioResult) -> String {
     story::shown(metric, &result.clone().into())
 }
 
-/// Whether its load rises while it is measured.
+/// Returns whether the result's load rises during its measured phase.
 pub fn is_rising(result: &ScenarioResult) -> bool {
     consensus_bench_table::is_rising(&result.clone().into())
 }
@@ -217,7 +219,7 @@ fn rows<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Row> {
     results.into_iter().cloned().map(Row::from).collect()
 }
 
-/// A run whose plans are not known.
+/// Builds the rows of a run whose plans are unknown.
 fn with_rows(run: RunResults) -> RunRows {
     RunRows { rows: rows(&run.results), run }
 }

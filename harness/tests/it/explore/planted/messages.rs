@@ -1,5 +1,5 @@
-//! What [`MiniRaft`](super::MiniRaft) sends and writes, as bytes: tag, then integers in little endian,
-//! then entries, each with its length.
+//! The messages and log records of [`MiniRaft`](super::MiniRaft). They are encoded as a tag, then little-endian
+//! integers, then entries, each with its length.
 
 use bytes::{Buf, BufMut, Bytes};
 use protocol_core::{Command, Message, MessageKind, ReplicaId, Wire, WireError};
@@ -9,11 +9,11 @@ use protocol_core::{Command, Message, MessageKind, ReplicaId, Wire, WireError};
 pub struct Entry {
     /// The leader's term when it appended the entry.
     pub term: u64,
-    /// What clients asked for, or nothing in a leader's first entry (§8).
+    /// The client's command, or `None` in a leader's first entry (§8).
     pub command: Option<Command>,
 }
 
-/// Figure 2's remote procedure calls, calls and results apart.
+/// The RPCs of figure 2, with requests and responses as separate messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftMessage {
     /// A candidate asks for a vote.
@@ -25,14 +25,14 @@ pub enum RaftMessage {
         /// Term of its last entry.
         last_term: u64,
     },
-    /// The answer to it.
+    /// The response to a request for a vote.
     Vote {
         /// The voter's term.
         term: u64,
         /// Whether the candidate has the vote.
         granted: bool,
     },
-    /// A leader's entries; without any, its heartbeat.
+    /// A leader's entries, or a heartbeat if there are none.
     Append {
         /// The leader's term.
         term: u64,
@@ -42,29 +42,30 @@ pub enum RaftMessage {
         prev_term: u64,
         /// The leader's commit index.
         commit: u64,
-        /// What follows.
+        /// The entries to append.
         entries: Vec<Entry>,
     },
-    /// The entries of an append are in the log, durably.
+    /// The follower has stored the entries of an append durably.
     Accepted {
         /// The follower's term.
         term: u64,
         /// Index of the append's last entry.
         matched: u64,
     },
-    /// The entry before those of an append is missing, or of another term, or the leader is deposed.
+    /// The follower refuses an append, because the preceding entry is missing or has another term, or the leader is
+    /// deposed.
     Refused {
         /// The follower's term.
         term: u64,
         /// Index of the entry before those of the append.
         prev_index: u64,
-        /// Where to try next.
+        /// The index that the leader should try next.
         next: u64,
     },
 }
 
 impl RaftMessage {
-    /// The sender's term when it sent this.
+    /// Returns the sender's term at the time of sending.
     pub fn term(&self) -> u64 {
         match *self {
             RaftMessage::RequestVote { term, .. }
@@ -139,16 +140,16 @@ impl Wire for RaftMessage {
 /// Figure 2's persistent state, as a journal of its changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftRecord {
-    /// The current term, and whom the replica voted for in it.
+    /// The current term, and the replica's vote in that term.
     Ballot {
         /// The term.
         term: u64,
         /// The vote.
         voted_for: Option<ReplicaId>,
     },
-    /// Entries from an index on, instead of all that was there.
+    /// Entries that replace the log from an index on.
     Entries {
-        /// Index of the first.
+        /// The index of the first entry.
         first: u64,
         /// The entries.
         entries: Vec<Entry>,
@@ -161,7 +162,7 @@ impl Wire for RaftRecord {
             RaftRecord::Ballot { term, voted_for } => {
                 buffer.put_u8(0);
                 buffer.put_u64_le(*term);
-                // 0 is not a vote.
+                // Zero encodes the absence of a vote.
                 buffer.put_u64_le(voted_for.map_or(0, |replica| u64::from(replica.0) + 1));
             }
             RaftRecord::Entries { first, entries } => {

@@ -1,4 +1,4 @@
-//! The protocol. A slip stands where the right line stands, behind a test of [`Planted`].
+//! The protocol. Each planted bug is next to the correct code, behind a test of [`Planted`].
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,7 +16,7 @@ use super::progress::Progress;
 
 const ELECTION: TimerId = TimerId(0);
 const HEARTBEAT: TimerId = TimerId(1);
-/// Entries in one append, at most. Few, so that a backlog takes several.
+/// The maximum number of entries in one append. It is small, so that a backlog takes several appends.
 const APPEND_ENTRIES: usize = 3;
 
 #[derive(Debug)]
@@ -26,8 +26,7 @@ enum Role {
     Leader { peers: Vec<Progress> },
 }
 
-/// A sync that was asked for: once it is done, the log up to `last_index` is durable, and the vote of
-/// `term`.
+/// A pending sync. Once it completes, the log up to `last_index` and the vote in `term` are durable.
 #[derive(Debug)]
 struct Syncing {
     token: SyncToken,
@@ -50,22 +49,23 @@ pub struct MiniRaft {
     leader: Option<ReplicaId>,
     commit: u64,
     applied: u64,
-    /// Slot of the entry applied last: its index, as every entry is applied once.
+    /// The slot of the last applied entry. It equals the entry's index if every entry is applied once.
     slot: u64,
-    /// Messages of this round that promise something, to be sent once that is durable.
+    /// The messages of this round that may be sent only once the state that they depend on is durable.
     promises: Vec<(ReplicaId, RaftMessage)>,
-    /// Whether this round changed what must survive a crash.
+    /// Whether this round changed the persistent state.
     dirty: bool,
     asked: SyncToken,
     durable: SyncToken,
     syncing: VecDeque<Syncing>,
     reported: (u64, Option<ReplicaId>),
-    /// Off by default, so that other tests find the faults by what clients see.
+    /// Whether the replica exposes its inner state. It is off by default, so that other tests find the bugs from the
+    /// clients' observations alone.
     pub shows_state: bool,
 }
 
 impl MiniRaft {
-    /// A replica that goes on where its records end. Its election time-outs come from `seed` and its id.
+    /// Creates a replica by replaying its records. Its election timeouts are derived from `seed` and its id.
     pub fn new(boot: Boot<RaftRecord>, timing: Timing, planted: Planted, seed: u64) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(u64::from(boot.id.0));
@@ -108,7 +108,7 @@ impl MiniRaft {
         self.replicas / 2 + 1
     }
 
-    /// §5.2: waits a random time for a leader; §9.3 shows why it is random.
+    /// Starts a random election timeout (§5.2). §9.3 explains why it is random.
     fn await_leader(&mut self, effects: &mut Effects<Self>) {
         let after = self.random.random_range(self.timing.election_min..=self.timing.election_max);
         effects.set_timer(ELECTION, after);
@@ -125,7 +125,7 @@ impl MiniRaft {
         self.dirty = true;
     }
 
-    /// §5.1: who hears of a higher term enters it as a follower, and has no vote cast in it.
+    /// Enters a higher term as a follower that has not voted yet (§5.1).
     fn enter_term(&mut self, term: u64, effects: &mut Effects<Self>) {
         (self.term, self.voted_for, self.leader) = (term, None, None);
         self.persist_ballot(effects);
@@ -140,25 +140,25 @@ impl MiniRaft {
         self.role = Role::Follower;
     }
 
-    /// §5.2: no leader is heard of, or no candidate won.
+    /// Starts an election, because no leader was heard from or no candidate won (§5.2).
     fn stand(&mut self, effects: &mut Effects<Self>) {
         if let Role::Leader { .. } = self.role {
             return;
         }
         (self.term, self.voted_for, self.leader) = (self.term + 1, Some(self.id), None);
         self.persist_ballot(effects);
-        // Its own vote counts once it is durable, in `synced`.
+        // The candidate's own vote is counted in `synced`, once it is durable.
         self.role = Role::Candidate { votes: BTreeSet::new() };
         self.await_leader(effects);
         let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
         let request = RaftMessage::RequestVote { term: self.term, last_index, last_term };
-        // A crash before the sync forgets term and vote; the request promises both.
+        // The request must wait for the sync, because an earlier crash would lose the term and the vote.
         for peer in ReplicaId::all(self.replicas).filter(|&peer| peer != self.id) {
             self.promises.push((peer, request.clone()));
         }
     }
 
-    /// §5.2: a majority of votes makes a leader.
+    /// Counts a vote, and becomes leader on a majority (§5.2).
     fn count_vote(&mut self, from: ReplicaId, effects: &mut Effects<Self>) {
         let majority = self.majority();
         let Role::Candidate { votes } = &mut self.role else { return };
@@ -171,12 +171,13 @@ impl MiniRaft {
         self.role = Role::Leader { peers: vec![Progress::new(first); self.replicas] };
         effects.cancel_timer(ELECTION);
         effects.set_timer(HEARTBEAT, self.timing.heartbeat);
-        // §8: an entry of its current term lets a leader commit those of earlier ones. It is also the first
-        // thing that followers hear of their leader.
+        // §8: an entry of its current term lets a leader commit the entries of earlier terms. It also announces the new
+        // leader to the followers.
         self.write_log(first, vec![Entry { term: self.term, command: None }], effects);
     }
 
-    /// §5.3 and §8: the leader appends, others know at best who leads.
+    /// Appends the commands if this replica leads, and otherwise rejects them, naming the leader if known (§5.3 and
+    /// §8).
     fn propose(&mut self, commands: Vec<Command>, effects: &mut Effects<Self>) {
         let Role::Leader { .. } = self.role else {
             let leader = self.leader;
@@ -197,7 +198,7 @@ impl MiniRaft {
         if term > self.term {
             self.enter_term(term, effects);
         }
-        // §5.1: what is said in an older term is void.
+        // §5.1: messages from an older term are ignored or refused.
         let stale = term < self.term;
         let counts = !stale || self.planted == Planted::CountStaleMessage;
         match message {
@@ -243,7 +244,7 @@ impl MiniRaft {
         }
     }
 
-    /// Figure 2, AppendEntries 2 to 5.
+    /// Handles an append (figure 2, AppendEntries 2 to 5).
     fn append(
         &mut self,
         prev_index: u64,
@@ -263,7 +264,7 @@ impl MiniRaft {
         if let Some((first, novel)) = self.log.novel(prev_index, entries) {
             self.write_log(first, novel, effects);
         }
-        // Only up to the last entry that this append vouches for: what follows may be another leader's.
+        // Commit only up to this append's last entry, because later entries may come from another leader.
         self.commit = self.commit.max(commit.min(matched));
         RaftMessage::Accepted { term, matched }
     }
@@ -272,21 +273,21 @@ impl MiniRaft {
         self.durable = self.durable.max(token);
         while self.syncing.front().is_some_and(|syncing| syncing.token <= token) {
             let Some(done) = self.syncing.pop_front() else { return };
-            // A log may have been cut since an older term, and its index then says nothing of this log.
+            // The log may have been truncated since an older term, so an index from that term is not valid now.
             if done.term != self.term {
                 continue;
             }
             match &mut self.role {
                 Role::Follower => {}
                 Role::Candidate { .. } => self.count_vote(self.id, effects),
-                // Thesis §10.2.1: the leader writes while followers do, and counts itself like them.
+                // Thesis §10.2.1: the leader writes in parallel with its followers, and counts its own log like theirs.
                 Role::Leader { peers } => peers[self.id.index()].accepted(done.last_index),
             }
         }
     }
 
-    /// §5.3 and §5.4.2: an entry of the leader's own term on a majority is committed, and so is all
-    /// before it; entries of earlier terms are never committed by counting.
+    /// Commits an entry of the leader's own term that is on a majority, with all entries before it (§5.3 and §5.4.2).
+    /// Entries of earlier terms are never committed by counting replicas.
     fn advance_commit(&mut self) {
         let Role::Leader { peers } = &self.role else { return };
         let mut matched: Vec<u64> = peers.iter().map(|peer| peer.matched).collect();
@@ -303,7 +304,7 @@ impl MiniRaft {
         RaftMessage::Append { term: self.term, prev_index, prev_term, commit: self.commit, entries }
     }
 
-    /// §5.3: sends what followers lack. Not held for a sync: it promises nothing (thesis §10.2.1).
+    /// Sends followers the entries that they lack (§5.3). The appends need not wait for a sync (thesis §10.2.1).
     fn replicate(&mut self, effects: &mut Effects<Self>) {
         for peer in ReplicaId::all(self.replicas).filter(|&peer| peer != self.id) {
             loop {
@@ -320,8 +321,8 @@ impl MiniRaft {
         }
     }
 
-    /// §5.2: keeps followers from standing. What was lost on the way shows in their answers, so that
-    /// §5.3's endless retries need no timer of their own.
+    /// Sends heartbeats, which keep followers from starting an election (§5.2). Their responses reveal lost appends, so
+    /// the indefinite retries of §5.3 need no timer of their own.
     fn heartbeat(&mut self, effects: &mut Effects<Self>) {
         let Role::Leader { peers } = &self.role else { return };
         for peer in ReplicaId::all(self.replicas).filter(|&peer| peer != self.id) {
@@ -330,7 +331,7 @@ impl MiniRaft {
         effects.set_timer(HEARTBEAT, self.timing.heartbeat);
     }
 
-    /// §5.3: committed entries, in the order of the log. A leader's first entry is for no one.
+    /// Applies committed entries in log order (§5.3). A leader's first entry has no command to deliver.
     fn apply(&mut self, effects: &mut Effects<Self>) {
         while self.applied < self.commit {
             let Some(entry) = self.log.get(self.applied + 1) else { return };
@@ -342,7 +343,7 @@ impl MiniRaft {
         }
     }
 
-    /// Figure 2, persistent state: durable before the answers that depend on it.
+    /// Syncs the persistent state, and sends the responses that depend on it once it is durable (figure 2).
     fn sync(&mut self, effects: &mut Effects<Self>) {
         if std::mem::take(&mut self.dirty) {
             self.asked = SyncToken(self.asked.0 + 1);
@@ -372,7 +373,7 @@ impl Replica for MiniRaft {
             Input::Message { from, message } => self.receive(from, message, effects),
             Input::Requests(commands) => self.propose(commands, effects),
             Input::Synced(token) => self.synced(token, effects),
-            // Loss shows in the answers to heartbeats.
+            // The responses to heartbeats reveal lost messages, so link changes are ignored.
             Input::Link { .. } | Input::Corrupt(_) | Input::Tune { .. } => {}
         }
     }

@@ -1,4 +1,4 @@
-//! A small, correct Raft, and some slips to plant in it: the quarry of the exploration.
+//! A small, correct Raft, and bugs that can be planted in it for the exploration to find.
 //!
 //! References are to D. Ongaro and J. Ousterhout, *In Search of an Understandable Consensus Algorithm
 //! (Extended Version)*, 2014; "thesis" is D. Ongaro, *Consensus: Bridging Theory and Practice*, 2014.
@@ -10,36 +10,36 @@ mod progress;
 
 pub use mini_raft::MiniRaft;
 
-/// The fault planted in a [`MiniRaft`].
+/// The bug planted in a [`MiniRaft`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Planted {
-    /// None: the protocol is correct.
+    /// No bug: the protocol is correct.
     None,
-    /// The leader takes an entry for committed as soon as it has appended it. Shows when that leader is
-    /// lost before a majority has the entry.
+    /// The leader treats an entry as committed as soon as it has appended it. This shows when the leader fails before a
+    /// majority has the entry.
     AcknowledgeBeforeQuorum,
-    /// A restart restores the term but not the vote. Shows when a replica restarts between two
-    /// candidates of one term.
+    /// A restart restores the term but not the vote. This shows when a replica restarts between the requests of two
+    /// candidates in one term.
     ForgetVote,
-    /// Votes and answers to appends leave before their records are durable. Shows when a crash takes the
+    /// Votes and responses to appends are sent before their records are durable. This shows when a crash loses the
     /// records.
     SkipSync,
-    /// A follower takes every entry of an append for new, and applies those that it had applied before
-    /// again, in the next slots. Shows when an append comes twice, or so late that it was sent again.
+    /// A follower treats every entry of an append as new, and applies entries again in later slots. This shows when an
+    /// append is duplicated, or is delayed until it is sent again.
     ApplyTwice,
-    /// A vote, or a success, of an older term counts like one of this term. Shows when an answer
-    /// outlasts an election.
+    /// A vote or an acceptance from an older term counts as one of the current term. This shows when a response is
+    /// delayed beyond an election.
     CountStaleMessage,
     /// A leader commits an entry of an earlier term by counting replicas, as in figure 8.
     CommitOldTerm,
-    /// A replica goes on after a failed flush as if all were saved. Shows when it loses its power later on.
+    /// A replica continues after a failed fsync as if everything were saved. This shows when it later loses power.
     GoOnAfterFailedFlush,
-    /// Half a record that a power failure left is taken for a whole one.
+    /// A record torn by a power failure is accepted as complete.
     AcceptTornRecord,
 }
 
 impl Planted {
-    /// All but [`Planted::None`].
+    /// All variants but [`Planted::None`].
     pub const FAULTS: [Planted; 8] = [
         Planted::AcknowledgeBeforeQuorum,
         Planted::ForgetVote,

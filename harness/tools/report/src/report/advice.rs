@@ -1,4 +1,4 @@
-//! Recommendations, with the numbers that they rest on and a link to the chart that shows them.
+//! The page's recommendations, each with its evidence and a link to the chart that shows the evidence.
 
 use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
@@ -12,10 +12,10 @@ use super::charts::{Card, ids};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 
-/// Recommendations that are shown without a click.
+/// The number of recommendations that are shown without a click.
 const UNFOLDED: usize = 3;
 
-/// What was measured, and apart from it the settings that no trial has confirmed.
+/// Renders the measured recommendations, and separately the settings that no trial has confirmed.
 pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
     let Some(advice) = &material.advice else {
         let command = with_own_command("cargo consensus-bench recommend");
@@ -57,10 +57,10 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
     }
 }
 
-/// What of the page evidence may be linked to.
+/// The parts of the page that evidence can link to.
 struct Places<'a> {
     cards: &'a [Card],
-    /// Whether it has flame graphs, which are a section and no card.
+    /// Whether the page has flame graphs, which form a section rather than a card.
     profiled: bool,
 }
 
@@ -110,7 +110,8 @@ fn evidence_of(evidence: &Evidence, places: &Places) -> Markup {
     }
 }
 
-/// The chart that shows a piece of evidence: a metric, a setting, or a number that a rule derived.
+/// Returns the id of the card that shows a piece of evidence, which is a metric, a setting, or a number that a rule
+/// derived.
 fn card_of(what: &str, source: &str) -> &'static str {
     match (what, Key::of(what).quantity.kind) {
         _ if source.contains("profile") || source.contains("flame") => ids::PROFILE,

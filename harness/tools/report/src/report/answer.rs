@@ -1,10 +1,10 @@
-//! The sections of the page that answers whether B is worse than A.
+//! The sections of the page that shows whether the head (B) is worse than the base (A).
 
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
-/// What is set against what.
+/// Renders the heading, which names the base and the head.
 pub(super) fn heading(answer: &Answer) -> Markup {
     let comparison = &answer.judged.comparison;
     html! {
@@ -18,7 +18,7 @@ pub(super) fn heading(answer: &Answer) -> Markup {
     }
 }
 
-/// The grid, what changed, and what has no verdict.
+/// Renders the grid of verdicts, the changes, and the items without a verdict.
 pub(super) fn verdicts(answer: &Answer) -> Markup {
     html! {
         (answer.grid().of_class("facts-table").scrolling("Verdicts by protocol and quantity").html())
@@ -28,7 +28,7 @@ pub(super) fn verdicts(answer: &Answer) -> Markup {
     }
 }
 
-/// The functions that grew or paused; none if no profile named one.
+/// Renders the functions that became more expensive or paused, or returns `None` if no profile named any.
 pub(super) fn grown(answer: &Answer) -> Option<Markup> {
     let rows = answer.cells.iter().flat_map(|cell| {
         cell.causes

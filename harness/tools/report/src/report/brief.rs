@@ -1,5 +1,5 @@
-//! What a target or a run measured, in a small table: a line per protocol, with the numbers that its scenario is about.
-//! Everything else is on the page.
+//! The short tables of a bench target or a run: one line per protocol, with the scenario's main numbers. The HTML
+//! report has everything else.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,15 +16,15 @@ use consensus_bench_table::{
 use super::material::{Rows, by_scenario};
 use super::reasons::said_once;
 
-/// A wider table comes in two parts.
+/// The width above which a table is split into two parts.
 const WIDEST: usize = 120;
 
-/// A table for each scenario, in the order in which these first appear.
+/// Renders a short table for each scenario, in order of first appearance.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a Row>) -> String {
     new_tables(results, &mut BTreeSet::new())
 }
 
-/// Returns the same tables without the notes that were `said` before, and adds their own notes to those.
+/// Renders the short tables without the notes that are already in `said`, and adds the new notes to `said`.
 pub fn new_tables<'a>(results: impl IntoIterator<Item = &'a Row>, said: &mut BTreeSet<String>) -> String {
     let mut once = |(mut lines, legend, notes): (Vec<String>, Vec<String>, Vec<String>)| {
         // The first line of a legend may explain several kinds of bounds.
@@ -95,13 +95,14 @@ fn table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     (table, legend(&numbers), parts)
 }
 
-/// Whether a fault has an outage that does not lower its availability.
+/// Returns whether a fault has an outage that does not lower its availability.
 fn has_uncounted_outage(fault: &FaultResult) -> bool {
     fault.number("availability_ratio").is_some_and(|share| share.metric.value >= 1.0)
         && fault.number("unavailability_ns").is_some_and(|outage| outage.kind.is_value())
 }
 
-/// One table, or two that both begin with the names. Columns stay in pairs, such as an outage and its availability.
+/// Renders one table, or two if it is too wide, both starting with the names. Columns stay in pairs, such as an outage
+/// and its availability.
 fn fitted(heads: &[&str], lines: &[Vec<String>]) -> String {
     let part = |columns: Range<usize>| {
         let lines = lines.iter().map(|line| [&line[..1], &line[columns.clone()]].concat());
@@ -114,19 +115,20 @@ fn fitted(heads: &[&str], lines: &[Vec<String>]) -> String {
     }
 }
 
-/// Whether the table has the response times of the measured phase, which its notes are about.
+/// Returns whether the table shows the response times of the measured phase, to which the notes on response times
+/// refer.
 fn shows_phases(rows: &Rows) -> bool {
     rows.all.iter().all(|result| result.throughput.is_none() && !is_rising(result))
 }
 
-/// Network and storage, where all rows have the same: what a head says need not be said with every row.
+/// Returns the network and the storage if all rows have the same, so that the heading can name them once.
 fn place(rows: &Rows) -> Option<String> {
     let of = |result: &&Row| format!("{}, {}", result.network_name(), result.scenario.storage.name());
     let places: BTreeSet<String> = rows.all.iter().map(of).collect();
     places.into_iter().next().filter(|first| rows.all.iter().all(|result| of(result) == *first))
 }
 
-/// What a reader has to know of the rows, a line each.
+/// Returns the notes on the rows, one line each.
 fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     let of_row =
         |one: &'a Row| one.disturbed.iter().map(move |reason| (one.protocol.as_str(), reason.clone()));

@@ -1,4 +1,5 @@
-//! Two sides: what changed, exact changes first, each with its interval.
+//! The sections of the page that compares two runs. Exact changes come first, and measured changes have confidence
+//! intervals.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ const CAVEAT: &str = "Runs made at different times also differ in background loa
                       do not cover. Changes in measured metrics are therefore only indicative; changes in exact \
                       metrics are certain.";
 
-/// What is set against what.
+/// Renders the heading, which names the base and the head.
 pub(super) fn heading(a: &Material, b: &Material) -> Markup {
     let started =
         |side: &Material| side.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
@@ -29,7 +30,7 @@ pub(super) fn heading(a: &Material, b: &Material) -> Markup {
     }
 }
 
-/// How much became better and worse, and what could not be compared.
+/// Renders the number of metrics with each verdict, and lists the rows that could not be compared.
 pub(super) fn summary(comparison: &Comparison) -> Markup {
     let metrics = || comparison.rows.iter().flat_map(|row| &row.metrics);
     let count = |verdict: Verdict, exact: bool| {
@@ -54,7 +55,7 @@ pub(super) fn summary(comparison: &Comparison) -> Markup {
     }
 }
 
-/// Counts that are not what they were.
+/// Renders the exact counts that changed.
 pub(super) fn exact(comparison: &Comparison) -> Option<Markup> {
     let is_exact = |metric: &&ComparedMetric| metric.class == Class::Exact;
     let any = comparison.rows.iter().flat_map(|row| &row.metrics).any(|metric| is_exact(&metric));
@@ -64,7 +65,7 @@ pub(super) fn exact(comparison: &Comparison) -> Option<Markup> {
     })
 }
 
-/// Everything else, what differs first.
+/// Renders all metrics that are not exact, with the changed ones first.
 pub(super) fn measured(comparison: &Comparison) -> Option<Markup> {
     let is_measured = |metric: &&ComparedMetric| metric.class != Class::Exact;
     let any = comparison.rows.iter().flat_map(|row| &row.metrics).any(|metric| is_measured(&metric));
@@ -98,7 +99,7 @@ fn rows(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> bool, none
     }
 }
 
-/// What is worse first.
+/// Returns the sort key of a verdict. `Worse` comes first.
 fn order(verdict: Verdict) -> usize {
     match verdict {
         Verdict::Worse => 0,
@@ -114,7 +115,7 @@ fn value_of(setting: Option<f64>) -> String {
 }
 
 fn line(metric: &ComparedMetric) -> [Cell; 5] {
-    // Rounding would make numbers look equal that are compared for equality.
+    // Exact values are compared for equality, and rounding could make different values look equal.
     let number = |value: f64| match metric.class {
         Class::Exact => value.to_string(),
         _ => quantity::of_metric(&metric.name, value, &metric.unit),
@@ -155,7 +156,7 @@ fn facts(manifest: &Manifest) -> Facts {
     ]
 }
 
-/// The facts of all runs of a side: rows of a baseline may be of several commits.
+/// Returns the facts of all runs of one side. The rows of a baseline may come from several commits.
 fn facts_of(side: &Material) -> Option<Facts> {
     let mut runs = side.stored().into_iter().map(|run| facts(&run.manifest));
     let mut all = runs.next()?.map(|(name, value)| (name, BTreeSet::from([value])));
@@ -167,7 +168,7 @@ fn facts_of(side: &Material) -> Option<Facts> {
     Some(all.map(|(name, values)| (name, values.into_iter().collect::<Vec<_>>().join("; "))))
 }
 
-/// What else differs: machine, commit, command.
+/// Renders the differences between the manifests, such as machine, commit and command.
 pub(super) fn manifests(a: &Material, b: &Material) -> Markup {
     let (Some(first), Some(second)) = (facts_of(a), facts_of(b)) else {
         return html! { p { "One side has no run." } };

@@ -1,4 +1,4 @@
-//! The data of every chart for other tools: CSV with a line for each point, and JSON with everything.
+//! Exports the data of every chart for other tools: CSV with a line for each point, and JSON with everything.
 
 use consensus_bench_data::output::for_spreadsheets;
 
@@ -6,19 +6,19 @@ use super::charts::chart::{Card, ChartData, View};
 use super::charts::{cards, svg::shown};
 use super::material::Material;
 
-/// Points are exported as they are, and not as a picture has room for them.
+/// The limit on exported points, which are not downsampled.
 const ALL: usize = usize::MAX;
 
-/// All charts as one JSON document.
+/// Serializes all charts as one JSON document.
 pub fn json(material: &Material) -> Result<String, serde_json::Error> {
     serde_json::to_string_pretty(&cards(material, ALL))
 }
 
-/// Two files for each chart: `NAME.csv` and `NAME.json`.
+/// Returns the names and contents of two files for each chart: `NAME.csv` and `NAME.json`.
 pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::Error> {
     let mut files = Vec::new();
     for card in cards(material, ALL) {
-        // On another scale the data are the same.
+        // The linear view has the same data as the logarithmic one.
         for (index, view) in card.views.iter().enumerate().filter(|(_, view)| view.scale != "linear") {
             let name = file_name(&card, view, index);
             files.push((format!("{name}.csv"), csv(&view.chart)));
@@ -28,14 +28,14 @@ pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::E
     Ok(files)
 }
 
-/// The number keeps names apart that differ in signs only.
+/// Returns the file name for a view. The index distinguishes names that differ only in punctuation.
 fn file_name(card: &Card, view: &View, index: usize) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
     let metric: String = format!("{} {}", view.subject, view.metric).chars().take(80).map(plain).collect();
     format!("{}-{index}-{metric}", card.id)
 }
 
-/// A line for each point, with its category's name where it has one.
+/// Returns the CSV with a line for each point. Categories are written by name.
 fn csv(chart: &ChartData) -> String {
     let mut writer = csv::Writer::from_writer(Vec::new());
     let x = head("x", &chart.x.label, &chart.x.unit);
@@ -78,7 +78,7 @@ mod tests {
     use crate::report::samples;
 
     #[test]
-    fn names_are_no_formulas_and_numbers_stay_numbers() {
+    fn csv_escapes_formulas_in_names_but_not_numbers() {
         let mut chart = cards(&samples::material(), ALL).remove(0).views.remove(0).chart;
         (chart.x.categories, chart.y.categories) = (vec!["@category".into()], Vec::new());
         chart.x.scale = Scale::Categories;

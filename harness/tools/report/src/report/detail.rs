@@ -1,23 +1,24 @@
-//! How much a page shows: one that would be too large is drawn anew with less on it.
+//! The levels of detail of a page. A page that would be too large is rendered again with less detail.
 
 use super::charts;
 
-/// How much a page has of what makes it large.
+/// The limits on the parts that make a page large.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Detail {
-    /// Points of a series, at most.
+    /// The maximum number of points in a series.
     pub(super) points: usize,
-    /// Charts of a card, at most; without any there are no cards.
+    /// The maximum number of charts in a card. With 0, there are no cards.
     pub(super) views: usize,
-    /// Charts of a card that have their values as a table, at most.
+    /// The maximum number of charts in a card that also show their values as a table.
     pub(super) tables: usize,
-    /// Whether flame graphs are on it.
+    /// Whether the page includes flame graphs.
     pub(super) profiles: bool,
 }
 
 const ALL: Detail =
     Detail { points: charts::MOST_POINTS, views: usize::MAX, tables: usize::MAX, profiles: true };
-/// What is tried, in this order: what a card shows last goes first, and a chart loses its points at the very end.
+/// The levels of detail, in the order in which they are tried. A card's last views are dropped first, and charts lose
+/// points only at the end.
 pub(super) const DETAILS: [Detail; 15] = [
     ALL,
     Detail { tables: 1, ..ALL },

@@ -1,4 +1,4 @@
-//! Charts on the page: a card for each question, with its views, its legend and its values as a table.
+//! The charts on the page: a card for each question, with its views, its legend and a table of its values.
 
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_table::Table;
@@ -10,16 +10,16 @@ use super::charts::{Card, ChartData, View, draw};
 use super::detail::Detail;
 use super::identity::{COLOURS, Looks};
 
-/// Values of a chart that the page has as a table; more are in the exported files.
+/// The maximum number of a chart's values that the page shows as a table. Larger charts refer to the exported files.
 const MOST_IN_TABLE: usize = 150;
-/// What writes all values of all charts.
+/// Renders the command that exports the values of all charts.
 fn data() -> Markup {
     html! { code { (with_own_command("cargo consensus-bench report --data FOLDER")) } }
 }
-/// Views that are named before they are opened.
+/// The number of collapsed views that are listed by name.
 const NAMED: usize = 3;
 
-/// Which protocols are shown; scripts make it work, without them all are.
+/// Renders the checkboxes that choose the visible protocols. Without JavaScript, all protocols are shown.
 pub(super) fn filter(looks: &Looks) -> Markup {
     let protocols = looks.protocols();
     html! {
@@ -35,7 +35,7 @@ pub(super) fn filter(looks: &Looks) -> Markup {
     }
 }
 
-/// Fills of bars: hatched besides coloured.
+/// Renders the hatch patterns that fill bars in addition to their colours.
 pub(super) fn patterns() -> Markup {
     let strokes =
         ["", "M0 8L8 0", "M0 0L8 8", "M0 4H8", "M4 0V8", "M0 0L8 8M0 8L8 0", "M0 4H8M4 0V8", "M2 2h1v1h-1z"];
@@ -57,7 +57,7 @@ pub(super) fn patterns() -> Markup {
     }
 }
 
-/// All cards, one after the other.
+/// Renders all cards in sequence.
 pub(super) fn all(cards: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
     if detail.views == 0 && !cards.is_empty() {
         return Some(left_out());
@@ -72,7 +72,7 @@ fn left_out() -> Markup {
     }
 }
 
-/// Cards of two sides, side by side.
+/// Renders the cards of the base and the head side by side.
 pub(super) fn beside(a: &[Card], b: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
     let (a, b) = (&on_axes_of(a, b), &on_axes_of(b, a));
     let only_b = b.iter().filter(|card| a.iter().all(|one| one.id != card.id));
@@ -91,7 +91,7 @@ pub(super) fn beside(a: &[Card], b: &[Card], looks: &Looks, detail: Detail) -> O
     })
 }
 
-/// The cards with axes that hold the values of the same views of others too.
+/// Returns the cards with axes that also cover the matching views in `others`.
 fn on_axes_of(cards: &[Card], others: &[Card]) -> Vec<Card> {
     let like = |card: &Card, view: &View| -> Option<&View> {
         let other = others.iter().find(|other| other.id == card.id)?;
@@ -120,10 +120,10 @@ fn figure_of_side(cards: &[Card], side: &str, id: &str, looks: &Looks, detail: D
     }
 }
 
-/// A card: without scripts its first view, and the others below a line that opens.
+/// Renders a card. Without JavaScript it shows its first view, and the other views in a collapsed section.
 fn figure_of(card: &Card, side: &str, looks: &Looks, detail: Detail) -> Markup {
     let id = if side.is_empty() { card.id.clone() } else { format!("{}-{side}", card.id) };
-    // On another scale a view says nothing new: it is for those who can choose.
+    // A view on another scale adds no information, so only the page's script offers it.
     let later = card.views.iter().take(detail.views).skip(1);
     let (rest, other_scales): (Vec<&View>, Vec<&View>) = later.partition(|view| !is_second_scale(card, view));
     let left_out = card.views.len().saturating_sub(detail.views);
@@ -193,7 +193,7 @@ fn legend(chart: &ChartData, looks: &Looks) -> Markup {
     }
 }
 
-/// The first few views by name.
+/// Lists the names of the first few views.
 fn names_of(views: &[&View]) -> String {
     let names = views.iter().take(NAMED).map(|view| format!("{}, {}", view.subject, view.metric));
     let more = if views.len() > NAMED { "; …" } else { "" };
@@ -212,9 +212,9 @@ fn swatch(colour: usize) -> Markup {
     }
 }
 
-/// The values, for those who can't see the picture or want the numbers.
+/// Renders a chart's values as a table, for readers who can't see the picture or want the numbers.
 fn values(chart: &ChartData) -> Markup {
-    // What thinning took away counts too: a chart with fewer points on it is not one with fewer values.
+    // Points removed by downsampling count too, because the table would be incomplete without them.
     let count = chart.thinned_away + chart.series.iter().map(|series| series.points.len()).sum::<usize>();
     if count > MOST_IN_TABLE {
         return html! { p.note { (count) " values: " (data()) " writes them as CSV and JSON." } };

@@ -1,4 +1,4 @@
-//! Host by host: what each generator of a load saw, and how busy the machines were.
+//! The section on hosts: the response times that each load generator measured, and the CPU load of each machine.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use super::identity::Looks;
 use super::material::{Material, Rows};
 
-/// Columns, by metric.
+/// The columns, each with its metric and heading.
 const COLUMNS: [(&str, &str); 5] = [
     ("response_ns_p50", "median response"),
     ("response_ns_p99", "p99 of responses"),
@@ -20,7 +20,8 @@ const COLUMNS: [(&str, &str); 5] = [
     ("cores", "cores it may use"),
 ];
 
-/// A table for each scenario that ran on several hosts or with several generators; none without one.
+/// Renders a table for each scenario that ran on several hosts or with several generators. Returns `None` if there is
+/// no such scenario.
 pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     let tables: Vec<Markup> = material.scenarios().iter().filter_map(|rows| table(rows, looks)).collect();
     if tables.is_empty() {
@@ -58,7 +59,7 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
     Some(html! { h3 { (rows.title) } (table.html()) })
 }
 
-/// Metrics that belong to one host or generator.
+/// Groups the metrics that belong to a single host or generator by its name.
 fn by_host(result: &Row) -> BTreeMap<String, Vec<&Metric>> {
     let mut hosts: BTreeMap<String, Vec<&Metric>> = BTreeMap::new();
     for metric in result.sound_metrics() {

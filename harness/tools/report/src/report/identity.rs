@@ -1,26 +1,26 @@
-//! How a protocol is distinguished from the others: the same colour, mark and dash pattern everywhere in a report, so
-//! that none of them is needed alone.
+//! The look of each protocol. A protocol has the same colour, mark and dash pattern throughout a report, so that no
+//! reader depends on only one of them.
 
 use std::collections::BTreeMap;
 
 use consensus_bench_table::Cell;
 use maud::{Markup, html};
 
-/// Colours of the style sheet: `--c0` to `--c7`.
+/// The number of colours in the style sheet: `--c0` to `--c7`.
 pub const COLOURS: usize = 8;
-/// Shapes of marks: `#m0` to `#m7`.
+/// The number of mark shapes: `#m0` to `#m7`.
 pub const SHAPES: usize = 8;
-/// Dash patterns of the style sheet: `.d0` to `.d4`.
+/// The number of dash patterns in the style sheet: `.d0` to `.d4`.
 pub const DASHES: usize = 5;
 
-/// What a series looks like.
+/// The appearance of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Look {
-    /// Which colour.
+    /// The index of the colour.
     pub colour: usize,
-    /// Which shape its marks have.
+    /// The index of the marks' shape.
     pub shape: usize,
-    /// Which dash pattern its line has.
+    /// The index of the line's dash pattern.
     pub dash: usize,
 }
 
@@ -29,18 +29,19 @@ pub struct Look {
 pub struct Looks(BTreeMap<String, usize>);
 
 impl Look {
-    /// The look of number `index`. Where colours begin anew, shapes and dashes are others than before.
+    /// Returns the look with this index. When the colours repeat, they are combined with different shapes and dash
+    /// patterns.
     pub fn number(index: usize) -> Look {
         let round = index / COLOURS;
         Look { colour: index % COLOURS, shape: (index + 3 * round) % SHAPES, dash: (index + round) % DASHES }
     }
 
-    /// Classes of a group of marks and lines.
+    /// Returns the CSS classes for a group of marks and lines.
     pub fn classes(self) -> String {
         format!("s{} d{}", self.colour, self.dash)
     }
 
-    /// A piece of its line with its mark, as a legend shows it.
+    /// Renders the symbol for a legend: a short line with a mark.
     pub fn key(self) -> Markup {
         html! {
             svg class={ "key " (self.classes()) } viewBox="0 0 28 12" width="28" height="12" aria-hidden="true" {
@@ -62,12 +63,12 @@ impl Looks {
         Looks(looks)
     }
 
-    /// The look of a protocol; one that is none of the report's looks like the first.
+    /// Returns the look of a protocol. An unknown protocol gets the first look.
     pub fn get(&self, protocol: &str) -> Look {
         Look::number(self.0.get(protocol).copied().unwrap_or(0))
     }
 
-    /// All protocols, in the order in which they got their looks.
+    /// Returns all protocols, in the order in which they got their looks.
     pub fn protocols(&self) -> Vec<&str> {
         let mut all: Vec<(&usize, &str)> =
             self.0.iter().map(|(name, index)| (index, name.as_str())).collect();
@@ -75,13 +76,13 @@ impl Looks {
         all.into_iter().map(|(_, name)| name).collect()
     }
 
-    /// A cell with the sign of a protocol and the name of its row.
+    /// Returns a cell with a protocol's symbol and the name of its row.
     pub(super) fn named(&self, protocol: &str, name: &str) -> Cell {
         Cell::from(name).on_page(html! { (self.get(protocol).key()) (name) })
     }
 }
 
-/// Shapes of marks and fills of bars, which every picture of a page refers to.
+/// Renders the definitions of the marks' shapes, which every chart on a page refers to.
 pub fn definitions() -> Markup {
     let shapes = [
         "M0-4.4A4.4 4.4 0 1 1 0 4.4A4.4 4.4 0 1 1 0-4.4Z",

@@ -1,4 +1,4 @@
-//! What other tools measured, in a section of its own.
+//! The section with results imported from other tools.
 
 use consensus_bench_exchange::import::{HEADS, beside, cells, safety};
 use consensus_bench_table::Table;
@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::material::Material;
 
-/// A table for each imported file; none without one.
+/// Renders a table for each imported file, or returns `None` if there is no such file.
 pub(super) fn section(material: &Material) -> Option<Markup> {
     let imported = match beside(material.folder.as_ref()?) {
         Ok(imported) if imported.is_empty() => return None,

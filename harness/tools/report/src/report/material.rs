@@ -1,5 +1,5 @@
-//! All that a report is made of, read before anything is drawn: results, histograms, advice, flame graphs and
-//! trends.
+//! The data that a report is made of: results, histograms, advice, flame graphs and trends. All of it is read before
+//! anything is drawn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -20,82 +20,82 @@ use consensus_bench_table::distinct;
 use consensus_bench_table::{by_table, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
-/// Entries of a scenario's history that are looked at, at most: reading them takes a millisecond each.
+/// The maximum number of history entries read for a scenario. Reading takes a millisecond per entry.
 const MOST_ENTRIES: u32 = 300;
-/// Metrics whose history is drawn.
+/// The metrics whose history is drawn.
 pub const TRENDS_OF: [&str; 3] = ["throughput_per_s", "response_ns_p99", "cpu_ns_per_commit"];
 
-/// The row that belongs to no protocol: how late threads woke up that only sleep.
+/// The name of the row that belongs to no protocol. It holds the wake-up delays of threads that only sleep.
 pub(super) const MACHINE_ROW: &str = "the machine itself";
 
-/// One side of a report: a run, several runs as one, or a baseline.
+/// The data for a report, or for one side of a comparison: a run, several runs combined, or a baseline.
 #[derive(Clone, Debug)]
 pub struct Material {
-    /// By what name it was asked for.
+    /// The name by which it was requested.
     pub name: String,
-    /// The folder of the one run that it is; none of several runs and of a baseline.
+    /// The run's folder, or `None` for several runs or a baseline.
     pub folder: Option<PathBuf>,
-    /// Its runs.
+    /// The runs.
     pub runs: Vec<RunRows>,
-    /// The order of protocols by metric, over the results of all runs.
+    /// The rankings of protocols by metric, over the results of all runs.
     pub rankings: Vec<Ranking>,
-    /// Response times of the measured phases.
+    /// The response times of the measured phases.
     pub percentiles: Vec<Percentiles>,
-    /// What to change; none if it was not computed yet.
+    /// The recommendations, or `None` if they have not been computed yet.
     pub advice: Option<Advice>,
-    /// Profiles of what ran.
+    /// The profiles of the runs.
     pub profiles: Vec<RunProfile>,
-    /// How metrics went over earlier runs.
+    /// The trends of metrics over earlier runs.
     pub trends: Vec<Trend>,
-    /// What is there and could not be read, a line each.
+    /// An error message for each file that exists but could not be read.
     pub not_read: Vec<String>,
 }
 
 /// The response times of one row.
 #[derive(Clone, Debug)]
 pub struct Percentiles {
-    /// Scenario.
+    /// The scenario's name.
     pub scenario: String,
-    /// Row.
+    /// The row's name.
     pub row: String,
-    /// Times in nanoseconds.
+    /// The histogram of times, in nanoseconds.
     pub times: Histogram<u64>,
 }
 
 impl Percentiles {
-    /// Whether they are those of a row, or of one of its generators.
+    /// Returns whether these times belong to the row or to one of its generators.
     fn is_of(&self, scenario: &str, row: &str) -> bool {
         self.scenario == scenario && (self.row == row || self.row.starts_with(&from(row)))
     }
 }
 
-/// What the rows of a row's generators begin with, where several send its load.
+/// Returns the prefix of the row names of a row's generators, used when several generators send its load.
 pub(super) fn from(row: &str) -> String {
     format!("{row} from ")
 }
 
-/// A profile with its picture.
+/// A profile with its flame graph.
 #[derive(Clone, Debug)]
 pub struct RunProfile {
-    /// Its numbers and where its files are.
+    /// The profile's numbers and the location of its files.
     pub profile: FoundProfile,
-    /// The flame graph, an SVG of its own.
+    /// The flame graph, as a standalone SVG.
     pub svg: String,
 }
 
-/// The rows of one scenario that stand side by side.
+/// The rows of one scenario that share a table.
 #[derive(Clone, Debug)]
 pub struct Rows<'a> {
-    /// Its name.
+    /// The scenario's name.
     pub scenario: &'a str,
-    /// What headings call it: its name, with a number if earlier rows did other work under the same name.
+    /// The title for headings: the name, with a number if earlier rows did other work under the same name.
     pub title: String,
-    /// All rows, those without numbers too.
+    /// All rows, including those without numbers.
     pub all: Vec<&'a Row>,
 }
 
 impl Material {
-    /// Bare results.
+    /// Creates material from results alone.
     pub fn of_runs(name: &str, runs: Vec<RunRows>) -> Material {
         Material {
             name: name.into(),
@@ -110,8 +110,7 @@ impl Material {
         }
     }
 
-    /// What was recorded under one name, with all that lies beside it. Only the results themselves have to be
-    /// there.
+    /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
         let (RecordedRows { name, runs }, folder) = store.rows(reference)?;
         let folders: Vec<Option<PathBuf>> = match &folder {
@@ -124,14 +123,14 @@ impl Material {
         Ok(material)
     }
 
-    /// All targets of one `cargo bench`, by their runs.
+    /// Loads and combines the runs of all targets of one `cargo bench`.
     pub fn of_targets(store: &Store, runs: &[String]) -> Result<Material, StoreError> {
         let parts: Result<_, _> = runs.iter().map(|run| Material::load(store, run)).collect();
         let name = format!("{} targets of one cargo bench", runs.len());
         Ok(Material { name, ..Material::together(parts?) })
     }
 
-    /// What was recorded in a folder that is at hand.
+    /// Creates material from a run that is already loaded, and reads the other files in its folder.
     pub fn of_run(store: &Store, run: RunRows, folder: &Path) -> Material {
         let mut material =
             Material { folder: Some(folder.into()), ..Material::of_runs(&run.run.run_id.clone(), vec![run]) };
@@ -140,7 +139,7 @@ impl Material {
         material
     }
 
-    /// Several as one. Of rows that more than one has, the last one's count.
+    /// Combines several materials. If a row occurs in more than one, the last occurrence is kept.
     pub fn together(parts: Vec<Material>) -> Material {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
@@ -159,17 +158,17 @@ impl Material {
         all
     }
 
-    /// All results, in the order in which they ran.
+    /// Returns all results, in the order in which they ran.
     pub fn results(&self) -> impl Iterator<Item = &Row> {
         self.runs.iter().flat_map(|run| &run.rows)
     }
 
-    /// Its runs under its name, as comparisons take them.
+    /// Returns the runs with their name, in the form that comparisons take.
     pub fn recorded(&self) -> RecordedRows {
         RecordedRows { name: self.name.clone(), runs: self.runs.clone() }
     }
 
-    /// The material without the rows whose scenario did other work, or had other events, on the other side.
+    /// Returns the material without the rows whose scenario did other work, or had other events, in `other`.
     pub(super) fn comparable_to(&self, other: &Material) -> Material {
         let differs = |row: &Row| {
             let mut namesakes =
@@ -188,17 +187,17 @@ impl Material {
         }
     }
 
-    /// Its runs as their files have them.
+    /// Returns the runs as they are stored in their files.
     pub fn stored(&self) -> Vec<&RunResults> {
         self.runs.iter().map(|one| &one.run).collect()
     }
 
-    /// All protocols, in the order in which they first appear.
+    /// Returns all protocols, in order of first appearance.
     pub fn protocols(&self) -> Vec<&str> {
         distinct(self.results().map(|row| row.protocol.as_str()))
     }
 
-    /// The results by scenario, in the order in which they first appear.
+    /// Returns the results grouped by scenario, in order of first appearance.
     pub fn scenarios(&self) -> Vec<Rows<'_>> {
         by_scenario(self.results())
     }
@@ -208,7 +207,7 @@ impl Material {
         for (index, folder) in folders.iter().enumerate() {
             let Some(folder) = folder else { continue };
             self.read_percentiles(index, folder);
-            // Rows of a baseline may come from one run.
+            // Several rows of a baseline may come from the same run, whose advice is read only once.
             if read.insert(folder) {
                 self.read_advice(folder);
             }
@@ -271,7 +270,7 @@ impl Material {
         }
     }
 
-    /// Trends of the runs' own series: same machine, scenario, settings.
+    /// Reads the trends of the series with the same machine, scenario and settings as the runs.
     fn read_trends(&mut self, history: &Path) {
         match trends_of(history, &self.runs) {
             Ok(trends) => self.trends = trends,
@@ -280,11 +279,11 @@ impl Material {
     }
 }
 
-/// What the machine did to threads that only sleep, under a scenario: all rows together.
+/// Adds the wake-up delays of sleeping threads to a scenario's machine row, which combines the delays of all its rows.
 fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays: Histogram<u64>) {
     let known = percentiles.iter_mut().find(|one| one.scenario == scenario && one.row == MACHINE_ROW);
     match known {
-        // Their bounds are the same, so nothing is lost.
+        // Both histograms have the same bounds, so adding them can't fail.
         Some(known) => known.times.add(&delays).unwrap_or_default(),
         None => {
             let (scenario, row) = (scenario.into(), MACHINE_ROW.into());
@@ -294,23 +293,23 @@ fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays:
 }
 
 impl<'a> Rows<'a> {
-    /// Rows whose numbers may be seen.
+    /// Returns the rows whose numbers may be shown.
     pub fn shown(&self) -> impl Iterator<Item = &'a Row> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
-    /// What a row is called in this scenario: its protocol, unless another row has the same.
+    /// Returns a row's name in this scenario: its protocol, or its full row name if another row has the same protocol.
     pub fn name_of(&self, result: &Row) -> String {
         name_among(self.all.iter().map(|row| &row.result), result)
     }
 
-    /// Whether earlier rows did other work under the same name.
+    /// Returns whether earlier rows did other work under the same name.
     pub fn is_namesake(&self) -> bool {
         self.title != self.scenario
     }
 }
 
-/// What a result is called among others: its protocol, unless another has the same.
+/// Returns a result's name among others: its protocol, or its full row name if another result has the same protocol.
 pub(crate) fn name_among<'a>(
     all: impl Iterator<Item = &'a ScenarioResult>,
     result: &ScenarioResult,
@@ -319,7 +318,8 @@ pub(crate) fn name_among<'a>(
     if alike.count() > 1 { result.row_name() } else { result.protocol.clone() }
 }
 
-/// Rows by scenario, in the order in which these first appear. Rows with other events under the same name stand apart.
+/// Groups rows by scenario, in order of first appearance. Rows with the same scenario name but other events form
+/// separate groups.
 pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Rows<'a>> {
     let mut counts = BTreeMap::new();
     let titled = |all: Vec<&'a Row>| {
@@ -333,14 +333,14 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
     by_table(rows, |_, _| true).into_iter().map(titled).collect()
 }
 
-/// Whether a later row measures an earlier one again.
+/// Returns whether a later row measures an earlier one again.
 fn repeats(later: &Row, earlier: &Row) -> bool {
     later.protocol == earlier.protocol
         && later.row_name() == earlier.row_name()
         && share_a_table(later, earlier)
 }
 
-/// What a run that came to its end has found out itself is not found out again.
+/// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.
 fn ranked(runs: &[RunRows]) -> Vec<Ranking> {
     match runs {
         [RunRows { run: RunResults { analysis: Some(analysis), .. }, .. }] => analysis.rankings.clone(),

@@ -1,5 +1,5 @@
-//! A report that a person wants to look at: one page that needs nothing else, the same story in a terminal,
-//! and the data of every chart for other tools.
+//! Reports for people to read: a self-contained HTML page, a summary of the same findings for the terminal, and the
+//! data of every chart for other tools.
 
 pub mod charts;
 mod hosts;
@@ -22,7 +22,7 @@ mod profiles;
 mod reasons;
 pub mod terminal;
 
-/// The page's name in a run's folder.
+/// The file name of the page in a run's folder.
 pub const DEFAULT_FILE: &str = "report.html";
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! What one sees first: what ran, who won, what it costs, what a dead leader does, and every number in one
-//! table.
+//! The main sections of the page: the run's details, the rankings, the costs, the effects of a leader crash, and one
+//! table of all results.
 
 use std::collections::BTreeSet;
 use std::iter::once;
@@ -18,7 +18,7 @@ use super::identity::Looks;
 use super::material::Material;
 use super::story::{self, Board, Family, Held, Matrix, ProtocolStory, Row, Story, ordinal};
 
-/// What ran, where and when.
+/// Renders the heading, which states what ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
     let (protocols, scenarios) = (material.protocols().len(), material.scenarios().len());
     let started = material.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
@@ -50,13 +50,13 @@ pub(super) fn heading(material: &Material) -> Markup {
     }
 }
 
-/// `2026-11-21 15:36 UTC`.
+/// Formats a Unix time in the form `2026-11-21 15:36 UTC`.
 pub(super) fn when(unix_s: u64) -> String {
     let text = timestamp(unix_s.saturating_mul(1_000).try_into().unwrap_or(i64::MAX));
     format!("{} UTC", text.chars().take(16).collect::<String>().replace('T', " "))
 }
 
-/// What limits the results, and the first charts side by side.
+/// Renders the warnings about the results, and the first charts side by side.
 pub(super) fn pictures(
     material: &Material,
     story: &Story,
@@ -73,7 +73,8 @@ pub(super) fn pictures(
     })
 }
 
-/// The main numbers and the best next steps of each family; none where most of them were not measured.
+/// Renders the main numbers and the best next steps of each family. Returns `None` if most of the numbers were not
+/// measured.
 pub(super) fn families(material: &Material) -> Option<Markup> {
     let families = story::families(material);
     let (table, sources) = story::family_table(&families);
@@ -100,7 +101,7 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
     })
 }
 
-/// Protocols by rate, cost and outage.
+/// Renders the rankings of protocols by rate, cost and outage.
 pub(super) fn glance(story: &Story, looks: &Looks) -> Markup {
     html! {
         div.answers {
@@ -176,7 +177,7 @@ fn answer(question: &str, boards: &[Board], looks: &Looks, scenario: &str, does:
     }
 }
 
-/// A row's name with its protocol's sign, and with marks of what limits it.
+/// Returns a cell with a row's name, its protocol's symbol, and marks if it was disturbed or interrupted.
 fn row_head(row: &Row, looks: &Looks) -> Cell {
     Cell::from(&row.name).on_page(html! {
         (looks.get(&row.protocol).key()) (row.name)
@@ -185,7 +186,7 @@ fn row_head(row: &Row, looks: &Looks) -> Cell {
     })
 }
 
-/// Rows of a board with a bar each, as long as their share of the longest.
+/// Renders rows of a board with a bar each, scaled to the board's largest value.
 fn bars(board: &Board, rows: &[Row], looks: &Looks) -> Markup {
     let longest = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
     let longest = longest.fold(f64::MIN_POSITIVE, f64::max);
@@ -203,7 +204,7 @@ fn bars(board: &Board, rows: &[Row], looks: &Looks) -> Markup {
     table.html()
 }
 
-/// Costs as a table for each scenario: a column each.
+/// Renders a table for each scenario, with a column for each cost.
 fn cost_answer(story: &Story, looks: &Looks) -> Markup {
     if story.costs.is_empty() {
         return answer("What does a commit cost?", &[], looks, "cost", "counts it");
@@ -234,14 +235,14 @@ fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
     }
 }
 
-/// A cost without its interval, for which there is no room beside the others: pointing at it shows it.
+/// Returns a cell with a cost. There is no room for its confidence interval, so that goes into the tooltip.
 fn cost_cell(row: Option<Row>) -> Cell {
     let Some(row) = row else { return quantity::NOTHING.into() };
     Cell::from(quantity::of_metric(&row.metric.name, row.metric.value, &row.metric.unit))
         .titled(Some(row.shown))
 }
 
-/// A line for each protocol, with its targets.
+/// Renders a line for each protocol, with its targets.
 pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Markup {
     let mut table =
         Table::new(&["protocol", "verdict", "targets"]).of_class("protocols").scrolling("Protocols");
@@ -266,7 +267,7 @@ pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Ma
     table.html()
 }
 
-/// In how many scenarios something limits the result, and what, for those who open it.
+/// Renders the number of scenarios that have some caveat, with the details in a collapsed list.
 fn remarks(what: &str, class: &str, lines: &[String]) -> Markup {
     html! {
         @if !lines.is_empty() {
@@ -290,7 +291,7 @@ fn target(held: &Held) -> Markup {
     }
 }
 
-/// Protocols by scenarios.
+/// Renders the table of protocols by scenarios.
 pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     let Matrix { columns, rows } = &story.matrix;
     let heads = columns.iter().map(|column| {
@@ -326,7 +327,7 @@ fn matrix_cell(cell: &story::Cell) -> Cell {
     })
 }
 
-/// Under what the numbers were measured.
+/// Renders the conditions under which the numbers were measured.
 pub(super) fn manifest(material: &Material) -> Markup {
     html! {
         @match material.stored().as_slice() {

@@ -1,4 +1,4 @@
-//! The page: one file with its styles, its script and its pictures, which asks the network for nothing.
+//! The HTML page: one file that includes its styles, script and pictures, and makes no network requests.
 
 use consensus_bench_compare::Comparison;
 use consensus_bench_compare::answer::Answer;
@@ -16,17 +16,17 @@ use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets}
 const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
-/// What the page may load: what is in it.
+/// The Content Security Policy, which allows only resources embedded in the page.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
                       frame-src data:";
 
-/// Charts with which the page begins.
+/// The number of charts at the top of the page.
 const LEADING: usize = 3;
 
-/// A page larger than this is drawn anew with less on it.
+/// The size above which a page is rendered again with less detail.
 pub const MOST_BYTES: usize = 2_000_000;
 
-/// The page of a run, of several runs as one, or of a baseline.
+/// Renders the page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
     let story = Story::new(material);
     fitting(|detail| {
@@ -60,7 +60,7 @@ pub fn page(material: &Material) -> String {
     })
 }
 
-/// The page of two sides.
+/// Renders the page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
     let profiled = profiles::differences(a, b);
     let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
@@ -81,7 +81,7 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
     })
 }
 
-/// The page of a comparison whose verdicts come from running both programs.
+/// Renders the page of a comparison whose verdicts come from running both programs.
 pub fn answer_page(found: &Answer) -> String {
     let looks = Looks::of(found.cells.iter().map(|cell| cell.line.as_str()));
     let cards = Vec::from_iter(charts::both::card(&found.curves));
@@ -94,7 +94,7 @@ pub fn answer_page(found: &Answer) -> String {
     document(&format!("consensus-bench: {a} against {b}"), answer::heading(found), &sections, &looks)
 }
 
-/// Draws with less and less on the page until it is small enough.
+/// Renders the page with decreasing detail until it is small enough.
 fn fitting(draw: impl Fn(Detail) -> String) -> String {
     let mut last = String::new();
     for detail in DETAILS {
@@ -106,14 +106,14 @@ fn fitting(draw: impl Fn(Detail) -> String) -> String {
     last
 }
 
-/// A part of the page with its name, for the table of contents.
+/// A section of the page, with its title for the table of contents.
 struct Section {
     id: &'static str,
     title: &'static str,
     body: Option<Markup>,
 }
 
-/// A section; one without a body is left out.
+/// Creates a section. A section without a body is left out of the page.
 fn section(id: &'static str, title: &'static str, body: impl Into<Option<Markup>>) -> Section {
     Section { id, title, body: body.into() }
 }
@@ -128,7 +128,7 @@ fn document(title: &str, heading: Markup, sections: &[Section], looks: &Looks) -
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                // What is not in the file is not asked for, whatever a name in it would like.
+                // The policy blocks external resources, even if a name in the results refers to one.
                 meta http-equiv="Content-Security-Policy"
                     content=(POLICY);
                 link rel="icon" href="data:,";

@@ -1,5 +1,5 @@
-//! Profiles: flame graphs, and what two of the same work differ in. Each graph is a separate SVG with its own
-//! script, and so stands in a frame that can't touch the page.
+//! The section on profiles: flame graphs, and the differences between two profiles of the same work. Each graph is an
+//! SVG with its own script, so it is embedded in a sandboxed frame.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,23 +10,23 @@ use maud::{Markup, html};
 
 use super::material::{Material, RunProfile};
 
-/// What the section of flame graphs is called.
+/// The title of the section with flame graphs.
 pub(super) const PROFILE_TITLE: &str = "Where the CPU time goes";
 
-/// Rows of a table of changes: a profile sees dozens of crates, most of them hardly at all.
+/// The maximum number of rows in a list of changes. A profile covers dozens of crates, most with very few samples.
 const ROWS: usize = 8;
 
-/// Two profiles of the same protocol and scenario against each other.
+/// The difference between two profiles of the same protocol and scenario.
 #[derive(Clone, Debug)]
 pub(super) struct ProfileDifference {
-    /// Scenario, protocol and settings.
+    /// The scenario, protocol and settings.
     name: String,
     difference: Difference,
-    /// The differential flame graph; or why there is none.
+    /// The differential flame graph, or the reason why there is none.
     graph: Result<String, String>,
 }
 
-/// What the profiles of two sides differ in, for all that both have one of.
+/// Returns the differences between the profiles of the base and the head, for all work that both have profiled.
 pub(super) fn differences(a: &Material, b: &Material) -> Vec<ProfileDifference> {
     let work = |one: &RunProfile| {
         let profiled = &one.profile.attribution.profiled;
@@ -34,7 +34,7 @@ pub(super) fn differences(a: &Material, b: &Material) -> Vec<ProfileDifference> 
     };
     let pairs = b.profiles.iter().filter_map(|after| {
         let before = a.profiles.iter().find(|before| work(before) == work(after))?;
-        // Two runs of one commit may have but one profile between them.
+        // Two runs of one commit may share the same profile.
         (before.profile.files != after.profile.files).then_some((&before.profile, &after.profile))
     });
     pairs
@@ -52,13 +52,13 @@ pub(super) fn differences(a: &Material, b: &Material) -> Vec<ProfileDifference> 
         .collect()
 }
 
-/// All flame graphs of a run; nothing when it was not profiled.
+/// Renders all flame graphs of a run, or returns `None` if it was not profiled.
 pub(super) fn section(material: &Material, embedded: bool) -> Option<Markup> {
     (!material.profiles.is_empty())
         .then(|| html! { @for profile in &material.profiles { (one(profile, "", embedded)) } })
 }
 
-/// What differs, and the graphs of both sides.
+/// Renders the differences, and the flame graphs of the base and the head.
 pub(super) fn two(
     a: &Material,
     b: &Material,
@@ -119,7 +119,7 @@ fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
     }
 }
 
-/// The whole, each kind of work, and each crate.
+/// Returns the table of changes: the total, each kind of work, and each crate.
 fn changes(difference: &Difference) -> Table {
     let measured = difference.measured;
     Table::new(&["CPU time", "A", "B", "change, 95 % interval", "verdict"])
@@ -130,7 +130,7 @@ fn changes(difference: &Difference) -> Table {
         )
 }
 
-/// The largest changes, of what was seen at all.
+/// Returns the largest changes among the items that were sampled at all.
 fn shown(changes: &[Change]) -> impl Iterator<Item = &Change> {
     changes.iter().filter(|change| change.is_seen()).take(ROWS)
 }

@@ -1,6 +1,7 @@
-//! Reasons that several rows have: said once, with numbers from the least to the most.
+//! Merges reasons that several rows share into one line, with their numbers as ranges.
 
-/// Lines such as `raft-rs, pbft: the generator reached 93.1 to 97.2 % of the offered load`, for each row and reason.
+/// Merges reasons that differ only in their numbers, and returns each with the names of its rows. The result is used
+/// for lines such as `raft-rs, pbft: the generator reached 93.1 to 97.2 % of the offered load`.
 pub(super) fn said_once<'a>(
     said: impl IntoIterator<Item = (&'a str, String)>,
 ) -> Vec<(Vec<&'a str>, String)> {
@@ -19,7 +20,7 @@ pub(super) fn said_once<'a>(
     reasons.into_iter().map(|(names, words)| (names, text(words))).collect()
 }
 
-/// A word, or what a number was at least and at most, as it was written.
+/// A word, or the minimum and the maximum of a number, each with its original text.
 enum Word {
     Plain(String),
     Number([(f64, String); 2]),
@@ -65,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reasons_that_differ_in_numbers_only_are_one() {
+    fn reasons_differing_only_in_numbers_are_merged() {
         let reached = |share: &str| format!("the generator reached {share} % of the offered load");
         let said = [
             ("a", reached("93.1")),

@@ -1,4 +1,4 @@
-//! A stored run with everything in it that a report can show, and a way to spoil it.
+//! Test fixtures: a stored run that has everything a report can show, and sample profiles.
 
 use std::path::{Path, PathBuf};
 
@@ -11,39 +11,39 @@ use consensus_bench_profile::{FoundProfile, Frame, ProfileFiles, Profiled, Sampl
 
 use super::material::{Material, RunProfile};
 
-/// Where the stored run is.
+/// Returns the folder of the stored run.
 pub fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/it/report-run")
 }
 
-/// Its results.
+/// Returns the stored run's results.
 pub fn run() -> RunResults {
     read_results(&folder().join("results.json")).unwrap()
 }
 
-/// The run with what lies beside it, but without a history.
+/// Returns the stored run with the files beside it, but without a history.
 pub fn material() -> Material {
     let store = Store { home: folder().join("nowhere"), committed: None, fingerprint: String::new() };
     Material::of_run(&store, with_rows(run()), &folder())
 }
 
-/// Its rows.
+/// Returns the stored run's rows.
 pub fn rows() -> Vec<Row> {
     with_rows(run()).rows
 }
 
-/// A run without anything beside it.
+/// Returns material with only the run's results.
 pub fn bare(name: &str, run: RunResults) -> Material {
     Material::of_runs(name, vec![with_rows(run)])
 }
 
-/// A profile of raft-rs under the load `stress`.
+/// Writes a profile of raft-rs under the scenario `stress`.
 pub fn profile(folder: &Path, hashing: u64) -> RunProfile {
     let profiled = Profiled { scenario: "stress".into(), protocol: "raft-rs".into(), ..Profiled::default() };
     profile_of(profiled, folder, hashing)
 }
 
-/// A profile in a folder: 400 samples of the protocol, and some of hashing.
+/// Writes a profile to `folder`, with 400 samples in the protocol and `hashing` samples in a hash function.
 pub fn profile_of(profiled: Profiled, folder: &Path, hashing: u64) -> RunProfile {
     let stack = |function: &str, samples| Stack {
         thread: "cluster".into(),
@@ -58,7 +58,7 @@ pub fn profile_of(profiled: Profiled, folder: &Path, hashing: u64) -> RunProfile
     RunProfile { profile: FoundProfile { files, attribution }, svg }
 }
 
-/// A run with the rows that its results state.
+/// Builds a run's rows from its results alone.
 pub(crate) fn with_rows(run: RunResults) -> RunRows {
     RunRows::new(run, &RunPlans::default())
 }

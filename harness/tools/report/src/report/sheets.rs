@@ -1,4 +1,4 @@
-//! The tables of built-in series: disks that fail, members that change, replicas that join, and many groups.
+//! The tables of the built-in series: disk faults, membership changes, joining replicas, and many groups.
 
 use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_about};
 use maud::{Markup, html};
@@ -6,10 +6,10 @@ use maud::{Markup, html};
 use super::identity::Looks;
 use super::material::{Material, Rows};
 
-/// A table with more rows is folded.
+/// The number of rows above which a table is collapsed.
 const UNFOLDED: usize = 16;
 
-/// A table for each scenario that runs a series; none without one.
+/// Renders a table for each scenario that runs a series. Returns `None` if there is no such scenario.
 pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     let tables: Vec<Markup> = material
         .scenarios()
@@ -48,7 +48,7 @@ mod tests {
     use crate::report::samples;
 
     #[test]
-    fn the_page_says_what_became_of_the_replica() {
+    fn page_shows_replica_state_after_disk_fault() {
         let mut run = samples::run();
         let result = &mut run.results[0];
         result.scenario = find(&profile("quick").unwrap(), "disks").unwrap().clone();

@@ -1,5 +1,5 @@
-//! What a run says, in plain data: who holds most, what a commit costs, what a dead leader does to clients,
-//! and whether the targets were met. The page and the terminal show the same.
+//! The findings of a run as plain data: which protocol sustains the most load, what a commit costs, how a leader crash
+//! affects clients, and whether the targets were met. The page and the terminal both render this data.
 
 use std::collections::BTreeSet;
 
@@ -29,48 +29,50 @@ pub use matrix::{Cell, Column, Matrix};
 pub use steps::step_in_words;
 pub use targets::{Held, Targets};
 
-/// The whole story.
+/// All findings of a run.
 #[derive(Clone, Debug)]
 pub struct Story {
-    /// Which protocol holds the most load.
+    /// The ranking by highest sustained load.
     pub capacity: Option<Board>,
-    /// What a commit costs: the boards of a scenario, and of further ones for protocols that it does not have.
+    /// The rankings by cost per commit: the boards of one scenario, then those of further scenarios for protocols that
+    /// it lacks.
     pub costs: Vec<Vec<Board>>,
-    /// What happened when the leader died, by scenario.
+    /// The rankings by outage after a leader crash, one for each scenario.
     pub leader: Vec<Board>,
-    /// A line for each protocol.
+    /// A summary of each protocol.
     pub protocols: Vec<ProtocolStory>,
-    /// Every protocol under every scenario.
+    /// The table of every protocol under every scenario.
     pub matrix: Matrix,
 }
 
-/// Protocols by one metric of one scenario.
+/// A ranking of protocols by one metric of one scenario.
 #[derive(Clone, Debug)]
 pub struct Board {
-    /// Scenario.
+    /// The scenario's name.
     pub scenario: String,
-    /// Name of the metric.
+    /// The metric's name.
     pub metric: String,
-    /// What it is in words: `CPU time per commit`.
+    /// The metric's description, such as `CPU time per commit`.
     pub label: String,
-    /// Unit.
+    /// The metric's unit.
     pub unit: String,
-    /// Which way is better.
+    /// The direction in which values are better.
     pub better: Better,
-    /// The card that shows it.
+    /// The id of the card that shows the metric.
     pub card: &'static str,
-    /// What else is to be said; empty when nothing is.
+    /// An additional note, or an empty string.
     pub note: String,
-    /// Only those that promise the same and ran the same are set against each other.
+    /// The groups of comparable protocols, which have the same guarantee and did the same work.
     pub groups: Vec<Group>,
 }
 
-/// Protocols that promise the same, from best to worst.
+/// Protocols with the same guarantee, from best to worst.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// What they promise, and whether others that promise the same ran something else; empty in old results.
+    /// The guarantee, with a remark if an earlier group has the same guarantee but did other work. It is empty in old
+    /// results.
     pub title: String,
-    /// Who won, by how much, and how sure that is.
+    /// A sentence that names the winner, its margin and the uncertainty.
     pub verdict: String,
     /// The rows.
     pub rows: Vec<Row>,
@@ -79,55 +81,55 @@ pub struct Group {
 /// One protocol on a board.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
-    /// What the row is called: its protocol, with more where another row has the same.
+    /// The row's name: its protocol, with more detail if another row has the same protocol.
     pub name: String,
-    /// Its place, from 1, where places were given.
+    /// The rank, starting at 1, or `None` if the row is not ranked.
     pub place: Option<usize>,
-    /// Whether it does not differ significantly from the row before.
+    /// Whether the row does not differ significantly from the previous row.
     pub tied: bool,
     /// The value.
     pub metric: Metric,
-    /// The value as people read it, with its interval or range.
+    /// The formatted value, with its confidence interval or range.
     pub shown: String,
-    /// Replicas of its cluster, where they are not those that the metric names.
+    /// The cluster size, if it differs from the size in the metric's name.
     pub replicas: Option<usize>,
-    /// Against the best of its group.
+    /// The ratio to the best row of its group.
     pub ratio: Option<Ratio>,
-    /// Whether something disturbed it.
+    /// Whether the measurement was disturbed.
     pub disturbed: bool,
-    /// Whether it was interrupted, so that the value is of what ran until then.
+    /// Whether the measurement was interrupted, so that the value covers only the part that ran.
     pub interrupted: bool,
 }
 
-/// A protocol in a line.
+/// The summary of one protocol.
 #[derive(Clone, Debug)]
 pub struct ProtocolStory {
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
-    /// The library behind it.
+    /// The library that implements it.
     pub implementation: String,
-    /// What clients are promised.
+    /// The guarantee that it gives to clients.
     pub promise: String,
-    /// The line.
+    /// The one-line summary of its results.
     pub verdict: String,
-    /// Whether it met the targets.
+    /// The targets, and whether they were met.
     pub targets: Targets,
-    /// Scenarios in which it broke its promises.
+    /// The scenarios in which it violated its guarantee.
     pub unsafe_in: Vec<String>,
-    /// Scenarios that something disturbed, with what.
+    /// The scenarios that were disturbed, with the causes.
     pub disturbed_in: Vec<String>,
-    /// Scenarios that were interrupted.
+    /// The scenarios that were interrupted.
     pub interrupted_in: Vec<String>,
-    /// Scenarios that failed, with the reason.
+    /// The scenarios that failed, with the reasons.
     pub failed_in: Vec<String>,
-    /// Scenarios that it can't be asked for, with the reason.
+    /// The scenarios that do not apply to it, with the reasons.
     pub not_measured_in: Vec<String>,
 }
 
 impl Story {
-    /// Tells what the material says.
+    /// Summarizes the findings of the material.
     pub(crate) fn new(material: &Material) -> Story {
         let boards = Boards::of(material);
         let capacity = boards.capacity();
@@ -143,7 +145,7 @@ impl Story {
 }
 
 impl Row {
-    /// Signs after its value, as they stand in the terminal too: `*` was disturbed, `†` was interrupted.
+    /// Returns the marks that follow the value, as in the terminal: `*` for disturbed, `†` for interrupted.
     pub fn marks(&self) -> &'static str {
         match (self.disturbed, self.interrupted) {
             (false, false) => "",
@@ -155,7 +157,7 @@ impl Row {
 }
 
 impl Board {
-    /// The protocols that stand on it.
+    /// Returns the protocols on this board.
     pub fn protocols(&self) -> BTreeSet<&str> {
         self.groups.iter().flat_map(|group| &group.rows).map(|row| row.protocol.as_str()).collect()
     }
@@ -167,7 +169,7 @@ impl Board {
 }
 
 impl Group {
-    /// By place; rows without one by their value.
+    /// Sorts the rows by rank, and unranked rows by value.
     fn sort(&mut self, better: Better) {
         let key = |row: &Row| if better == Better::Higher { -row.metric.value } else { row.metric.value };
         self.rows.sort_by(|a, b| {
@@ -176,7 +178,7 @@ impl Group {
         });
     }
 
-    /// Who won, by how much, how sure.
+    /// Describes the winner, its margin and the uncertainty.
     fn verdict(&self, better: Better) -> String {
         let Some(first) = self.rows.first() else { return String::new() };
         let Some(second) = self.rows.get(1) else {
@@ -197,7 +199,7 @@ impl Group {
         if let Some(all) = named_with_first(&|row| row.place == first.place && row.place.is_some()) {
             return format!("no significant difference between {all}");
         }
-        // Counts need no ranking to differ.
+        // Exact counts can be ordered without a ranking.
         let has_order = |row: &Row| row.place.is_some() || (is_exact(row) && row.metric.unit != "ns");
         if !has_order(first) || !has_order(second) {
             let rows = self.rows.iter().map(|row| format!("{} {}", row.name, row.shown));
@@ -219,7 +221,7 @@ impl Group {
     }
 }
 
-/// The second over the first as a factor above 1, with its interval.
+/// Formats the ratio between the first and the second row as a factor above 1, with its confidence interval.
 fn by_how_much(ratio: &Ratio, better: Better) -> String {
     let flip = |value: f64| if better == Better::Higher { 1.0 / value } else { value };
     let shown = |value: f64| match value {
@@ -249,7 +251,7 @@ fn in_a_row(names: &[&str]) -> String {
     }
 }
 
-/// A metric of a result with its bounds; none where it has no number.
+/// Returns a metric of a result with its bounds, or `None` if it has no number.
 pub(super) fn metric_of(result: &Measured, name: &str) -> Option<Metric> {
     result.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
@@ -276,7 +278,7 @@ fn row(
     }
 }
 
-/// A value with its interval or range, or as the bound that it is.
+/// Formats a value with its confidence interval or range, or as a bound if it is one.
 pub fn shown(metric: &Metric, result: &Measured) -> String {
     number(metric, result).to_string()
 }
@@ -292,7 +294,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
     let mut shown = BTreeSet::new();
     for board in boards {
         let Some((group, row)) = board.row_of(protocol) else { continue };
-        // What the first scenario says of it is enough.
+        // Use each metric only from the first scenario that has it.
         if !shown.insert(&board.label) {
             continue;
         }
@@ -339,7 +341,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
     }
 }
 
-/// A line for each scenario in which a protocol lost writes in a way that its makers document.
+/// Returns a line for each scenario in which a protocol lost writes in a way that its authors document.
 pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<String> {
     let line = |result: &Measured| {
         let verdict = verdict_of(result);
@@ -348,18 +350,18 @@ pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<Stri
     material.results().filter(|result| result.protocol == protocol).filter_map(line).collect()
 }
 
-/// What the board is about, as half a sentence.
+/// Returns the phrase that follows a board's value in a protocol's summary.
 fn short_label(board: &Board) -> String {
     match board.metric.as_str() {
         "sustainable_per_s" => "held".into(),
         "throughput_per_s" => "committed under a rising load".into(),
-        // The unit says that these are bytes.
+        // The value's unit already shows that these are bytes.
         _ if board.unit == "bytes" => board.label.replace("bytes ", ""),
         _ => board.label.clone(),
     }
 }
 
-/// A row's place among its peers, as ` (2nd of 3)`; nothing where it has no peers.
+/// Formats a row's rank among its peers, such as ` (2nd of 3)`. Returns an empty string if it has no peers.
 fn standing(group: &Group, row: &Row) -> String {
     match row.place {
         Some(place) if group.rows.len() > 1 => {
@@ -370,7 +372,7 @@ fn standing(group: &Group, row: &Row) -> String {
     }
 }
 
-/// `1st`, `2nd`, `11th`.
+/// Formats an ordinal number, such as `1st`, `2nd` or `11th`.
 pub fn ordinal(place: usize) -> String {
     let ending = match (place % 10, place % 100) {
         (1, tens) if tens != 11 => "st",

@@ -1,4 +1,4 @@
-//! The story in a terminal, for the end of a run: who won, by how much, how sure, what to try next.
+//! The terminal summary at the end of a run: the winners, their margins, the uncertainty, and the next steps.
 
 use std::io::IsTerminal;
 
@@ -17,26 +17,27 @@ use super::story::{
     second_table, step_in_words,
 };
 
-/// Width of the summary.
+/// The width of the summary.
 const COLUMNS: usize = 80;
-/// Width of the text below the tables of families, which are as wide, and of a next step.
+/// The width of the tables of families, of the text below them, and of a next step.
 const WIDER: usize = 120;
-/// Characters of a sparkline.
+/// The width of a sparkline, in characters.
 const SPARK: usize = 48;
-/// A sparkline goes up to this many times its median.
+/// The upper limit of a sparkline, as a multiple of its median.
 const BURST: f64 = 1.6;
-/// Characters of a row's name, at most.
+/// The maximum length of a row's name, in characters.
 const LONGEST_NAME: usize = 28;
-/// Heights of a sparkline, from nothing on.
+/// The characters of a sparkline, from lowest to highest.
 const HEIGHTS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// Whether to colour: only on a terminal, and not where someone does not want it (<https://no-color.org>).
+/// Returns whether to use colours: only on a terminal, and only if `NO_COLOR` is unset or empty
+/// (<https://no-color.org>).
 pub fn colours() -> bool {
     let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     std::io::stdout().is_terminal() && !unwanted
 }
 
-/// Text with or without colours; words and signs say the same.
+/// Colours text if colours are enabled. The words and symbols carry the same information without them.
 struct Paint(bool);
 
 impl Paint {
@@ -57,7 +58,7 @@ impl Paint {
     }
 }
 
-/// The summary, without the path of the page.
+/// Renders the summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
     let (story, paint) = (Story::new(material), Paint(colours));
     let mut lines = vec![paint.bold("Summary")];
@@ -65,7 +66,7 @@ pub fn summary(material: &Material, colours: bool) -> String {
         lines.extend(by_family(material, &story, &paint));
         return lines.join("\n");
     }
-    // Of each scenario the cost that comes first: the page has the others beside it.
+    // Show only the first cost of each scenario. The page has the others.
     let costs = story.costs.iter().filter_map(|boards| boards.first());
     for board in story.capacity.iter().chain(costs).chain(&story.leader) {
         lines.extend(board_lines(board, &paint));
@@ -78,7 +79,8 @@ pub fn summary(material: &Material, colours: bool) -> String {
     lines.join("\n")
 }
 
-/// Whether the summary is one table of families, because the material answers most questions for several of them.
+/// Returns whether the summary is one table of families, which it is when the material answers most questions for
+/// several families.
 pub fn is_by_family(material: &Material) -> bool {
     let families = families(material);
     // Only that table shows a durable cluster beside one in memory.
@@ -98,7 +100,8 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
         notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", WIDER)),
     );
     lines.extend(crash_sparklines(material, paint).into_iter().filter(|line| !line.is_empty()));
-    // The tables mark what was disturbed. Of protocols that they don't show, only failures and doubts about targets belong here.
+    // The tables already mark disturbed results. Protocols that are not in the tables are listed only if they failed,
+    // or missed or may have missed a target.
     let shown = |one: &ProtocolStory| {
         let is_shown = families.iter().any(|family| family.protocol == one.protocol);
         let has_failed = !(one.unsafe_in.is_empty() && one.failed_in.is_empty());
@@ -128,7 +131,7 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
     lines
 }
 
-/// What a board says, and a line for each row of it.
+/// Returns a board's heading and verdicts, and a line for each of its rows.
 fn board_lines(board: &Board, paint: &Paint) -> Vec<String> {
     let mut lines =
         vec![String::new(), paint.bold(&capitalised(&format!("{}, in {}", board.label, board.scenario)))];
@@ -149,14 +152,15 @@ fn board_lines(board: &Board, paint: &Paint) -> Vec<String> {
     lines
 }
 
-/// Room for the names of rows: what distinguishes two rows of one protocol comes last in theirs.
+/// Returns the width for the names of rows. It grows with the names, because the part that distinguishes two rows of
+/// one protocol comes last.
 fn width_of<'a>(names: impl Iterator<Item = &'a str>, least: usize) -> usize {
     names.map(|name| name.chars().count()).max().unwrap_or(0).clamp(least, LONGEST_NAME)
 }
 
 fn rows_of(group: &Group, longest: f64) -> Vec<String> {
     let wide = width_of(group.rows.iter().map(|row| row.name.as_str()), 16);
-    // Longer names take their room from the bars.
+    // Longer names shorten the bars.
     let most = 36 - wide;
     let line = |row: &super::story::Row| {
         let place = match (row.place, row.tied) {
@@ -172,7 +176,7 @@ fn rows_of(group: &Group, longest: f64) -> Vec<String> {
     group.rows.iter().map(line).collect()
 }
 
-/// Commits over time of each row of the first load.
+/// Returns a sparkline of commits over time for each row of the first load scenario.
 fn load_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let scenarios = material.scenarios();
     let is_load = |rows: &&Rows| {
@@ -194,7 +198,7 @@ fn commits_over_time(result: &Row) -> Vec<u64> {
     intervals.map(|one| (one.succeeded as f64 / one.duration_s.max(1e-9)).round() as u64).collect()
 }
 
-/// Commits of each row around its leader's crash, of the first scenario that crashes leaders.
+/// Returns a sparkline of commits around the leader's crash, for each row of the first scenario that crashes leaders.
 fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let scenarios = material.scenarios();
     let with_fault =
@@ -217,7 +221,7 @@ fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     lines
 }
 
-/// Commits around the leader's crash, and after which share of the time it came.
+/// Returns the commits around the leader's crash, and the position of the crash as a fraction of the timeline.
 fn leader_timeline(result: &Row) -> Option<(Vec<u64>, f64)> {
     let fault = result.faults.iter().find(|fault| fault.fault == "crash_leader")?;
     let timeline = fault.cycles.iter().find_map(|cycle| cycle.timeline.as_ref())?;
@@ -225,7 +229,7 @@ fn leader_timeline(result: &Row) -> Option<(Vec<u64>, f64)> {
     Some((timeline.commits.clone(), (-timeline.from_s / length).clamp(0.0, 1.0)))
 }
 
-/// A series in this many characters at most, each the mean of its stretch; nothing at all is a blank.
+/// Renders a series in at most `width` characters. Each character shows the mean of its values, and zero is a space.
 pub fn sparkline(values: &[u64], width: usize) -> String {
     let width = width.min(values.len());
     let mean = |index: usize| {
@@ -234,7 +238,7 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
     };
     let means: Vec<f64> = (0..width).map(mean).collect();
     let mut something: Vec<f64> = means.iter().copied().filter(|&mean| mean > 0.0).collect();
-    // What is served at once after an outage would flatten all else.
+    // Limit the scale, because the burst after an outage would flatten the rest.
     let usual = median(&mut something).unwrap_or(1.0);
     let most = means.iter().copied().fold(f64::MIN_POSITIVE, f64::max).min(BURST * usual);
     let height = |mean: &f64| match (mean / most * 8.0).ceil() as usize {
@@ -244,7 +248,7 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
     means.iter().map(height).collect()
 }
 
-/// What did not end, targets that were missed, and results that are not to be trusted.
+/// Lists unfinished runs, violations, failures, missed targets and unreliable results.
 fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> Vec<String> {
     let mut lines = Vec::new();
     let mut say = |text: String| lines.extend(paragraph(&text, 2));
@@ -348,7 +352,7 @@ fn cut(text: &str, most: usize) -> String {
     text.chars().take(most - 1).chain(['…']).collect()
 }
 
-/// Lines of at most [`COLUMNS`] characters, indented; longer words are cut.
+/// Wraps text into indented lines of at most [`COLUMNS`] characters. Longer words are truncated.
 fn paragraph(text: &str, indent: usize) -> Vec<String> {
     let words: Vec<String> = text.split_whitespace().map(|word| cut(word, COLUMNS - indent - 2)).collect();
     if words.is_empty() { Vec::new() } else { wrapped(&words.join(" "), &" ".repeat(indent), COLUMNS) }

@@ -1,5 +1,5 @@
-//! What must hold for the page as a whole: nothing from elsewhere, nothing unescaped, not too large, readable
-//! in either theme.
+//! Tests of the page as a whole: it loads no external resources, escapes all text, stays within its size limit, and is
+//! readable in every theme.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::samples;
 
 const STYLE: &str = include_str!("report.css");
 
-/// Tags and attributes that would ask the network for something; namespaces of embedded pictures don't.
+/// Returns the external addresses that the page would request. The namespaces of embedded pictures are not requests.
 fn asks_for(page: &str) -> Vec<String> {
     let wanted =
         regex::Regex::new(r#"(?:src|href|action|data|poster)="([^"]*)"|url\(([^)]*)\)|@import[^;]*"#)
@@ -75,7 +75,7 @@ fn the_page_recommends_no_setting_that_a_trial_has_not_confirmed() {
 }
 
 #[test]
-fn the_page_holds_everything_and_asks_for_nothing() {
+fn page_is_complete_and_makes_no_network_requests() {
     let mut material = samples::material();
     material.runs[0].rows.iter_mut().for_each(|result| result.disturbed.clear());
     material.advice = Some(advice());
@@ -136,7 +136,7 @@ fn spoiled() -> RunResults {
 }
 
 #[test]
-fn no_name_becomes_a_part_of_the_page() {
+fn names_are_escaped_in_the_page() {
     let material = samples::bare(HOSTILE, spoiled());
     let recorded = |runs| Recorded { name: HOSTILE.into(), runs };
     let other = samples::bare("b", samples::run());
@@ -174,7 +174,7 @@ fn many_protocols_with_long_runs_still_fit() {
     assert!(page.contains("It would make this page too large") && page.contains(&place));
 }
 
-/// As many protocols, scenarios, faults and counted sizes as a whole `cargo bench` has.
+/// Returns material with as many protocols, scenarios, faults and cluster sizes as a whole `cargo bench` has.
 fn whole_bench() -> Material {
     let mut run = samples::run();
     let first: Vec<_> = run.results.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
@@ -194,7 +194,7 @@ fn whole_bench() -> Material {
             }
         }
     }
-    // Who is ahead of whom is not what this is about, and takes a minute to find out.
+    // Skip the rankings, which this test does not need and which take a minute to compute.
     run.analysis = Some(Analysis::default());
     samples::bare("all", run)
 }
@@ -211,7 +211,7 @@ fn a_whole_bench_fits_and_its_charts_keep_their_points() {
 }
 
 #[test]
-fn two_sides_show_what_their_profiles_differ_in() {
+fn comparison_page_shows_profile_differences() {
     let (home_a, home_b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let side = |name: &str, home: &std::path::Path, hashing: u64| {
         let mut material = samples::bare(name, samples::run());
@@ -227,23 +227,23 @@ fn two_sides_show_what_their_profiles_differ_in() {
     let (a, b) = (side("a", home_a.path(), 100), side("b", home_b.path(), 300));
     let page = compare_page(&a, &b, &comparison);
     assert!(text(&page).contains("stress/raft-rs: from A to B"), "{}", text(&page));
-    // 100 of 500 samples of hashing became 300 of 700.
+    // Hashing grew from 100 of 500 samples to 300 of 700.
     assert!(text(&page).contains("hashing and crypto 20.0 % 42.9 % +22.9 % ["), "{}", text(&page));
     assert!(text(&page).contains("crate blake3 20.0 % 42.9 % +22.9 % ["));
     assert_eq!(page.matches("<iframe").count(), 3, "the difference and both sides");
-    // What else differs is reported for all runs of a side, and not of its last.
+    // Differences between manifests are reported for all runs of a side, not only its last.
     assert!(text(&page).contains("Nothing: same commit, machine and command."));
     let mut mixed = b.clone();
     mixed.runs.insert(0, samples::with_rows(samples::run()));
     mixed.runs[0].run.manifest.commit = Some("another".into());
     assert!(text(&compare_page(&a, &mixed, &comparison)).contains("another"));
-    // One profile on both sides shows no difference.
+    // The same profile on both sides shows no difference.
     let alone = compare_page(&a, &a, &comparison);
     assert!(text(&alone).contains("so there is no difference to show"));
 }
 
 #[test]
-fn what_lies_beside_a_run_is_read_from_where_the_run_was_read() {
+fn run_folder_is_resolved_from_the_reference() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let id = "20261121T120000.000Z-latency";
@@ -264,17 +264,17 @@ fn what_lies_beside_a_run_is_read_from_where_the_run_was_read() {
 }
 
 #[test]
-fn a_time_that_no_clock_has_is_not_an_end() {
+fn page_renders_with_an_out_of_range_start_time() {
     let mut run = samples::run();
     run.started_unix_s = 1 << 63;
     let store = Store { home: samples::folder(), committed: None, fingerprint: String::new() };
-    // A folder with a time in its name is a candidate for its profile.
+    // The search for profiles compares the run's start time with the times in folder names.
     let page = page(&Material::of_run(&store, samples::with_rows(run), &samples::folder()));
     assert!(page.contains("never"));
 }
 
 #[test]
-fn a_run_of_nothing_has_a_page_too() {
+fn empty_run_has_a_page() {
     let mut run = samples::run();
     run.results.clear();
     run.analysis = None;
@@ -285,7 +285,7 @@ fn a_run_of_nothing_has_a_page_too() {
     );
 }
 
-/// Colours of one theme by name.
+/// Parses the colours of one theme, by name.
 fn theme(text: &str) -> BTreeMap<String, [f64; 3]> {
     let colour = regex::Regex::new(r"--([a-z]+[0-9]?): #([0-9a-f]{3,6})\b").unwrap();
     let channel = |text: &str| f64::from(u8::from_str_radix(text, 16).unwrap()) / 255.0;
@@ -302,7 +302,7 @@ fn theme(text: &str) -> BTreeMap<String, [f64; 3]> {
         .collect()
 }
 
-/// Contrast of two colours, as WCAG 2.2 defines it.
+/// Returns the contrast ratio of two colours, as WCAG 2.2 defines it.
 fn contrast(a: [f64; 3], b: [f64; 3]) -> f64 {
     let linear = |c: f64| if c <= 0.040_45 { c / 12.92 } else { ((c + 0.055) / 1.055).powf(2.4) };
     let luminance = |[r, g, b]: [f64; 3]| 0.2126 * linear(r) + 0.7152 * linear(g) + 0.0722 * linear(b);

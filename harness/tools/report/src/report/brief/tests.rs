@@ -23,7 +23,7 @@ fn faults_that_failed_do_not_hide_those_that_were_measured() {
 }
 
 #[test]
-fn every_protocol_has_a_median_whichever_of_them_read() {
+fn every_protocol_has_a_median_when_only_some_read() {
     let writer = of_kind("latency");
     let mut reader = writer.clone();
     reader.protocol = "abd".into();
@@ -50,10 +50,10 @@ fn set(result: &mut Row, name: &str, value: f64) {
 }
 
 #[test]
-fn scalability_shows_what_was_measured_under_the_size_that_it_was_measured_with() {
+fn scalability_shows_measured_throughput_under_its_cluster_size() {
     let of_size = |protocol: &str, replicas| {
         let mut result = of_kind("scalability");
-        // No smooth law goes through the best of these.
+        // No smooth fit passes through the highest of these rates.
         let rounds = [(1, 100e3), (4, 300e3), (16, 516e3), (64, 300e3), (256, 310e3)]
             .map(|(clients, rate)| Rounds { replicas, clients, rounds_per_s: vec![rate; 2] });
         let (found, metrics) = scalability(&rounds, 1);
@@ -66,7 +66,7 @@ fn scalability_shows_what_was_measured_under_the_size_that_it_was_measured_with(
 }
 
 #[test]
-fn a_constant_load_says_its_rate_its_cpu_use_and_that_it_was_too_much() {
+fn constant_load_shows_rate_cpu_use_and_overload() {
     let mut result = of_kind("latency");
     assert!(!brief_tables([&result]).contains("does not carry"));
     set(&mut result, "cpu_ns_per_commit", 34_000.0);
@@ -79,7 +79,7 @@ fn a_constant_load_says_its_rate_its_cpu_use_and_that_it_was_too_much() {
 }
 
 #[test]
-fn an_availability_stands_beside_each_outage_and_wide_tables_come_in_parts() {
+fn each_outage_has_its_availability_and_wide_tables_split() {
     let mut result = of_kind("fault_tolerance");
     let mut fault = result.faults[0].clone();
     fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
@@ -109,7 +109,7 @@ fn an_outage_beside_full_availability_is_explained() {
 }
 
 #[test]
-fn a_rate_at_which_something_else_ended_the_search_says_what() {
+fn note_names_the_limit_that_ended_the_search() {
     let mut result = of_kind("throughput");
     let knee = &mut result.throughput.as_mut().unwrap().knee;
     (knee.sustainable_per_s, knee.broke_at_per_s) = (Some(909.0), None);

@@ -1,37 +1,38 @@
-//! From values to places: scales, their ends, and ticks that people would choose.
+//! Maps values to positions in a chart: scales, their ranges, and round tick values.
 
 use consensus_bench_table::quantity;
 
 use super::chart::{Axis, Scale};
 
-/// Ticks on an axis, about.
+/// The approximate number of ticks on an axis.
 const TICKS: f64 = 5.0;
 
-/// An axis with its ends, laid along a stretch of the picture.
+/// An axis with its range of values, mapped to a range of the picture's coordinates.
 #[derive(Clone, Debug)]
 pub struct Ruler {
     scale: Scale,
     unit: String,
     categories: Vec<String>,
-    /// Ends in values as they are laid out: logarithms where the scale is one.
+    /// The range of values, as logarithms on a logarithmic scale.
     low: f64,
     high: f64,
-    /// Ends in the picture.
+    /// The range in the picture's coordinates.
     from: f64,
     to: f64,
 }
 
-/// A place on an axis that has a name.
+/// A labelled position on an axis.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tick {
-    /// Where in the picture.
+    /// The position in the picture.
     pub at: f64,
-    /// Its name.
+    /// The label.
     pub label: String,
 }
 
 impl Ruler {
-    /// Lays an axis that holds all values from `from` to `to`. Without values it goes from 0 to 1.
+    /// Lays out an axis that covers all `values` between the coordinates `from` and `to`. Without values, its range is
+    /// 0 to 1.
     pub fn lay(axis: &Axis, values: impl IntoIterator<Item = f64>, from: f64, to: f64) -> Ruler {
         let of = |value: f64| position(axis.scale, value);
         let finite = values.into_iter().map(of).filter(|value| value.is_finite());
@@ -43,7 +44,7 @@ impl Ruler {
         match axis.scale {
             Scale::Linear => {
                 low = low.min(0.0);
-                // A little room above the highest mark.
+                // Leave a little room above the highest mark.
                 high += (high - low) * 0.06;
             }
             Scale::Log => (low, high) = (low - 0.08, high + 0.08),
@@ -66,15 +67,15 @@ impl Ruler {
         }
     }
 
-    /// Where a value is in the picture; what lies beyond an end is at it.
+    /// Returns the position of a value in the picture, clamped to the ends of the axis.
     pub fn at(&self, value: f64) -> f64 {
         let share = (position(self.scale, value) - self.low) / (self.high - self.low);
-        // A logarithm of 0 lies beyond the lower end.
+        // The logarithm of 0 is below the lower end.
         let share = if share.is_nan() { 0.0 } else { share.clamp(0.0, 1.0) };
         self.from + share * (self.to - self.from)
     }
 
-    /// Names along the axis.
+    /// Returns the ticks of the axis.
     pub fn ticks(&self) -> Vec<Tick> {
         let values = match self.scale {
             Scale::Linear => linear_ticks(self.low, self.high),
@@ -94,7 +95,7 @@ impl Ruler {
     }
 }
 
-/// A value as it is laid out.
+/// Transforms a value by the scale: logarithmic scales take its logarithm.
 fn position(scale: Scale, value: f64) -> f64 {
     match scale {
         Scale::Linear | Scale::Categories => value,
@@ -102,7 +103,7 @@ fn position(scale: Scale, value: f64) -> f64 {
     }
 }
 
-/// Multiples of 1, 2 or 5 times a power of ten.
+/// Returns ticks at multiples of 1, 2 or 5 times a power of ten.
 fn linear_ticks(low: f64, high: f64) -> Vec<f64> {
     let rough = (high - low) / TICKS;
     let power = 10f64.powf(rough.log10().floor());
@@ -112,7 +113,8 @@ fn linear_ticks(low: f64, high: f64) -> Vec<f64> {
     (first..=last).map(|index| index as f64 * step).collect()
 }
 
-/// Powers of ten; between few of them also twice and five times each. Ends are logarithms.
+/// Returns ticks at powers of ten, with values in between if the range has few decades. `low` and `high` are
+/// logarithms.
 fn log_ticks(low: f64, high: f64) -> Vec<f64> {
     let decades = high - low;
     let factors: &[f64] = match decades {
@@ -120,7 +122,7 @@ fn log_ticks(low: f64, high: f64) -> Vec<f64> {
         some if some < 2.6 => &[1.0, 2.0, 5.0],
         _ => &[1.0],
     };
-    // Ten names are too many along one axis.
+    // Skip powers if the axis would have too many labels.
     let step = (decades / 7.0).ceil().max(1.0) as usize;
     let powers = (low.floor() as i32..=high.ceil() as i32).step_by(step);
     powers
@@ -129,7 +131,7 @@ fn log_ticks(low: f64, high: f64) -> Vec<f64> {
         .collect()
 }
 
-/// A quantile from its place on the tail axis: `99.9 %`.
+/// Formats a position on the tail axis as a percentile, such as `99.9 %`.
 pub fn percentile(tail: f64) -> String {
     let below = 100.0 - 100.0 / tail;
     let nines = tail.log10().round() as usize;
@@ -137,7 +139,7 @@ pub fn percentile(tail: f64) -> String {
     if tail <= 1.0 { "0 %".into() } else { format!("{below:.decimals$} %") }
 }
 
-/// A round value with its unit, without zeros that say nothing: `10 µs`, `2.5k/s`.
+/// Formats a round value with its unit and without trailing zeros, such as `10 µs` or `2.5k/s`.
 pub fn tick_label(value: f64, unit: &str) -> String {
     let label = match unit {
         "s" => format!("{value:.3} s"),
@@ -148,7 +150,7 @@ pub fn tick_label(value: f64, unit: &str) -> String {
     without_zeros(&label)
 }
 
-/// A number without the zeros behind its point.
+/// Removes the trailing zeros after a number's decimal point.
 fn without_zeros(text: &str) -> String {
     let end = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '-')).unwrap_or(text.len());
     let (number, rest) = text.split_at(end);
@@ -189,7 +191,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_the_values_marks_and_ticks_are_within_the_axis(
+        fn marks_and_ticks_stay_within_the_axis(
             values in proptest::collection::vec(any::<f64>(), 0..9),
             scale in prop::sample::select(vec![Scale::Linear, Scale::Log, Scale::Tail, Scale::Categories]),
         ) {

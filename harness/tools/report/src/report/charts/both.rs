@@ -1,4 +1,4 @@
-//! The curves of two programs in one picture.
+//! Charts that show the curves of the base and the head together.
 
 use consensus_bench_compare::answer::{Curve, CurvePoint};
 
@@ -8,7 +8,7 @@ use super::{both_scales, ids};
 const ABOUT: &str = "Both programs ran in turn at shares of the baseline's highest rate. Each mark is the median of three short \
                      blocks, so the curves illustrate the verdicts and decide nothing.";
 
-/// A value of both sides.
+/// A function that returns a point's value for the base and the head.
 type Value = fn(&CurvePoint) -> Option<(f64, f64)>;
 
 const VIEWS: [(&str, &str, Value); 3] = [
@@ -17,7 +17,7 @@ const VIEWS: [(&str, &str, Value); 3] = [
     ("CPU time", "CPU time per commit", |point| point.cpu_ns),
 ];
 
-/// None without curves.
+/// Returns the card, or `None` if there are no curves.
 pub(in super::super) fn card(curves: &[Curve]) -> Option<Card> {
     let views = VIEWS.into_iter().flat_map(|(metric, label, of)| {
         let series = |curve: &Curve, side: &str, style, of_side: fn((f64, f64)) -> f64| Series {

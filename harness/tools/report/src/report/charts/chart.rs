@@ -1,28 +1,28 @@
-//! A chart as plain data: what is drawn, what is exported, and what golden tests hold.
+//! Charts as plain data, which is drawn, exported, and checked by snapshot tests.
 
 use serde::Serialize;
 
-/// Charts of one question, of which a reader looks at one at a time.
+/// The charts that answer one question. The page shows one of them at a time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Card {
-    /// Names it in links: `latency-throughput`.
+    /// The id used in links, such as `latency-throughput`.
     pub id: String,
     /// The question.
     pub title: String,
-    /// How to read it, in a sentence or two.
+    /// An explanation of how to read the charts, in a sentence or two.
     pub about: String,
-    /// The charts, the one that answers first.
+    /// The charts, starting with the one that best answers the question.
     pub views: Vec<View>,
 }
 
 /// One chart of a card.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct View {
-    /// Of what: a scenario, a place.
+    /// The subject, such as a scenario or a topology.
     pub subject: String,
-    /// What is shown: a metric, a fault.
+    /// The quantity shown, such as a metric or a fault.
     pub metric: String,
-    /// On which scale; empty when there is but one.
+    /// The name of the scale, or an empty string if there is only one.
     pub scale: String,
     /// The chart.
     pub chart: ChartData,
@@ -31,72 +31,71 @@ pub struct View {
 /// One chart.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ChartData {
-    /// What it shows, for those who don't see it and for files.
+    /// The title, used by screen readers and in exported files.
     pub title: String,
-    /// How points become marks.
+    /// The kind of chart.
     pub form: Form,
-    /// To the right.
+    /// The horizontal axis.
     pub x: Axis,
-    /// Upwards; of rows, downwards.
+    /// The vertical axis. It points upwards, or downwards in a chart of rows.
     pub y: Axis,
-    /// What is compared.
+    /// The series that are compared.
     pub series: Vec<Series>,
-    /// Stretches of x that mean something.
+    /// The highlighted ranges of x.
     pub bands: Vec<Band>,
-    /// Values that mean something.
+    /// The reference lines.
     pub references: Vec<Reference>,
-    /// Where the axis of y ends although there are values beyond, which are drawn at its end; none where it holds
-    /// all of them.
+    /// The upper limit of the y axis, or `None` if the axis covers all values. Larger values are drawn at the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub y_at_most: Option<f64>,
-    /// Values that its axes hold besides, because it stands beside a chart that has them.
+    /// Additional values that the axes must cover, taken from the chart that is shown beside this one.
     #[serde(skip)]
     pub beside: Held,
-    /// Points that are not drawn because neighbours stand for them.
+    /// The number of points removed by downsampling.
     #[serde(skip)]
     pub thinned_away: usize,
-    /// What a reader must know.
+    /// The notes shown below the chart.
     pub notes: Vec<String>,
 }
 
-/// Values that the axes of a chart hold.
+/// The values that the axes of a chart must cover.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Held {
-    /// To the right.
+    /// The values on the x axis.
     pub x: Vec<f64>,
-    /// Upwards.
+    /// The values on the y axis.
     pub y: Vec<f64>,
 }
 
-/// How points become marks.
+/// The kind of a chart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Form {
-    /// y against x, points joined in their order.
+    /// A plot of y against x, with the points joined in order.
     Lines,
-    /// A row for each category of y, and in it a mark at x for each series.
+    /// A row for each category of y, with a mark at x for each series.
     Dots,
-    /// A row for each category of y, and in it the series one after the other.
+    /// A row for each category of y, with the series as stacked bars.
     Stacks,
-    /// Categories of x as places, y as the distance from the series' place to each of them.
+    /// A map. The categories of x are places, and y is the distance from the series' place to each of them.
     Map,
 }
 
-/// One direction of a chart.
+/// An axis of a chart.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Axis {
-    /// What it measures.
+    /// The label.
     pub label: String,
-    /// Unit of its values, as metrics name it: `ns`, `1/s`, `s`.
+    /// The unit of the values, as metrics name it: `ns`, `1/s`, `s`.
     pub unit: String,
-    /// How values become distances.
+    /// The scale.
     pub scale: Scale,
-    /// Names of the values 0, 1, 2 …; empty unless they have names.
+    /// The names of the values 0, 1, 2 …, or an empty list for a numeric axis.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub categories: Vec<String>,
 }
 
-/// How values become distances.
+/// The mapping of an axis from values to distances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Scale {
@@ -104,102 +103,103 @@ pub enum Scale {
     Linear,
     /// Equal ratios are equal distances.
     Log,
-    /// As [`Scale::Log`], of 1/(1−q), where q is a quantile: each nine is as far from the next.
+    /// A [`Scale::Log`] of 1/(1−q), where q is a quantile, so that 90 %, 99 % and 99.9 % are equally spaced.
     Tail,
-    /// Numbered names.
+    /// Named categories, numbered from 0.
     Categories,
 }
 
-/// Points that belong together.
+/// A series of points in a chart.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Series {
-    /// What the legend says.
+    /// The name in the legend.
     pub name: String,
-    /// The protocol that it is of; none for what belongs to all.
+    /// The protocol that the series belongs to, or `None` if it applies to all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<String>,
-    /// How it is drawn.
+    /// The drawing style.
     pub style: Style,
-    /// Its points, in the order in which they are joined.
+    /// The points, in the order in which they are joined.
     pub points: Vec<Point>,
 }
 
-/// How a series is drawn.
+/// The drawing style of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Style {
-    /// Measured: a line with marks.
+    /// Measured values, drawn as a line with marks.
     Line,
-    /// Measured, and not joined.
+    /// Measured values, drawn as marks without a line.
     Marks,
-    /// Computed: a fit, a floor. A line without marks.
+    /// Computed values such as a fit or a floor, drawn as a line without marks.
     Model,
 }
 
-/// A value, in units of its axes.
+/// A data point, in the units of its axes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Point {
-    /// To the right.
+    /// The x value.
     pub x: f64,
-    /// Upwards, or the number of a category.
+    /// The y value, or the index of a category.
     pub y: f64,
-    /// Lower end of the 95 % interval or range of the measured value: y, or x of rows.
+    /// The lower end of the measured value's 95 % confidence interval or range. The measured value is y, or x in a
+    /// chart of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lower: Option<f64>,
-    /// Upper end.
+    /// The upper end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upper: Option<f64>,
-    /// Something limits it, which `note` says; its mark is hollow.
+    /// Whether the mark is hollow, because the value has a caveat that `note` explains.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub hollow: bool,
-    /// What is to be said of it beside its values.
+    /// A remark that is shown beside the values.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
 }
 
-/// A stretch of x.
+/// A highlighted range of x.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Band {
-    /// Its beginning.
+    /// The start.
     pub from: f64,
-    /// Its end.
+    /// The end.
     pub to: f64,
-    /// What it is.
+    /// The label.
     pub label: String,
-    /// Whether it is a fault, or merely a phase.
+    /// Whether the band is a fault rather than a phase.
     pub is_fault: bool,
 }
 
-/// A value that means something.
+/// A reference line at a fixed value.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Reference {
-    /// Whether it is a value of x; otherwise of y.
+    /// Whether the value is on the x axis rather than the y axis.
     pub of_x: bool,
     /// The value.
     pub at: f64,
-    /// What it is.
+    /// The label.
     pub label: String,
 }
 
 impl Axis {
-    /// An axis of values.
+    /// Creates a numeric axis.
     pub fn of(label: &str, unit: &str, scale: Scale) -> Axis {
         Axis { label: label.into(), unit: unit.into(), scale, categories: Vec::new() }
     }
 
-    /// An axis of names.
+    /// Creates an axis of categories.
     pub fn named(label: &str, categories: Vec<String>) -> Axis {
         Axis { label: label.into(), unit: String::new(), scale: Scale::Categories, categories }
     }
 }
 
 impl Point {
-    /// A value without an interval.
+    /// Creates a point without an interval.
     pub fn at(x: f64, y: f64) -> Point {
         Point { x, y, ..Point::default() }
     }
 
-    /// Whether it can be drawn on these axes: a logarithm has no zero.
+    /// Returns whether the point can be drawn on these axes. A logarithmic axis has no zero.
     fn fits(&self, x: &Axis, y: &Axis) -> bool {
         let fits = |value: f64, axis: &Axis| {
             value.is_finite() && (value > 0.0 || !matches!(axis.scale, Scale::Log | Scale::Tail))
@@ -209,7 +209,7 @@ impl Point {
 }
 
 impl ChartData {
-    /// Ends the scale of a chart of commits at this rate if a burst exceeds it, and says so.
+    /// Limits the y axis of a chart of commits to this rate if a burst exceeds it, and adds a note.
     pub(super) fn clip_bursts(&mut self, most_per_s: f64) {
         if self.series.iter().flat_map(|series| &series.points).any(|point| point.y > most_per_s) {
             self.y_at_most = Some(most_per_s);
@@ -219,13 +219,13 @@ impl ChartData {
         }
     }
 
-    /// A chart of lines without bands, references and notes.
+    /// Creates a line chart without bands, references or notes.
     pub fn lines(title: String, x: Axis, y: Axis, series: Vec<Series>) -> ChartData {
         ChartData::new(title, Form::Lines, x, y, series)
     }
 
-    /// A chart without bands, references and notes. Points that have no place on its axes are left out, which
-    /// a note says, and so are series without points.
+    /// Creates a chart without bands or references. Points that can't be drawn on its axes are left out with a note,
+    /// and empty series are removed.
     pub fn new(title: String, form: Form, x: Axis, y: Axis, mut series: Vec<Series>) -> ChartData {
         let mut left_out = 0;
         for one in &mut series {
@@ -254,7 +254,7 @@ impl ChartData {
         }
     }
 
-    /// The values that its axes have to hold.
+    /// Returns the values that the axes must cover.
     pub fn held(&self) -> Held {
         let points = || self.series.iter().flat_map(|series| &series.points);
         let of = |of_x: bool| self.references.iter().filter(move |one| one.of_x == of_x).map(|one| one.at);
@@ -285,16 +285,16 @@ impl ChartData {
         held
     }
 
-    /// The same chart with axes that hold another one's values too, so that both can be compared by eye.
+    /// Returns this chart with axes that also cover the values of `other`, so that the two can be compared visually.
     pub fn beside(&self, other: &ChartData) -> ChartData {
         let y_at_most = self.y_at_most.zip(other.y_at_most).map(|(own, others)| own.max(others));
         ChartData { beside: other.held(), y_at_most: y_at_most.or(self.y_at_most), ..self.clone() }
     }
 
-    /// Leaves at most this many points in each series, and says so.
+    /// Downsamples each series to at most `most` points, and adds a note.
     ///
-    /// Of each stretch the lowest and the highest value stay, so that neither a gap nor a peak is lost. Points with
-    /// which something limits stay whatever their number is.
+    /// The minimum and the maximum of each interval are kept, so that no gap or peak is lost. Hollow points are always
+    /// kept, even beyond `most`.
     pub fn thin(&mut self, most: usize) {
         let mut longest = 0;
         for series in &mut self.series {
@@ -312,7 +312,7 @@ impl ChartData {
         }
     }
 
-    /// The same chart on another scale of y.
+    /// Returns this chart with another scale on the y axis.
     pub fn on(&self, scale: Scale) -> ChartData {
         let y = Axis { scale, ..self.y.clone() };
         let again = ChartData::new(self.title.clone(), self.form, self.x.clone(), y, self.series.clone());
@@ -327,7 +327,7 @@ impl ChartData {
         }
     }
 
-    /// Whether there is nothing to draw.
+    /// Returns whether there is nothing to draw.
     pub fn is_empty(&self) -> bool {
         self.series.is_empty()
     }
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn thinning_keeps_a_gap_and_a_peak_and_says_so() {
+    fn thinning_keeps_gaps_and_peaks_and_adds_a_note() {
         let mut values = vec![100.0; 1_000];
         values[357] = 0.0;
         values[811] = 900.0;
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn thinning_keeps_what_is_marked() {
+    fn thinning_keeps_hollow_points() {
         let mut marked = series(&[1.0, 5.0, 3.0, 9.0, 4.0, 1.0]);
         marked.points[2].hollow = true;
         let axis = || Axis::of("", "s", Scale::Linear);
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zero_is_not_drawn_on_a_logarithmic_scale_and_that_is_said() {
+    fn zero_on_a_log_scale_is_dropped_with_a_note() {
         let axis = |scale| Axis::of("", "s", scale);
         let of = |values: &[f64]| {
             ChartData::lines("t".into(), axis(Scale::Linear), axis(Scale::Log), vec![series(values)])

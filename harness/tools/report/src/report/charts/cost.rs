@@ -1,5 +1,5 @@
-//! What a commit costs in messages and bytes, by size of the cluster, against the floor that no protocol of
-//! its kind can go below.
+//! Charts of the messages and bytes per commit by cluster size, with the floor that no protocol of the same kind can go
+//! below.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::report::material::{Material, Rows};
 const ABOUT: &str = "These counts come from virtual time, so they are the same on every machine. Dashed lines without \
                      marks show the floor: the theoretical minimum for that kind of protocol.";
 
-/// Costs that are drawn.
+/// The costs that are drawn, each with its metric, label and unit.
 const COSTS: [(&str, &str, &str); 5] = [
     ("messages_per_commit", "messages per commit", "1"),
     ("bytes_per_commit", "bytes per commit", "bytes"),
@@ -24,7 +24,7 @@ const COSTS: [(&str, &str, &str); 5] = [
     ("client_latency_ns_p50", "median latency of clients", "ns"),
 ];
 
-/// The card of all scenarios that were counted.
+/// Returns the card for all scenarios with exact counts.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
@@ -46,8 +46,8 @@ fn cells<'a>(result: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
     cells.filter(|cell| cell.offered_per_s.is_none())
 }
 
-/// Topologies and numbers of clients that were counted with more than one size of cluster. Where only latency
-/// depends on the place, one place shows the counts; a size alone has its place in the tables.
+/// Returns the combinations of topology and client count that were counted with more than one cluster size.
+/// Combinations with a single size appear only in the tables.
 fn combinations(rows: &Rows) -> Vec<(String, usize)> {
     let mut all: Vec<(String, usize)> = Vec::new();
     for cell in rows.shown().flat_map(cells) {

@@ -1,4 +1,4 @@
-//! Faults: commits around each of them, and how long it took to come back.
+//! Charts of faults: the commit rate around each fault, and the time to recover.
 
 use consensus_bench_data::metric::{Key, Part};
 use consensus_bench_data::results::{FaultCycle, FaultResult};
@@ -14,30 +14,30 @@ const RECOVERY: &str = "For each fault, the outage (the longest time without a c
                         was back at 95 % of its earlier level. Further left is better. A fault that was injected many \
                         times also has a chart of its outage distribution.";
 
-/// The fault that is looked at first.
+/// The fault that is shown first.
 const FIRST: &str = "crash_leader";
 
-/// The axis goes up to this many times the rate before: what is served at once after an outage would flatten
-/// all else.
+/// The limit of the y axis, as a multiple of the rate before the fault. The burst after an outage would otherwise
+/// flatten the rest of the chart.
 const MOST_OF_RATE: f64 = 2.5;
 
-/// Fewer outages than this are not a distribution.
+/// The minimum number of outages for drawing their distribution.
 const OFTEN: usize = 5;
 
-/// What is drawn of a fault.
+/// The metrics of a fault that are drawn, with their labels.
 const TIMES: [(&str, &str); 2] = [
     ("unavailability_ns", "longest time without a commit"),
     ("recovered_ns", "until back at 95 % of the rate"),
 ];
 
-/// Commits around each fault.
+/// Returns the card with the commit rate around each fault.
 pub(super) fn outage_card(material: &Material) -> Option<Card> {
     let mut views: Vec<View> = Vec::new();
     for rows in material.scenarios() {
         let names = fault_names(&rows);
         views.extend(names.iter().map(|name| view(&rows.title, in_words(name), outage_chart(&rows, name))));
     }
-    // The leader's crash is what one asks about first, whichever scenario has it.
+    // The leader's crash comes first, whichever scenario has it.
     views.sort_by_key(|view| view.metric != in_words(FIRST));
     card(ids::OUTAGE, "What do clients see when a replica fails?", OUTAGE, views)
 }
@@ -76,7 +76,7 @@ fn timeline(cycle: &FaultCycle) -> Vec<Point> {
     timeline.commits.iter().enumerate().map(|(index, &commits)| Point::at(at(index), rate(commits))).collect()
 }
 
-/// A row for each fault, a mark for each protocol.
+/// Returns the card of recovery times, with a row for each fault and a mark for each protocol.
 pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
@@ -113,7 +113,7 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     card(ids::RECOVERY, "How long does recovery take?", RECOVERY, views)
 }
 
-/// Every outage of a fault that was given often, from the shortest to the longest.
+/// Returns the cumulative distribution of a fault's outages, for the rows that injected it often enough.
 fn spread(rows: &Rows, name: &str) -> ChartData {
     let often = rows.shown().filter_map(|result| {
         let cycles = &fault_of(result, name)?.cycles;
@@ -168,7 +168,7 @@ fn fault_of<'a>(result: &'a Row, name: &str) -> Option<&'a FaultResult> {
     result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())
 }
 
-/// Faults that some row was given, in the order in which they first appear.
+/// Returns the names of the faults that any row measured, in order of first appearance.
 fn fault_names<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
     let mut names: Vec<&str> = Vec::new();
     for fault in rows.shown().flat_map(|result| &result.faults) {

@@ -1,4 +1,4 @@
-//! Latency against throughput: how much a protocol holds before its latency leaves the ground.
+//! Charts of latency against throughput, which show how much load a protocol sustains before its latency rises.
 
 use consensus_bench_data::results::{CurvePoint, ThroughputSummary};
 use consensus_bench_data::row::Row;
@@ -11,13 +11,13 @@ use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; right is more, and lower is better. The last \
                      full mark of a line is its knee: the highest rate at which a young cluster met the target without a growing queue.";
-/// Rates within this factor of each other are one mark.
+/// The factor within which rates are merged into one mark.
 const ALIKE: f64 = 1.1;
 
-/// A value of a result's curve at one of its points.
+/// A function that returns a value at one point of a result's curve.
 type Value = fn(&Row, &CurvePoint) -> Option<f64>;
 
-/// The views: a name, what the axis measures, and its values.
+/// The views, each with its name, its axis label and its values.
 const VIEWS: [(&str, &str, Value); 3] = [
     ("p99", "p99 of the response time", |_, point| Some(point.p99_ns as f64)),
     ("p50", "p50 of the response time", |_, point| Some(point.p50_ns as f64)),
@@ -58,7 +58,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
     views
 }
 
-/// The card of all scenarios that search for the knee.
+/// Returns the card for all scenarios that search for the knee.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let views = material.scenarios().iter().flat_map(views_of).collect();
     super::card(
@@ -69,8 +69,8 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     )
 }
 
-/// The marks of a curve. It rises to the knee, and ends with the first rate that is clearly beyond it. Rates that
-/// held close together are one mark, at their median.
+/// Returns the marks of a curve, up to the knee and then the first rate that is clearly beyond it. Sustained rates that
+/// are close together become one mark, with their median value.
 fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) -> Vec<Point> {
     let knee = summary.knee.sustainable_per_s.unwrap_or(0.0);
     let mut rates = Vec::from_iter(&summary.curve);

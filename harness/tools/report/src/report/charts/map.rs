@@ -1,4 +1,4 @@
-//! Places by their distances: a map whose distances follow the delays, as far as a plane allows.
+//! Draws a map of places whose distances approximate their delays, as far as a plane allows.
 
 use maud::{Markup, html};
 
@@ -7,12 +7,12 @@ use super::marks::{number, picture, shown};
 
 const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 320.0;
-/// Room for names around the places.
+/// The margin for names around the places.
 const MARGIN_X: f64 = 74.0;
 const MARGIN_Y: f64 = 34.0;
-/// Steps of the layout; it settles long before.
+/// The number of layout iterations. The layout converges much earlier.
 const STEPS: usize = 300;
-/// With more links than these, their numbers would cover the map.
+/// The maximum number of links that get labels. More labels would cover the map.
 const MOST_LABELS: usize = 12;
 
 /// Draws places, and the links between them with their delays.
@@ -46,7 +46,7 @@ pub(super) fn draw(chart: &ChartData) -> Markup {
     )
 }
 
-/// Mean of both directions, between any two places.
+/// Returns the distance between each pair of places, as the mean of both directions.
 fn distances(chart: &ChartData) -> Vec<Vec<f64>> {
     let count = chart.x.categories.len();
     let mut distances = vec![vec![0.0; count]; count];
@@ -62,7 +62,7 @@ fn distances(chart: &ChartData) -> Vec<Vec<f64>> {
     distances
 }
 
-/// Places in a plane, by majorisation of the stress (SMACOF: de Leeuw 1977), from a circle on.
+/// Lays out the places in a plane by stress majorisation (SMACOF: de Leeuw 1977), starting from a circle.
 fn layout(distances: &[Vec<f64>]) -> Vec<(f64, f64)> {
     let count = distances.len();
     let longest = distances.iter().flatten().copied().fold(f64::MIN_POSITIVE, f64::max);
@@ -76,7 +76,7 @@ fn layout(distances: &[Vec<f64>]) -> Vec<(f64, f64)> {
             for other in (0..count).filter(|&other| other != at) {
                 let (dx, dy) = (places[at].0 - places[other].0, places[at].1 - places[other].1);
                 let apart = dx.hypot(dy).max(1e-9);
-                // Places without a delay between them would lie upon each other.
+                // Places without a delay between them would overlap.
                 let wanted = distances[at][other].max(longest * 0.05);
                 moved.0 += places[other].0 + wanted * dx / apart;
                 moved.1 += places[other].1 + wanted * dy / apart;
@@ -90,7 +90,7 @@ fn layout(distances: &[Vec<f64>]) -> Vec<(f64, f64)> {
     places
 }
 
-/// The same places within the picture, to one scale in both directions unless they lie on a line.
+/// Centres the places in the picture, and scales them by the same factor in both directions.
 fn fitted(places: &[(f64, f64)]) -> Vec<(f64, f64)> {
     let ends = |of: fn(&(f64, f64)) -> f64| {
         let (low, high) = places
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn places_are_as_far_apart_as_their_delays() {
-        // A right triangle, which a plane holds exactly.
+        // A right triangle, which can be embedded in a plane exactly.
         let distances = vec![vec![0.0, 30.0, 40.0], vec![30.0, 0.0, 50.0], vec![40.0, 50.0, 0.0]];
         let places = layout(&distances);
         for a in 0..3 {

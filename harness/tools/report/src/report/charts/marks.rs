@@ -1,4 +1,4 @@
-//! What all pictures are made of: their frame, numbers, marks and titles.
+//! The elements that all charts share: the frame, numbers, marks and titles.
 
 use consensus_bench_table::quantity;
 use maud::{Markup, html};
@@ -7,7 +7,7 @@ use super::axes::{percentile, tick_label};
 use super::chart::{Axis, ChartData, Form, Point, Scale, Series};
 use crate::report::identity::{Look, Looks};
 
-/// The frame of a picture: its size, and what it says to those who don't see it.
+/// Renders the SVG element of a chart, with its size and its label for screen readers.
 pub(super) fn picture(chart: &ChartData, width: f64, height: f64, inside: Markup) -> Markup {
     html! {
         svg.chart viewBox={ "0 0 " (number(width)) " " (number(height)) } role="img" aria-label=(chart.title) {
@@ -16,18 +16,18 @@ pub(super) fn picture(chart: &ChartData, width: f64, height: f64, inside: Markup
     }
 }
 
-/// A number of the picture: a tenth of a unit is finer than anyone sees.
+/// Formats a coordinate with at most one decimal, which is finer than anyone can see.
 pub(super) fn number(value: f64) -> String {
     let text = format!("{value:.1}");
     text.strip_suffix(".0").map(str::to_string).unwrap_or(text)
 }
 
-/// The look of a series: its protocol's, or one by its number.
+/// Returns the look of a series' protocol, or a look chosen by `index` if it has no protocol.
 pub fn look_of(series: &Series, index: usize, looks: &Looks) -> Look {
     series.protocol.as_deref().map_or_else(|| Look::number(index), |protocol| looks.get(protocol))
 }
 
-/// A value as people read it on an axis.
+/// Formats a value of an axis for people to read.
 pub fn shown(value: f64, axis: &Axis) -> String {
     match (axis.scale, axis.unit.as_str()) {
         (Scale::Tail, _) => percentile(value),
@@ -38,7 +38,7 @@ pub fn shown(value: f64, axis: &Axis) -> String {
     }
 }
 
-/// What a mark's title says: whose it is, where it is, how sure that is.
+/// Returns the tooltip of a mark: its series, value, interval, position and note.
 pub(super) fn title_of(series: &Series, point: &Point, chart: &ChartData) -> String {
     let (measured, at, value) = match chart.form {
         Form::Lines | Form::Map => (&chart.y, shown(point.x, &chart.x), point.y),
@@ -55,7 +55,7 @@ pub(super) fn title_of(series: &Series, point: &Point, chart: &ChartData) -> Str
     title
 }
 
-/// A mark with what it stands for.
+/// Renders a mark with its tooltip.
 pub(super) fn mark(look: Look, hollow: bool, x: f64, y: f64, title: &str) -> Markup {
     html! {
         use class=(if hollow { "m hollow" } else { "m" }) href={ "#m" (look.shape) } x=(number(x)) y=(number(y)) {

@@ -1,4 +1,4 @@
-//! The charts of a report, and their data: the one place from which pictures and exports are made.
+//! The charts of a report and their data, from which both the pictures and the exports are made.
 
 pub mod axes;
 pub(super) mod both;
@@ -22,10 +22,10 @@ pub use svg::draw;
 
 use super::material::Material;
 
-/// Points of a series that are drawn, at most.
+/// The maximum number of points drawn for a series.
 pub const MOST_POINTS: usize = 160;
 
-/// Names of the cards that advice and verdicts refer to.
+/// The ids of the cards, which advice and verdicts link to.
 pub mod ids {
     /// Latency against throughput.
     pub const LOAD: &str = "latency-throughput";
@@ -35,9 +35,9 @@ pub mod ids {
     pub const OVER_TIME: &str = "over-time";
     /// Commits around a fault.
     pub const OUTAGE: &str = "outage";
-    /// How long it took to come back from each fault.
+    /// The time to recover from each fault.
     pub const RECOVERY: &str = "recovery";
-    /// Where the time of a request goes.
+    /// The breakdown of a request's time.
     pub const PARTS: &str = "latency-parts";
     /// CPU, memory and network over time.
     pub const RESOURCES: &str = "resources";
@@ -47,13 +47,13 @@ pub mod ids {
     pub const COST: &str = "cost";
     /// Metrics over earlier runs.
     pub const TREND: &str = "trend";
-    /// Where replicas are.
+    /// The locations of the replicas.
     pub const TOPOLOGY: &str = "topology";
     /// Flame graphs.
     pub const PROFILE: &str = "profile";
 }
 
-/// All charts that the material has data for, thinned to at most this many points in a series.
+/// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     let all = [
         load::card(material),
@@ -75,18 +75,18 @@ pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     cards
 }
 
-/// A card of these views; none when there is nothing to draw.
+/// Returns a card with these views, or `None` if there is nothing to draw.
 fn card(id: &str, title: &str, about: &str, mut views: Vec<View>) -> Option<Card> {
     views.retain(|view| !view.chart.is_empty());
     (!views.is_empty()).then(|| Card { id: id.into(), title: title.into(), about: about.into(), views })
 }
 
-/// A chart on its own scale.
+/// Returns the view of a chart that has only one scale.
 fn view(subject: impl Into<String>, metric: impl Into<String>, chart: ChartData) -> View {
     View { subject: subject.into(), metric: metric.into(), scale: String::new(), chart }
 }
 
-/// A chart of which the logarithmic scale comes first, and the linear one with it.
+/// Returns two views of a chart: on a logarithmic scale first, and then on a linear one.
 fn both_scales(subject: &str, metric: &str, chart: ChartData) -> [View; 2] {
     let linear = chart.on(chart::Scale::Linear);
     let of = |scale: &str, chart| View {

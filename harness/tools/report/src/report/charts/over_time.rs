@@ -1,4 +1,4 @@
-//! What happened when: commits, latency and failures of the load's intervals, and samples of resources.
+//! Charts over time: commits, latency and failures in each interval of the load, and samples of resource usage.
 
 use std::cmp::Reverse;
 
@@ -14,10 +14,10 @@ const LOAD: &str = "Each interval of the load, with phases shaded. Where a line 
                     system no longer keeps up. A ramp that continues to the breaking point differs between protocols.";
 const RESOURCES: &str = "Samples of the whole process, the load generator included, while the load ran.";
 
-/// The scale of commits ends at this many times the highest offered rate. Only a backlog can exceed that rate.
+/// The limit of the commit axis, as a multiple of the highest offered rate. Only a backlog can exceed that rate.
 const MOST_OF_OFFERED: f64 = 1.25;
 
-/// What is drawn of an interval.
+/// A function that returns the plotted value of an interval.
 type OfInterval = fn(&Interval) -> f64;
 const OF_INTERVALS: [(&str, &str, OfInterval); 3] = [
     ("commits per second", "1/s", |interval| interval.succeeded as f64 / interval.duration_s.max(1e-9)),
@@ -26,7 +26,7 @@ const OF_INTERVALS: [(&str, &str, OfInterval); 3] = [
 ];
 
 const FLUSHES: &str = "flushes to storage";
-/// What is drawn of a sample.
+/// A function that returns the plotted value of a sample.
 type OfSample = fn(&ResourceSample) -> Option<f64>;
 const OF_SAMPLES: [(&str, &str, OfSample); 6] = [
     ("cores busy with this process", "cores", |sample| sample.cpu_process),
@@ -37,12 +37,12 @@ const OF_SAMPLES: [(&str, &str, OfSample); 6] = [
     (FLUSHES, "1/s", |sample| Some(sample.syncs_per_s)),
 ];
 
-/// The load over time.
+/// Returns the card of the load over time.
 pub(super) fn load_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     let mut scenarios = material.scenarios();
     let phases = |rows: &Rows| rows.shown().map(|result| result.phases.len()).max().unwrap_or(0);
-    // The scenario with the most phases shows most.
+    // The scenario with the most phases is the most informative, so it comes first.
     scenarios.sort_by_key(|rows| Reverse(phases(rows)));
     for rows in scenarios.iter().filter(|rows| phases(rows) > 0) {
         for (index, (what, unit, of)) in OF_INTERVALS.into_iter().enumerate() {
@@ -51,7 +51,7 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
                 let offered = rows.shown().flat_map(intervals).map(|(_, one)| one.offered_per_s);
                 chart.clip_bursts(MOST_OF_OFFERED * offered.fold(0.0, f64::max));
             }
-            // Where nothing failed there is nothing to see.
+            // Skip the chart of failures if nothing failed.
             let is_idle = index == 2
                 && chart.series.iter().flat_map(|series| &series.points).all(|point| point.y == 0.0);
             if !is_idle {
@@ -88,7 +88,7 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
     chart
 }
 
-/// What was asked of each row; one line for all where it was the same.
+/// Returns the offered rate of each row, or a single series if it is the same for all rows.
 fn offered(rows: &Rows) -> Vec<Series> {
     let rates = |result: &Row| -> Vec<f64> { intervals(result).map(|(_, one)| one.offered_per_s).collect() };
     let of = |result: &Row, name: String, protocol: Option<String>| Series {
@@ -114,7 +114,7 @@ fn offered(rows: &Rows) -> Vec<Series> {
     }
 }
 
-/// All intervals with the start of their phase added to their own.
+/// Returns all intervals, each with its start time since the beginning of the first phase.
 fn intervals(result: &Row) -> impl Iterator<Item = (f64, &Interval)> {
     let mut start = 0.0;
     result.phases.iter().flat_map(move |phase| {
@@ -135,7 +135,7 @@ fn phases(result: &Row) -> Vec<Band> {
     bands
 }
 
-/// Resources over time.
+/// Returns the card of resource usage over time.
 pub(super) fn resources_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios().iter().filter(|rows| is_about_resources(material, rows)) {
@@ -157,7 +157,8 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
     card(ids::RESOURCES, "Which resources does it use?", RESOURCES, views)
 }
 
-/// Every load is sampled; where scenarios are about resources, these show them best.
+/// Returns whether these rows get resource charts. Every load is sampled, but if any scenario measures resources, only
+/// those scenarios are shown.
 fn is_about_resources(material: &Material, rows: &Rows) -> bool {
     let is_about = |result: &Row| result.work == Work::Resources;
     let any = material.results().any(is_about);

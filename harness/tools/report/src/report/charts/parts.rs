@@ -1,4 +1,4 @@
-//! Where the time of a request goes: its parts, one after the other.
+//! Charts that break a request's time down into its consecutive parts.
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
@@ -11,12 +11,12 @@ use crate::report::material::{Material, Rows};
 const ABOUT: &str = "Means over acknowledged requests, timed from when they were sent. The parts add up to the \
                      service time; look at the longest part first.";
 
-/// The card of all scenarios whose requests were timed in parts.
+/// Returns the card for all scenarios that timed the parts of their requests.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let timed = |rows: &&Rows| rows.shown().any(|result| result.metric("submission_ns_mean").is_some());
     let scenarios = material.scenarios();
     let about_latency = |rows: &&Rows| rows.shown().any(|result| result.work == Work::Latency);
-    // Every load is timed; where scenarios are about latency, these are enough.
+    // Every load is timed, but if any scenario measures latency, only those scenarios are shown.
     let any = scenarios.iter().filter(timed).any(|rows| about_latency(&rows));
     let chosen = scenarios.iter().filter(timed).filter(|rows| !any || about_latency(rows));
     let views = chosen.map(|rows| view(&rows.title, "mean time", chart(rows))).collect();
@@ -29,7 +29,7 @@ fn chart(rows: &Rows) -> ChartData {
     let has_log = shown.iter().any(|result| mean(result, Part::Fsync) > 0.0);
     let mut series: Vec<Series> = Vec::new();
     for part in Part::ALL.into_iter().filter(|&part| part != Part::Fsync) {
-        // The flush is a part of the wait for the quorum, and not one beside it.
+        // The fsync is part of the wait for the quorum, so it is subtracted from that wait.
         let flush = if part == Part::QuorumWait && has_log { 1.0 } else { 0.0 };
         if flush > 0.0 {
             series.push(parts(&shown, "local fsync", &|result| mean(result, Part::Fsync)));

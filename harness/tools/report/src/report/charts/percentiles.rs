@@ -1,4 +1,4 @@
-//! Percentile curves of response times, on the axis on which each nine is as far from the next.
+//! Percentile curves of response times, on an axis on which 90 %, 99 % and 99.9 % are equally spaced.
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{View, both_scales, card as card_of, ids};
@@ -9,12 +9,12 @@ const ABOUT: &str = "Response time of the slowest share of requests, from the mo
                      threads, which delays the requests of every system. With several load generators, each has a thin \
                      curve.";
 
-/// Places between two nines.
+/// The number of points from one nine to the next, such as from 99 % to 99.9 %.
 const STEPS: i32 = 8;
-/// Requests that must lie beyond the last point, so that it does not depend on a single request.
+/// The minimum number of requests beyond the last point, so that the point does not depend on a single request.
 const BEYOND: f64 = 3.0;
 
-/// The card of all scenarios with histograms.
+/// Returns the card for all scenarios with histograms.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let views = material.scenarios().iter().flat_map(|rows| views_of(material, rows)).collect();
     card_of(ids::PERCENTILES, "How long do the slowest requests take?", ABOUT, views)

@@ -1,5 +1,4 @@
-//! Rows of named things: a mark for each series in a row with its interval, or the series one after the
-//! other.
+//! Draws charts with a row per category: either a mark with its interval for each series, or stacked bars.
 
 use maud::{Markup, html};
 
@@ -12,12 +11,12 @@ const WIDTH: f64 = 520.0;
 const RIGHT: f64 = 18.0;
 const TOP: f64 = 10.0;
 const BOTTOM: f64 = 44.0;
-/// Height of a bar, and of the gap to the next row.
+/// The height of a bar, and the gap to the next row.
 const BAR: f64 = 20.0;
 const GAP: f64 = 8.0;
-/// Distance between two marks of one row.
+/// The vertical distance between two marks of one row.
 const APART: f64 = 8.0;
-/// Width of a character of a name, about.
+/// The approximate width of a character in a name.
 const CHARACTER: f64 = 6.9;
 
 /// Draws rows of marks or of stacked bars.
@@ -113,7 +112,7 @@ fn dots(
     }
 }
 
-/// Bars, the parts of each one after the other in the order of the series.
+/// Draws stacked bars, with their segments in the order of the series.
 fn stacks(chart: &ChartData, looks: &Looks, x: &Ruler, top_of: &dyn Fn(usize) -> f64) -> Markup {
     let mut reached = vec![0.0; chart.y.categories.len()];
     let mut bars = Vec::new();
@@ -135,7 +134,7 @@ fn stacks(chart: &ChartData, looks: &Looks, x: &Ruler, top_of: &dyn Fn(usize) ->
                         width=(number((end - start).max(0.0))) height=(number(BAR)) {
                         title { (title_of(series, point, chart)) }
                     }
-                    // A value is written where there is room for it.
+                    // Label a segment with its value only if the text fits.
                     @if end - start > shown(point.x, &chart.x).chars().count() as f64 * CHARACTER + 4.0 {
                         text.in-bar x=(number((start + end) / 2.0)) y=(number(top + 14.0)) text-anchor="middle" {
                             (shown(point.x, &chart.x))

@@ -1,4 +1,4 @@
-//! Throughput by clients and by replicas, with the law that was fitted to it.
+//! Charts of throughput by clients and by replicas, with the fitted Universal Scalability Law.
 
 use consensus_bench_data::results::{Scalability, ScalabilityCell, UslFit};
 use consensus_bench_data::row::Row;
@@ -11,10 +11,10 @@ const ABOUT: &str = "Closed loops: each client sends its next request when the l
                      marks are the Universal Scalability Law, fitted to the marks; where it bends, more clients only \
                      wait for each other.";
 
-/// Points of a fitted line.
+/// The number of points on a fitted line.
 const FIT_POINTS: usize = 40;
 
-/// The card of all scenarios with closed loops over sizes and clients.
+/// Returns the card for all scenarios with closed loops over cluster sizes and client counts.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
@@ -66,7 +66,7 @@ fn by_clients(rows: &Rows, replicas: usize) -> ChartData {
     )
 }
 
-/// The fitted law from one client to `most`.
+/// Returns the points of the fitted law, from one client to `most`.
 fn law(fit: &UslFit, most: f64) -> Vec<Point> {
     let (lambda, sigma, kappa) = (fit.lambda_per_s.value, fit.sigma.value, fit.kappa.value);
     let at =
@@ -77,7 +77,7 @@ fn law(fit: &UslFit, most: f64) -> Vec<Point> {
         .collect()
 }
 
-/// The most that any number of clients reached, for each size.
+/// Returns the chart of the highest throughput over all client counts, for each cluster size.
 fn by_replicas(rows: &Rows) -> ChartData {
     let series = found(rows).into_iter().map(|(result, found)| Series {
         name: rows.name_of(result),

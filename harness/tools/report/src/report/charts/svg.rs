@@ -1,5 +1,5 @@
-//! Charts as SVG. Colours, sizes of text and dash patterns are the style sheet's, so that one picture serves
-//! light and dark, screen and paper; what a mark stands for is in its title.
+//! Draws charts as SVG. The style sheet sets colours, text sizes and dash patterns, so that one picture works in light
+//! mode, dark mode and print. Each mark's title explains its value.
 
 use maud::{Markup, html};
 
@@ -10,15 +10,15 @@ use super::marks::{mark, number, picture, title_of};
 use super::{map, rows};
 use crate::report::identity::{Look, Looks};
 
-/// Size of a picture of lines; the page scales it.
+/// The size of a line chart. The page scales it.
 const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 320.0;
-/// Room for names along the axes.
+/// The margins for the labels of the axes.
 const LEFT: f64 = 66.0;
 const RIGHT: f64 = 14.0;
 const TOP: f64 = 22.0;
 const BOTTOM: f64 = 46.0;
-/// Marks of all series of a picture together, about: they are what makes a page large.
+/// The approximate total number of marks in a chart. It is limited because marks dominate the size of a page.
 const MARKS: usize = 240;
 
 /// Draws a chart.
@@ -50,7 +50,7 @@ fn lines(chart: &ChartData, looks: &Looks) -> Markup {
     )
 }
 
-/// A stretch of x: a phase lightly, a fault with hatching and its name.
+/// Draws a band: light shading for a phase, or hatching with a label for a fault.
 fn shade(band: &Band, index: usize, x: &Ruler) -> Markup {
     let (from, to) = (x.at(band.from), x.at(band.to));
     let class = match (band.is_fault, index % 2) {
@@ -58,7 +58,7 @@ fn shade(band: &Band, index: usize, x: &Ruler) -> Markup {
         (false, 0) => "phase",
         (false, _) => "phase alt",
     };
-    // A name that is wider than its stretch would lie upon the next one.
+    // A label that is wider than its band would overlap the next label.
     let fits = band.label.chars().count() as f64 * 6.6 <= to - from || band.is_fault;
     html! {
         rect class=(class) x=(number(from)) y=(number(TOP)) width=(number((to - from).max(1.0)))
@@ -71,7 +71,7 @@ fn shade(band: &Band, index: usize, x: &Ruler) -> Markup {
 
 fn grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
     let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
-    // Names of x that would touch each other are left out, the lines stay.
+    // Labels on the x axis that would overlap are left out, but their grid lines stay.
     let longest = x.iter().map(|tick| tick.label.chars().count()).max().unwrap_or(0) as f64 * 7.4 + 8.0;
     let mut free = f64::NEG_INFINITY;
     let mut is_free = |at: f64| {
@@ -94,7 +94,7 @@ fn grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
         text.axis-name x=(number((LEFT + right) / 2.0)) y=(number(HEIGHT - 8.0)) text-anchor="middle" {
             (chart.x.label)
         }
-        // Without bands their line is free for what y measures.
+        // Without bands, the y label goes into the line that their labels would occupy.
         @if chart.bands.is_empty() {
             text.axis-name x="2" y="13" { (chart.y.label) }
         } @else {
@@ -113,7 +113,7 @@ fn rule(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
             }
             text.rule-name x=(number(x.at(reference.at) + 4.0)) y=(number(TOP + 12.0)) { (reference.label) }
         } @else {
-            // Above the plot is the title of the axis.
+            // Near the top, the label goes below the line, because the axis title is above the plot.
             @let at = y.at(reference.at);
             @let label_y = if at < TOP + 16.0 { at + 13.0 } else { at - 5.0 };
             path.rule d={ "M" (number(LEFT)) " " (number(y.at(reference.at))) "H" (number(right)) } {

@@ -1,4 +1,4 @@
-//! Golden pictures of the stored run, and what must hold for any data.
+//! Snapshot tests of the stored run's charts, and properties that must hold for any data.
 
 use consensus_bench_data::results::RunResults;
 use consensus_bench_data::store::Store;
@@ -11,7 +11,7 @@ use super::*;
 use crate::report::identity::Looks;
 use crate::report::samples;
 
-/// One element on a line, so that a change of a picture can be read.
+/// Renders a chart with one element per line, so that diffs are readable.
 fn pretty(chart: &ChartData, looks: &Looks) -> String {
     draw(chart, looks).render().into_string().replace("><", ">\n<")
 }
@@ -41,7 +41,7 @@ fn every_card_of_the_stored_run_is_drawn_as_before() {
 }
 
 #[test]
-fn an_outage_is_a_line_on_the_ground_within_the_hatched_stretch() {
+fn outage_chart_drops_to_zero_after_the_fault_starts() {
     let material = samples::material();
     let card = faults::outage_card(&material).unwrap();
     let chart = &card.views[0].chart;
@@ -54,7 +54,7 @@ fn an_outage_is_a_line_on_the_ground_within_the_hatched_stretch() {
 }
 
 #[test]
-fn a_load_that_each_was_offered_otherwise_is_a_line_for_each() {
+fn differing_offered_loads_get_one_line_each() {
     let mut run = samples::run();
     run.results.retain(|result| result.scenario.name == "stress");
     for result in &mut run.results {
@@ -103,7 +103,7 @@ fn a_new_level_is_marked_in_the_trend() {
     assert_eq!(points.iter().filter(|point| point.hollow).count(), 1);
 }
 
-/// Places in a picture: x and y of marks, and of the points of lines.
+/// Returns the coordinates of all marks and of all points of lines in a picture.
 fn places(svg: &str) -> Vec<(f64, f64)> {
     let number = |text: &str| text.parse::<f64>().unwrap();
     let uses = regex::Regex::new(r#"<use[^>]* x="([^"]+)" y="([^"]+)""#).unwrap();
@@ -139,7 +139,7 @@ fn any_series() -> impl Strategy<Value = Series> {
 
 proptest! {
     #[test]
-    fn whatever_the_data_marks_are_within_the_axes_and_names_are_escaped(
+    fn marks_stay_within_axes_and_names_are_escaped(
         series in proptest::collection::vec(any_series(), 0..5),
         label in any::<String>(),
         scale in prop::sample::select(vec![Scale::Linear, Scale::Log, Scale::Tail]),

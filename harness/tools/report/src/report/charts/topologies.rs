@@ -1,4 +1,4 @@
-//! Where replicas stood in virtual time.
+//! Maps of the topologies used in virtual time.
 
 use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::topology::{self, Topology};
@@ -9,7 +9,7 @@ use crate::report::material::Material;
 
 const ABOUT: &str = "One-way delays between regions. Distances on the map approximate the delays.";
 
-/// The card of all topologies with more than one place.
+/// Returns the card for all topologies with more than one region.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut known: Vec<Topology> = Vec::new();
     for RunRows { run, rows } in &material.runs {
@@ -57,7 +57,7 @@ mod tests {
     use crate::report::samples;
 
     #[test]
-    fn a_topology_of_a_file_is_drawn_as_it_was_and_each_once() {
+    fn custom_topologies_come_from_manifest_and_are_drawn_once() {
         let mut run = samples::material().runs.remove(0);
         let own = Topology { name: "ours".into(), ..topology::built_in("wan3").unwrap() };
         run.run.manifest.topologies.insert("ours.toml".into(), own);

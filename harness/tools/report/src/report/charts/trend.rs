@@ -1,4 +1,4 @@
-//! Metrics over earlier runs, and where their level changed.
+//! Charts of metrics over earlier runs, with their change points.
 
 use consensus_bench_history::{Direction, Trend, drifts, timestamp};
 use consensus_bench_table::quantity;
@@ -10,7 +10,7 @@ use crate::report::material::{Material, TRENDS_OF};
 const ABOUT: &str = "Earlier runs on this machine with the same scenario and settings, oldest first. A hollow mark is \
                      a statistically significant step to a new level, or the end of a drift.";
 
-/// The card of all metrics with a history.
+/// Returns the card for all metrics with a history.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {

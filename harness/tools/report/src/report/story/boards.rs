@@ -1,4 +1,4 @@
-//! Boards: protocols by the metrics that the first questions are about.
+//! Builds the boards, which rank protocols by capacity, cost and outage.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +16,12 @@ use super::{Board, Group, matrix, row};
 use crate::report::charts::ids;
 use crate::report::material::{Material, Rows};
 
-/// A test for a kind of work.
+/// A predicate that selects a kind of work.
 type Kind = fn(&Work) -> bool;
 
 const THROUGHPUT: Kind = |work| matches!(work, Work::Throughput(_));
-/// The work from which costs are taken, in this order: under one constant load costs compare best.
+/// The kinds of work that costs are taken from, in order of preference. Costs are most comparable under one constant
+/// load.
 const COSTS_FROM: [Kind; 6] = [
     |work| *work == Work::Resources,
     |work| *work == Work::Load,
@@ -29,13 +30,13 @@ const COSTS_FROM: [Kind; 6] = [
     |work| matches!(work, Work::Exact(_)),
     |work| matches!(work, Work::Scalability(_)),
 ];
-/// The work that crashes leaders, in this order: real time counts more than virtual time.
+/// The kinds of work that crash leaders, in order of preference: real time before virtual time.
 const CRASHES_FROM: [Kind; 2] = [
     |work| work.event_load().is_some() && !work.is_virtual(),
     |work| work.event_load().is_some() && work.is_virtual(),
 ];
 
-/// What boards are made of.
+/// The data from which boards are built.
 pub(super) struct Boards<'a> {
     material: &'a Material,
     scenarios: Vec<Rows<'a>>,
@@ -46,14 +47,15 @@ impl<'a> Boards<'a> {
         Boards { material, scenarios: material.scenarios() }
     }
 
-    /// The scenarios of some kinds of work, in the order of these.
+    /// Returns the scenarios that have these kinds of work, in the order of `kinds`.
     fn of_kinds(&self, kinds: &[Kind]) -> Vec<&Rows<'a>> {
         let of =
             |&kind: &Kind| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
         kinds.iter().flat_map(of).collect()
     }
 
-    /// The highest rate that held; without a search for it, the most that a rising load committed.
+    /// Returns the board of the highest sustained rate. Without a search for that rate, it ranks the throughput under a
+    /// rising load.
     pub(super) fn capacity(&self) -> Option<Board> {
         let mut board = self.held().or_else(|| {
             let rising = self.scenarios.iter().find(|rows| rows.shown().any(is_rising))?;
@@ -81,16 +83,16 @@ impl<'a> Boards<'a> {
         Some(board)
     }
 
-    /// Costs by scenario. Not every protocol runs under every one, so further scenarios follow until all that was
-    /// measured has its place.
+    /// Returns the boards of costs, by scenario. Not every protocol runs in every scenario, so scenarios are added
+    /// until every measured protocol is shown.
     pub(super) fn costs(&self) -> Vec<Vec<Board>> {
-        // At a constant rate, much of the CPU time is that of wake-ups.
+        // Prefer saturation, because at a constant rate much of the CPU time is spent on wake-ups.
         let saturated = self.material.results().any(|row| row.metric(SATURATED_CPU).is_some());
         let kinds = Vec::from_iter(saturated.then_some(THROUGHPUT).into_iter().chain(COSTS_FROM));
         self.until_all_are_shown(&kinds, |rows| self.costs_under(rows))
     }
 
-    /// What a deployment serves to the most clients in its smallest cluster.
+    /// Returns the board of a deployment's throughput, with the most clients and the smallest cluster.
     fn deployed_rate(&self, rows: &Rows) -> Option<Board> {
         let row = rows.shown().find(|row| row.deployment.is_some())?;
         let cells = &row.exact.as_ref()?.cells;
@@ -107,13 +109,13 @@ impl<'a> Boards<'a> {
     }
 
     fn costs_under(&self, rows: &Rows) -> Vec<Board> {
-        // Few messages are no merit where the network's limits are known.
+        // With known network limits, throughput matters more than the number of messages.
         if let Some(board) = self.deployed_rate(rows) {
             return vec![board];
         }
         let of = |metric: &str, label: &str, card| {
             let first = rows.shown().find_map(|result| Some((result, result.exact.as_ref()?.cells.first()?)));
-            // What is counted has a name for each combination; the first is the smallest.
+            // Exact counts have a metric name for each combination. The first combination is the smallest.
             let of_cell = first.map(|(result, cell)| part_of(result, cell).name_of(metric));
             let mut board = self.board(rows, of_cell.as_deref().unwrap_or(metric), label, card)?;
             if let Some((_, cell)) = first {
@@ -130,7 +132,7 @@ impl<'a> Boards<'a> {
             board.note = notes.join(" ").trim().into();
             Some(board)
         };
-        // The phases before a ladder run at rates that say nothing about the cost of a commit.
+        // The rates of the phases before a throughput search are unsuitable for measuring the cost of a commit.
         let cpu = match rows.shown().any(|result| result.throughput.is_some()) {
             true => of(SATURATED_CPU, "CPU time per commit at saturation", ids::LOAD),
             false => of("cpu_ns_per_commit", "CPU time per commit", ids::RESOURCES),
@@ -157,8 +159,8 @@ impl<'a> Boards<'a> {
         boards.into_iter().flatten().collect()
     }
 
-    /// The boards of one scenario after the other, until every protocol stands on one. A further scenario adds only
-    /// groups with a protocol that the ones before don't have: its peers stand there once more, to compare it with.
+    /// Returns the boards of successive scenarios until every protocol is on one. A further scenario adds only the
+    /// groups that have a new protocol. That protocol's peers appear again, for comparison.
     fn until_all_are_shown(
         &self,
         kinds: &[Kind],
@@ -180,7 +182,7 @@ impl<'a> Boards<'a> {
         all
     }
 
-    /// All rows that have the metric.
+    /// Returns the board of all rows that have the metric.
     fn board(&self, rows: &Rows, metric: &str, label: &str, card: &'static str) -> Option<Board> {
         let mut groups: Vec<(&Row, Group)> = Vec::new();
         let mut first: Option<Metric> = None;
@@ -207,7 +209,7 @@ impl<'a> Boards<'a> {
     }
 }
 
-/// The rates of a constant load, which may differ between the rows.
+/// Formats the rates of a constant load, which may differ between the rows.
 fn offered_rate(rows: &Rows) -> Option<String> {
     let mut rates = Vec::from_iter(rows.shown().filter_map(matrix::constant_rate));
     rates.sort();
@@ -215,7 +217,7 @@ fn offered_rate(rows: &Rows) -> Option<String> {
     (!rates.is_empty()).then(|| rates.join(" or "))
 }
 
-/// A sentence about the share of the leader's absence with commits; empty where no row has it.
+/// Returns a sentence on the availability during the leader's crash, or an empty string if no row measured it.
 fn availability(rows: &Rows) -> String {
     let of_row = |result: &Row| {
         Some(format!(
@@ -236,12 +238,13 @@ fn in_order(mut group: Group, better: Better) -> Group {
     group
 }
 
-/// Whether a row lost nothing, or only what its makers document.
+/// Returns whether a row lost nothing, or lost only writes whose loss its authors document.
 pub(super) fn loses_only_as_documented(result: &Row) -> bool {
     result.commands_lost().unwrap_or(0) == 0 || verdict_of(result).is_documented_loss()
 }
 
-/// What became of acknowledged commands: of all rows, for one that lost some has no numbers to show.
+/// Describes the losses of acknowledged commands. It includes rows whose numbers are withheld, as they are after a
+/// loss.
 fn losses(rows: &Rows) -> String {
     let (unknown, known): (Vec<&Row>, Vec<&Row>) =
         rows.all.iter().partition(|result| result.commands_lost().is_none() && result.reads_missed_writes());

@@ -1,5 +1,5 @@
-//! Other scenarios also yield a rate that a protocol reaches. Where that differs from the highest rate of its curve, a
-//! reader has to know which difference of method is behind it.
+//! Explains why rates from other scenarios differ from the highest rate of a protocol's curve, by naming the difference
+//! in method.
 
 use consensus_bench_data::metric::Part;
 use consensus_bench_data::plan::Work;
@@ -11,7 +11,7 @@ use consensus_bench_table::{lowered_by_age, quantity, shows_numbers};
 use super::families::Family;
 use crate::report::material::Material;
 
-/// Rates within this factor of each other agree.
+/// The factor within which two rates count as agreeing.
 const AGREE_WITHIN: f64 = 1.15;
 
 /// Another way to measure the rate, with the reasons for a higher and for a lower result.
@@ -37,7 +37,7 @@ const METHODS: [Method; 2] = [
     },
 ];
 
-/// A sentence for each scenario and direction in which rates differ from the highest rates of these families.
+/// Returns a sentence for each scenario and direction in which rates differ from the highest rates of these families.
 pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
     let mut found: Vec<(&str, &str, Vec<String>)> = Vec::new();
     for method in &METHODS {
@@ -75,20 +75,20 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
     lowered_rates(material, families).into_iter().chain(found.into_iter().map(sentence)).collect()
 }
 
-/// Returns a sentence on the families whose highest rate in memory is lower than that of its young clusters.
+/// Returns a sentence on the families whose highest rate in memory is lower than the rate that young clusters reached.
 pub(crate) fn lowered_rates(material: &Material, families: &[Family]) -> Option<String> {
     let is_of_family =
         |row: &&Row| families.iter().any(|family| family.protocol == row.protocol) && !is_durable(row);
     Some(lowered_by_age(material.results().filter(is_of_family))? + ".")
 }
 
-/// Whether both have the same network, storage and commands, so that they measure one quantity.
+/// Returns whether two rows have the same network, storage and payload size, so that their rates are comparable.
 fn is_alike(a: &Row, b: &Row) -> bool {
     let (a, b) = (&a.scenario, &b.scenario);
     (&a.network, a.storage, a.payload_bytes) == (&b.network, b.storage, b.payload_bytes)
 }
 
-/// None where the two agree, or where a bound leaves that open.
+/// Returns the reason why two rates differ. Returns `None` if they agree, or if one is a bound that allows agreement.
 fn reason(method: &Method, rate: &Number, highest: &Number) -> Option<&'static str> {
     let ratio = rate.metric.value / highest.metric.value;
     if ratio > AGREE_WITHIN && highest.kind.is_value() {

@@ -1,4 +1,4 @@
-//! The answer for each family of protocols: highest rate, CPU time, response times, memory, outage, and the best next step.
+//! The summary of each protocol family: highest rate, CPU time, response times, memory, outage, and the best next step.
 
 use std::ops::Range;
 
@@ -16,7 +16,8 @@ use consensus_bench_table::{Table, read_notes, shows_numbers};
 use super::steps::steps_of;
 use crate::report::material::Material;
 
-/// A column: its head, its metric, and which results it prefers; none for those that it does not take.
+/// A column's heading, its metric, and a function that gives each result a priority. Lower values are preferred, and
+/// `None` excludes the result.
 type Column = (&'static str, &'static str, fn(&ScenarioResult, &Work) -> Option<u8>);
 
 const COLUMNS: [Column; 13] = [
@@ -34,33 +35,34 @@ const COLUMNS: [Column; 13] = [
     ("ageing", AGEING, |_, _| Some(0)),
     ("settled memory", SETTLED_MEMORY, |_, _| Some(0)),
 ];
-/// The columns of the first table. The others are those of a durable cluster and of a long life.
+/// The number of columns in the first table. The other columns are for a durable cluster and for a long life.
 const FIRST: usize = 7;
-/// A family with this many numbers is answered.
+/// The minimum number of values for a family to count as answered.
 const ANSWERED: usize = 4;
 
-/// A family with the protocol that stands for it.
+/// A family with the protocol that represents it.
 #[derive(Clone, Debug)]
 pub struct Family<'a> {
-    /// Its name.
+    /// The family's name.
     pub name: &'a str,
-    /// The protocol of it with the most results in real time.
+    /// The family's protocol with the most results in real time.
     pub protocol: &'a str,
-    /// A number for each column, with the result that it is from.
+    /// A number for each column, with the result that it comes from.
     numbers: [Option<(Number, &'a ScenarioResult)>; COLUMNS.len()],
-    /// `no-op` in the scenario of its response times.
+    /// The result of `no-op` in the scenario that the response times come from.
     floor: Option<&'a ScenarioResult>,
-    /// The best change of a setting, and the best one of code, the more promising one first.
+    /// The best change of a setting and the best change of code, the more promising first.
     pub steps: Vec<&'a Recommendation>,
 }
 
-/// The families that were measured most, in the order of their first results. Others only ran beside them in a few tables.
+/// Returns the families with the most measurements, in the order of their first results. Families that ran in only a
+/// few scenarios are left out.
 pub fn families(material: &Material) -> Vec<Family<'_>> {
     let rows = Vec::from_iter(material.results().map(|row| (&row.result, &row.work)));
     families_among(&rows, material.advice.as_ref())
 }
 
-/// The same of results with their work.
+/// Returns the families with the most measurements among these results, each given with its work.
 pub(crate) fn families_among<'a>(
     rows: &[(&'a ScenarioResult, &Work)],
     advice: Option<&'a Advice>,
@@ -118,18 +120,19 @@ impl<'a> Family<'a> {
         Family { name: &first.family, protocol: &first.protocol, numbers, floor, steps }
     }
 
-    /// Whether it has a number for most questions, and so says more than the tables of single scenarios.
+    /// Returns whether the family has a number in most columns, so that it is more informative than the tables of
+    /// single scenarios.
     pub fn is_answered(&self) -> bool {
         self.numbers[..FIRST].iter().flatten().count() >= ANSWERED
     }
 }
 
-/// A row for each family, and the sentence that says where its numbers are from.
+/// Returns a table with a row for each family, and a sentence that states where its numbers come from.
 pub fn family_table(families: &[Family]) -> (Table, String) {
     (table_of(families, &measured(families, 0..FIRST)), sources(families))
 }
 
-/// Returns the same of durable clusters and long lives, or `None` if neither was measured.
+/// Returns the table and its sources for durable clusters and long lives, or `None` if neither was measured.
 pub(crate) fn second_table(families: &[Family]) -> Option<(Table, String)> {
     let columns = measured(families, FIRST..COLUMNS.len());
     let parts = [
@@ -144,7 +147,7 @@ pub(crate) fn second_table(families: &[Family]) -> Option<(Table, String)> {
         .then(|| (table_of(families, &columns), Vec::from_iter(parts.into_iter().flatten()).join("; ")))
 }
 
-/// Returns a sentence on the instrument: the harness's share of the CPU time, and the machine's speed.
+/// Returns a sentence on the measuring conditions: the harness's share of the CPU time, and the machine's speed.
 pub(crate) fn instrument(families: &[Family]) -> Option<String> {
     let share = |family: &Family| {
         let (cpu, result) = family.numbers[1].as_ref()?;
@@ -190,7 +193,7 @@ fn table_of(families: &[Family], columns: &[usize]) -> Table {
     table
 }
 
-/// Returns `what`, followed by all that `text` says of the results in a column.
+/// Returns `what`, followed by the distinct texts that `text` returns for the results in a column.
 fn each(
     families: &[Family],
     column: usize,

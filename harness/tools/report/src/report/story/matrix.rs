@@ -1,4 +1,4 @@
-//! Every protocol under every scenario: one number each, the one that the scenario is about.
+//! The table of every protocol under every scenario, with each scenario's main metric.
 
 use consensus_bench_data::metric::{Key, Part, part_of};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
@@ -11,42 +11,42 @@ use crate::report::material::{Material, Rows};
 /// A table of protocols and scenarios.
 #[derive(Clone, Debug)]
 pub struct Matrix {
-    /// Scenarios.
+    /// The columns, one for each scenario.
     pub columns: Vec<Column>,
-    /// Protocols, with a cell for each column.
+    /// The protocols, each with a cell for each column.
     pub rows: Vec<(String, Vec<Cell>)>,
 }
 
-/// A scenario.
+/// The column of one scenario.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Column {
-    /// Its name.
+    /// The scenario's name.
     pub scenario: String,
-    /// What the numbers are: `p99`.
+    /// The heading of its metric, such as `p99`.
     pub what: String,
 }
 
-/// What a protocol did under a scenario.
+/// The result of one protocol in one scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Cell {
-    /// The number with its interval, or why there is none.
+    /// The number with its confidence interval, or the reason why there is none.
     pub text: String,
-    /// Its place among those that promise the same.
+    /// The rank among protocols with the same guarantee.
     pub place: Option<usize>,
-    /// Whether it shares its place, or does not differ significantly from the row before.
+    /// Whether the row shares its rank, or does not differ significantly from the previous row.
     pub tie: bool,
-    /// It broke its promises.
+    /// Whether the protocol violated its guarantee.
     pub is_unsafe: bool,
-    /// Something disturbed it: what.
+    /// The causes of disturbance, if any.
     pub disturbed: Vec<String>,
-    /// It was interrupted: the number is of what ran until then.
+    /// Whether the measurement was interrupted, so that the number covers only the part that ran.
     pub interrupted: bool,
-    /// It has no number: why.
+    /// The reason why there is no number, if there is none.
     pub failed: Option<String>,
 }
 
 impl Matrix {
-    /// Looks through all results.
+    /// Builds the matrix from all results.
     pub(crate) fn new(material: &Material) -> Matrix {
         let scenarios = material.scenarios();
         let mut columns = Vec::new();
@@ -66,7 +66,7 @@ impl Matrix {
 }
 
 fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell {
-    // Of several rows of one protocol the first stands here; the charts have all.
+    // If a protocol has several rows, only the first is shown here. The charts show all of them.
     let Some(result) = rows.all.iter().find(|result| result.protocol == protocol) else {
         return Cell { text: "–".into(), ..Cell::default() };
     };
@@ -99,7 +99,7 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
     }
 }
 
-/// What a number means little without: the availability beside an outage, and the rate of a constant load.
+/// Returns the context that a number needs: the availability beside an outage, or the rate of a constant load.
 fn context(result: &Row, metric: &str) -> Option<String> {
     let key = Key::of(metric);
     match key.is("unavailability_ns") {
@@ -111,15 +111,15 @@ fn context(result: &Row, metric: &str) -> Option<String> {
     }
 }
 
-/// The rate of a row whose measured phase has only one.
+/// Formats the rate of a row whose measured phase has a constant rate.
 pub(super) fn constant_rate(result: &Row) -> Option<String> {
     let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
     let is_constant = phase.ramp.is_none() && result.throughput.is_none();
     is_constant.then(|| quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
-/// A metric of a result. Not all protocols can have three replicas: instead of a cost that it does not have,
-/// the same cost of the smallest cluster that it can have, and how many replicas that one has.
+/// Returns a metric of a result. If the protocol does not support the metric's cluster size, returns the same cost for
+/// its smallest cluster, with that cluster's size.
 pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, Option<usize>)> {
     if let Some(found) = metric_of(result, metric) {
         return Some((found, None));
@@ -134,7 +134,7 @@ pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, 
     result.exact.as_ref()?.cells.iter().find_map(of)
 }
 
-/// A number with the size of its cluster, where that is not the one of the head.
+/// Appends the cluster size to a number if it differs from the size in the heading.
 pub(super) fn with_size(shown: String, replicas: Option<usize>) -> String {
     match replicas {
         Some(replicas) => format!("{shown} ({replicas} replicas)"),
@@ -142,7 +142,7 @@ pub(super) fn with_size(shown: String, replicas: Option<usize>) -> String {
     }
 }
 
-/// The ranking that a row stands in with this value.
+/// Returns the ranking that contains this row with this value.
 pub(super) fn ranking<'a>(
     material: &'a Material,
     result: &Row,
@@ -158,15 +158,15 @@ pub(super) fn ranking<'a>(
     })
 }
 
-/// Why a result has no numbers.
+/// The reason why a result has no numbers.
 pub(super) struct NoNumbers {
     /// The reason, with its scenario.
     pub(super) why: String,
-    /// Whether it was to have some: what a protocol can't be asked for is not a failure.
+    /// Whether numbers were expected. A measurement that does not apply to a protocol is not a failure.
     pub(super) failed: bool,
 }
 
-/// Why a result has no numbers; none when it has some, or is unsafe.
+/// Returns the reason why a result has no numbers, or `None` if it has some or is unsafe.
 pub(super) fn without_numbers(result: &Row) -> Option<NoNumbers> {
     let of =
         |failed: bool, why: &str| Some(NoNumbers { why: format!("{}: {why}", result.scenario.name), failed });

@@ -1,5 +1,5 @@
-//! The next steps of a protocol, which the summary and the page show below the table of families. A step was measured: it
-//! is a place in the code with its cost, or a setting that a trial has confirmed.
+//! The next steps for a protocol, which the summary and the page show below the table of families. Every step is
+//! measured: it is either a location in the code with its cost, or a setting that a trial has confirmed.
 
 use consensus_bench_advise::measured::{change_in_words, gain_and_price, hotspot_in_words, is_measured};
 use consensus_bench_data::findings::LONG_LIFE;
@@ -9,10 +9,11 @@ use consensus_bench_table::quantity;
 
 use crate::report::material::Material;
 
-/// A confirmed gain below this is not worth a step.
+/// The smallest confirmed gain that is worth a step.
 const WORTH_A_STEP: f64 = 0.05;
 
-/// The best change of a setting, the best one of code, and one against a long pause, the more promising ones first.
+/// Returns the best change of a setting, the best change of code, and a remedy for a long pause, the most promising
+/// first.
 pub(super) fn steps_of<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
     let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
@@ -37,7 +38,7 @@ fn is_code(one: &Recommendation) -> bool {
     matches!(one.change, Change::Code { .. })
 }
 
-/// A step with what was measured of it, and the command that verifies a change of the code, if there is one.
+/// Describes a step with its measured effect. Also returns the command that verifies a code change, if there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
     let change = change_in_words(step);
     if step.rule == LONG_LIFE {
@@ -52,13 +53,13 @@ pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Opt
     (format!("{}, {change}{outcome}", load_of(material, step)), None)
 }
 
-/// The load of a setting's trial. Gain and price hold only there.
+/// Describes the load of a setting's trial. The measured gain and cost are valid only under that load.
 fn load_of(material: &Material, step: &Recommendation) -> String {
     let Recommendation { protocol, scenario, .. } = step;
     if let Some(cell) = &step.cell {
         return format!("in {scenario} ({cell})");
     }
-    // Throughput is tried in a closed loop.
+    // Trials of throughput use a closed loop.
     let is_open =
         matches!(&step.status, Status::Verified { effect, .. } if effect.metric != "throughput_per_s");
     let row = material.results().find(|row| (&row.protocol, &row.scenario.name) == (protocol, scenario));
@@ -68,7 +69,8 @@ fn load_of(material: &Material, step: &Recommendation) -> String {
     }
 }
 
-/// `prove` needs a Rust adapter that runs in virtual time and in a closed loop, which gossip does not.
+/// Returns the `prove` command for a protocol, if it applies. It needs a Rust adapter that runs in virtual time and in
+/// a closed loop, which excludes gossip.
 fn proof_of(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
     let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());

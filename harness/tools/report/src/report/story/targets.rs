@@ -1,4 +1,4 @@
-//! Whether a protocol met what is asked of it: fast enough, with room on the machine, and without growing.
+//! Checks a protocol against three targets: latency, CPU headroom and stable memory.
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
@@ -8,31 +8,31 @@ use consensus_bench_data::summary::{SETTLED_MEMORY, UNSETTLED_GROWTH};
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
-/// Share of the machine's CPU that the replicas may take, at most.
+/// The maximum share of the machine's CPU that the replicas may use.
 const CPU_AT_MOST: f64 = 0.8;
-/// Commands after which a log has been compacted a few times: no system waits for more than 100,000 entries by default.
-/// Until the first time, a log in memory grows like a leak.
+/// The number of commands after which a log has been compacted a few times. By default, no system waits for more than
+/// 100,000 entries. Before its first compaction, a log in memory grows like a leak.
 const COMPACTED_AFTER: u64 = 300_000;
 
-/// One target and what became of it.
+/// One target with its verdict.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Held {
-    /// What is asked: `p99 ≤ 100 ms`.
+    /// The target's description, such as `p99 ≤ 100 ms`.
     pub target: String,
-    /// Whether it was met; none when nothing measured it.
+    /// Whether the target was met, or `None` if it was not measured.
     pub met: Option<Kept>,
-    /// What was measured and where.
+    /// The measured value and its scenario.
     pub evidence: String,
 }
 
-/// All targets.
+/// The verdicts on latency, CPU and memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Targets(pub [Held; 3]);
 
-/// What one result says about a target.
+/// One result's verdict on a target.
 struct Judged<'a> {
     met: Kept,
-    /// Its limit, in the metric's unit; infinite where it has none.
+    /// The limit in the metric's unit, or infinity if there is none.
     limit: f64,
     value: f64,
     better: Better,
@@ -41,8 +41,8 @@ struct Judged<'a> {
 }
 
 impl Targets {
-    /// Looks at all results of one protocol. Loads that rise until something breaks, and faults, don't test
-    /// a target: they are meant to break it.
+    /// Checks all results of one protocol against the targets. Rising loads and faults are excluded, because they are
+    /// meant to miss the targets.
     pub(crate) fn new(results: &[&Row]) -> Targets {
         let steady: Vec<&Row> = results
             .iter()
@@ -55,8 +55,8 @@ impl Targets {
     }
 }
 
-/// The worst verdict of those that measured a metric, each judged by itself; of equal ones the one that is nearest to
-/// its limit, or farthest beyond it: the metric's better side says which way that is.
+/// Judges each row that measured `metric`, and returns the worst verdict. Among equal verdicts it returns the value
+/// nearest to its limit or farthest beyond it, according to the metric's better direction.
 fn worst<'a>(
     steady: &[&'a Row],
     metric: &str,
@@ -103,7 +103,8 @@ fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str
     Held { target, met: Some(judged.met), evidence }
 }
 
-/// The target of a scenario is one: requests that are lost make the times of the others look good.
+/// Checks the latency target. The p99 and the success ratio are judged together, because lost requests make the other
+/// requests' times look better.
 fn latency(steady: &[&Row]) -> Held {
     let p99 = worst(steady, "response_ns_p99", |result, metric| {
         let limit = result.scenario.target.response_p99_ms * 1e6;
@@ -113,7 +114,7 @@ fn latency(steady: &[&Row]) -> Held {
         let least = result.scenario.target.success;
         (kept(result, metric, least, f64::INFINITY), least)
     });
-    // Where both are alike the time is what people ask for first, unless failed requests explain it.
+    // If both verdicts are equal, report the p99, unless failed requests explain it.
     let by_success = success.as_ref().is_some_and(|success| {
         p99.as_ref().is_none_or(|p99| success.met > p99.met || success.met == Kept::No)
     });
@@ -136,7 +137,7 @@ fn cpu(steady: &[&Row]) -> Held {
     })
 }
 
-/// A long life has passed its compactions, unless its time limit ended it.
+/// Judges memory by a long life, which has been through its compactions unless its time limit ended it.
 fn settled(results: &[&Row]) -> Option<Held> {
     let mut lives = results.iter().filter(|row| shows_numbers(row));
     let (row, level) = lives.find_map(|row| Some((row, row.number(SETTLED_MEMORY)?)))?;
@@ -155,7 +156,8 @@ fn settled(results: &[&Row]) -> Option<Held> {
     })
 }
 
-/// Growth and noise are distinguished where resources are judged.
+/// Judges memory by its growth under a steady load. The search for bottlenecks has already distinguished growth from
+/// noise.
 fn memory(steady: &[&Row]) -> Held {
     let grows = |result: &Row| {
         let found = result.resources.iter().flat_map(|resources| &resources.bottlenecks);

@@ -1,4 +1,4 @@
-//! Verdicts: who won, by how much, how sure.
+//! Tests of the verdicts: the winner, its margin and the uncertainty.
 
 use consensus_bench_data::results::{Bottleneck, Resource, RunResults, ScenarioResult, Severity};
 use consensus_bench_data::threshold::Kept;
@@ -36,7 +36,7 @@ fn verdict(rows: Vec<Row>, better: Better) -> String {
 }
 
 #[test]
-fn a_verdict_says_who_by_how_much_and_how_sure() {
+fn verdict_states_winner_margin_and_uncertainty() {
     let more = || vec![row("a", 200.0, Some(1), None), row("b", 100.0, Some(2), Some((0.5, 0.4, 0.625)))];
     assert_eq!(verdict(more(), Better::Higher), "a is ahead of b by 2.00× [1.60, 2.50]");
     let less = || vec![row("a", 100.0, Some(1), None), row("b", 200.0, Some(2), Some((2.0, 1.6, 2.5)))];
@@ -56,7 +56,7 @@ fn a_verdict_says_who_by_how_much_and_how_sure() {
 }
 
 #[test]
-fn only_those_that_promise_the_same_are_set_against_each_other() {
+fn only_protocols_with_the_same_guarantee_are_compared() {
     let story = Story::new(&samples::material());
     let leader = &story.leader[0];
     let promises: Vec<&str> = leader.groups.iter().map(|group| group.title.as_str()).collect();
@@ -66,7 +66,7 @@ fn only_those_that_promise_the_same_are_set_against_each_other() {
 }
 
 #[test]
-fn what_is_unsafe_has_no_number_and_what_was_disturbed_is_marked() {
+fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
     run.rows[0].outcome = Outcome::Unsafe;
@@ -128,7 +128,7 @@ fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
 }
 
 #[test]
-fn a_target_is_held_by_the_worst_that_was_measured() {
+fn target_is_judged_by_the_worst_measurement() {
     let mut run = samples::run();
     run.results.retain(|result| result.protocol == "raft-rs");
     run.results.iter_mut().for_each(|result| result.disturbed.clear());
@@ -151,7 +151,7 @@ fn a_target_is_held_by_the_worst_that_was_measured() {
     let Targets([latency, ..]) = of(&slow);
     assert_eq!(latency.met, Some(Kept::Unknown), "{latency:?}");
     assert!(latency.evidence.ends_with("the limit is within its interval"), "{latency:?}");
-    // What is missed for certain counts more than a larger value that is inconclusive.
+    // A certain miss counts as worse than a larger value that is inconclusive.
     p99(&mut slow, "latency", [1.9e8, 2e8, 2.1e8]);
     p99(&mut slow, "resources", [0.9e8, 9e8, 12e8]);
     let Targets([latency, ..]) = of(&slow);
@@ -159,7 +159,7 @@ fn a_target_is_held_by_the_worst_that_was_measured() {
         latency.met == Some(Kept::No) && latency.evidence.starts_with("200 ms in latency"),
         "{latency:?}"
     );
-    // Each by its own target.
+    // Each scenario is judged by its own latency target.
     slow.iter_mut()
         .filter(|result| result.scenario.name == "latency")
         .for_each(|result| result.scenario.target.response_p99_ms = 300.0);
@@ -175,7 +175,7 @@ fn a_target_is_held_by_the_worst_that_was_measured() {
 }
 
 #[test]
-fn a_target_is_missed_by_its_success_alone() {
+fn low_success_ratio_alone_misses_the_latency_target() {
     let mut results = of_scenario("latency");
     results.truncate(1);
     results[0].disturbed.clear();
@@ -204,7 +204,7 @@ fn alone(results: Vec<ScenarioResult>) -> Material {
 }
 
 #[test]
-fn who_is_ahead_is_found_out_over_all_runs() {
+fn ranking_is_computed_over_all_runs() {
     let (mut first, mut second) = (of_scenario("resources"), of_scenario("resources"));
     first.iter_mut().chain(&mut second).for_each(|result| result.promise = "the same".into());
     first.retain(|result| result.protocol == "raft-rs");
@@ -220,7 +220,7 @@ fn who_is_ahead_is_found_out_over_all_runs() {
 }
 
 #[test]
-fn a_run_that_measures_a_row_again_takes_its_place_in_the_order() {
+fn remeasured_row_replaces_the_earlier_one_in_ranking() {
     let first = samples::material();
     let mut again = of_scenario("resources");
     again.retain(|result| result.protocol == "openraft");
@@ -234,7 +234,7 @@ fn a_run_that_measures_a_row_again_takes_its_place_in_the_order() {
 }
 
 #[test]
-fn protocols_that_promise_the_same_under_two_plans_are_two_groups() {
+fn same_guarantee_under_two_plans_gives_two_groups() {
     let mut results = of_scenario("fault_tolerance");
     for result in &mut results {
         result.promise = "the same".into();
@@ -258,7 +258,7 @@ fn protocols_that_promise_the_same_under_two_plans_are_two_groups() {
 }
 
 #[test]
-fn what_was_counted_is_reported_as_what_it_is() {
+fn verdicts_on_exact_counts_have_no_chance_caveat() {
     let exact = |row: Row| Row { metric: Metric { class: Class::Exact, ..row.metric.clone() }, ..row };
     let equal = vec![exact(row("a", 24.0, None, None)), exact(row("b", 24.0, None, None))];
     assert_eq!(verdict(equal, Better::Lower), "a and b are the same");

@@ -1,4 +1,4 @@
-//! The summary as a reader meets it.
+//! Tests of the terminal summary.
 
 use consensus_bench_advise::measured::{CPU_SHARE, Shift, enter_trial};
 use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
@@ -21,7 +21,7 @@ fn the_summary_fits_its_width_and_says_the_same_without_colours() {
 }
 
 #[test]
-fn a_durable_cluster_and_a_long_life_stand_in_a_second_table_and_not_in_the_first() {
+fn durable_cluster_and_long_life_go_in_second_table() {
     use consensus_bench_data::results::Metric;
     use consensus_bench_data::scenario::TransportKind;
     use consensus_bench_data::summary::{HIGHEST_RATE, LONGEST_PAUSE};
@@ -48,7 +48,7 @@ fn a_durable_cluster_and_a_long_life_stand_in_a_second_table_and_not_in_the_firs
 }
 
 #[test]
-fn nothing_is_well_while_something_failed() {
+fn summary_reports_no_success_after_a_failure() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
     run.rows.retain(|result| result.scenario.name == "latency");
@@ -75,7 +75,7 @@ fn nothing_is_well_while_something_failed() {
 }
 
 #[test]
-fn targets_are_not_all_met_while_a_protocol_beside_the_families_fails_most_requests() {
+fn summary_reports_missed_target_of_protocol_outside_family_table() {
     let mut material = samples::material();
     let results = &mut material.runs[0].rows;
     results.retain(|result| result.scenario.name != "resources");
@@ -171,7 +171,7 @@ fn linger(status: Status) -> Recommendation {
     one
 }
 
-/// The summary of raft-rs in this family and openraft in another.
+/// Returns the summary with raft-rs in this family and openraft in another.
 fn of_two_families(family: &str, recommendations: Vec<Recommendation>) -> String {
     let mut material = samples::material();
     for result in material.runs.iter_mut().flat_map(|run| &mut run.rows) {
@@ -190,7 +190,7 @@ fn several_families_are_one_table_with_a_next_step_for_each() {
 }
 
 #[test]
-fn a_setting_without_a_confirmed_gain_is_no_step() {
+fn setting_without_confirmed_gain_is_not_recommended() {
     let (effect, none) = (|| less_cpu_time(0.75), Default::default);
     for status in [
         Status::Untested,
@@ -206,7 +206,7 @@ fn a_setting_without_a_confirmed_gain_is_no_step() {
 }
 
 #[test]
-fn no_command_is_offered_that_verifies_nothing() {
+fn prove_command_is_not_offered_for_gossip() {
     let shown = of_two_families("gossip", vec![hotspot()]);
     assert!(shown.contains("takes 20 % of the CPU time") && !shown.contains("verify"), "{shown}");
 }
