@@ -1,4 +1,4 @@
-//! What a run may write to a cluster that others run and need, so that it never fills it.
+//! Limits the data that a run writes to an externally managed cluster, so that the run never fills the cluster.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,30 +10,30 @@ use crate::refusals::Refusals;
 use crate::service::Room;
 use crate::tunables::LIMIT_MB;
 
-/// Between two looks at how full the nodes are.
+/// The interval between two polls of the nodes' storage usage.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// A run takes this part of the room that was left. Removing what it wrote may take as much again, as etcd keeps the history
-/// of its keys; so more than half always stays for others.
+/// The divisor of the free space that gives a run's budget. Deleting the run's data may use as much again, because etcd
+/// keeps the history of its keys. At least half of the free space therefore remains for other users.
 const PART: u64 = 4;
-/// What a server keeps beside a value, about: its key, and when it was written.
+/// The approximate number of bytes that a server stores in addition to a value: the key and the time of the write.
 const ASIDE: u64 = 300;
 const MB: f64 = 1e6;
 
-/// The room that a run has.
+/// The storage budget of a run.
 pub struct Allowance {
-    /// How full each node was before it.
+    /// The storage usage of each node before the run.
     before: Vec<Option<Room>>,
-    /// Bytes that it may take.
+    /// The number of bytes that the run may use.
     most: u64,
-    /// What sets that limit, and how it is raised.
+    /// The reason for that limit, and advice on raising it.
     because: String,
-    /// Bytes that it took: as the nodes said last, and what was written since.
+    /// The number of bytes used: the growth that the nodes last reported, plus the bytes written since.
     taken: Mutex<u64>,
     refusals: Arc<Refusals>,
 }
 
 impl Allowance {
-    /// A run that may write so many megabytes. Nodes that take no writes, or have no room, are left alone.
+    /// Creates a budget of at most `limit_mb` megabytes. Fails if a node rejects writes or is full.
     pub fn new(before: Vec<Option<Room>>, limit_mb: f64, refusals: Arc<Refusals>) -> Result<Self, String> {
         let known = || before.iter().flatten();
         if let Some(words) = known().find_map(|room| room.closed.as_deref()) {
@@ -60,12 +60,12 @@ impl Allowance {
         Ok(Allowance { before, most, because, taken: Mutex::new(0), refusals })
     }
 
-    /// Bytes that the run may take.
+    /// Returns the number of bytes that the run may use.
     pub fn most(&self) -> u64 {
         self.most
     }
 
-    /// Whether there is room for one more request; if not, no other is sent either.
+    /// Returns whether the budget allows this request. If it does not, the run sends no further requests.
     pub(crate) fn admits(&self, operation: Operation, command: &Command) -> bool {
         if matches!(operation, Operation::Read { .. }) {
             return true;
@@ -86,7 +86,7 @@ impl Allowance {
         self.refusals.end_with(&format!("this run stopped when it had written {most}: {because}"));
     }
 
-    /// Looks at the nodes as long as the run lasts.
+    /// Polls the nodes' storage usage for as long as the run lasts.
     pub async fn watch(self: Arc<Self>, members: Arc<Members>) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
@@ -98,7 +98,7 @@ impl Allowance {
         if let Some(words) = now.iter().flatten().find_map(|room| room.closed.as_deref()) {
             self.refusals.end_with(&format!("it accepts no more writes: {words}"));
         }
-        // A node that does not answer may have grown.
+        // A node that does not answer may have grown, so keep the current estimate.
         let Some(grown) = self.grown(now) else { return };
         *locked(&self.taken) = grown;
         if grown > self.most {
@@ -106,14 +106,14 @@ impl Allowance {
         }
     }
 
-    /// By how much a node grew, at most; none if one does not tell.
+    /// Returns the largest growth of any node in bytes, or `None` if a node does not report its usage.
     fn grown(&self, now: &[Option<Room>]) -> Option<u64> {
         let both = self.before.iter().zip(now).map(|(before, now)| before.as_ref().zip(now.as_ref()));
         let grown = both.map(|both| both.map(|(before, now)| now.used.saturating_sub(before.used)));
         grown.collect::<Option<Vec<u64>>>()?.into_iter().max()
     }
 
-    /// What stays after everything was removed, in words; nothing where no node grew.
+    /// Describes the growth that remains after the run's data was deleted, or returns `None` if no node grew.
     pub fn remains(&self, now: &[Option<Room>]) -> Option<String> {
         let grown = self.grown(now).filter(|&grown| grown > 0)?;
         let fullest = now.iter().flatten().max_by_key(|room| room.used)?;
@@ -122,7 +122,7 @@ impl Allowance {
     }
 }
 
-/// Bytes in megabytes, for people.
+/// Formats a number of bytes as megabytes or gigabytes.
 pub fn in_mb(bytes: u64) -> String {
     match bytes as f64 / MB {
         mb @ ..100.0 => format!("{mb:.1} MB"),
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quarter_of_the_fullest_node_is_taken_and_no_more() {
+    fn budget_is_a_quarter_of_the_smallest_free_space() {
         let allowance =
             allowance(&[room(4_000_000, Some(20_000_000)), room(0, Some(20_000_000))], 256.0).unwrap();
         assert_eq!(allowance.most(), 4_000_000);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nodes_say_counts_more_than_what_was_sent() {
+    fn reported_usage_overrides_the_estimate() {
         let allowance = allowance(&[room(1_000_000, None)], 1.0).unwrap();
         assert_eq!(writes(&allowance, 9, 100_000), 9);
         allowance.look(&[room(1_000_100, None)]);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_are_full_or_closed_are_left_alone() {
+    fn full_or_read_only_nodes_are_refused() {
         let error = allowance(&[room(7, Some(9)), room(2_000_000, Some(1_000_000))], 1.0).err().unwrap();
         assert_eq!(error, "it is full: 2.0 MB of 1.0 MB");
         let closed = Some(Room { closed: Some("alarm:NOSPACE".into()), ..Room::default() });

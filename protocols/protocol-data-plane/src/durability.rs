@@ -1,21 +1,24 @@
 //! The durability of acknowledged writes.
 
-/// Where a command surely is when it is acknowledged.
+/// The durability of an acknowledged command: the place where it is certain to be stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Worth {
-    /// On the disks of a majority: it outlives the loss of power everywhere.
+    /// The command is on the disks of a majority, so it survives a power failure of all nodes.
     DisksOfMajority,
-    /// In the memory of a majority: it outlives the loss of a node.
+    /// The command is in the memory of a majority, so it survives the loss of a node.
     MemoryOfMajority,
-    /// On one node, which takes it along when it is lost.
+    /// The command is on one node, so it is lost if that node is lost.
     OneNode,
 }
 
 impl Worth {
-    /// The most that counts allow: flushes of all nodes per command, one command at a time, and whether a node acknowledges commands
-    /// that no other node can have. Only `acknowledgement::observe` shows whether answers wait for the flushes.
+    /// Returns the highest durability that is consistent with the observed counts.
+    ///
+    /// `flushes_per_command` is the sum over all nodes, with one command in flight at a time. `alone` says whether a
+    /// node acknowledges commands that no other node can have received. Only `acknowledgement::observe` shows whether
+    /// responses wait for the flushes.
     pub fn seen(nodes: usize, flushes_per_command: f64, alone: bool) -> Worth {
-        // A follower may flush two commands at once when it is late.
+        // A lagging follower may flush two commands at once.
         const NEARLY_ALL: f64 = 0.9;
         let majority = (nodes / 2 + 1) as f64;
         match alone {
@@ -25,7 +28,7 @@ impl Worth {
         }
     }
 
-    /// In words, for tables.
+    /// Returns a description for use in tables.
     pub fn name(self) -> &'static str {
         match self {
             Worth::DisksOfMajority => "on the disks of a majority",
@@ -34,8 +37,8 @@ impl Worth {
         }
     }
 
-    /// What clients are promised, for products that say they have one order of commands; none where the acknowledgement
-    /// is worth as much as that of a library.
+    /// Returns the guarantee of a product that claims a total order of commands, or `None` if its acknowledgements are
+    /// as durable as those of a library.
     pub fn promise(self) -> Option<&'static str> {
         match self {
             Worth::DisksOfMajority => None,
@@ -44,7 +47,8 @@ impl Worth {
         }
     }
 
-    /// The same for registers. Who keeps a write on one node can't promise that reads see it once another node leads.
+    /// Returns the guarantee of a product used as registers, or `None` if writes are on the disks of a majority. A
+    /// product that keeps a write on one node cannot guarantee that reads see the write after a leader change.
     pub fn promise_of_registers(self) -> Option<&'static str> {
         match self {
             Worth::DisksOfMajority => None,
@@ -59,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn disks_count_only_where_a_majority_can_have_flushed() {
+    fn disk_durability_requires_flushes_on_a_majority() {
         assert_eq!(Worth::seen(3, 2.9, false), Worth::DisksOfMajority);
         assert_eq!(Worth::seen(3, 1.0, false), Worth::MemoryOfMajority, "the leader's disk alone");
         assert_eq!(Worth::seen(3, 3.0, true), Worth::OneNode);

@@ -1,5 +1,5 @@
-//! What servers say when something is wrong: in their logs, which end with stack frames as often as with the cause, and to
-//! their clients.
+//! Interprets the error messages of servers, both in responses to clients and in logs. A log ends with a stack trace as
+//! often as with the cause.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -7,11 +7,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// How much of the end of a log is looked at.
+/// The number of bytes that are searched at the end of a log.
 const END_OF_LOG: u64 = 64 << 10;
-/// Letters of a server's words, at most.
+/// The maximum number of characters kept from a server's message.
 const LONGEST: usize = 300;
-/// There is no room left for any writer.
+/// Phrases that indicate that a server has no space left for any writer.
 const FULL: [&str; 15] = [
     "no space left",
     "space exceeded",
@@ -29,7 +29,7 @@ const FULL: [&str; 15] = [
     "maximum bytes exceeded",
     "maximum messages exceeded",
 ];
-/// No attempt at the same request can succeed.
+/// Phrases that indicate that a request is too large, so that no retry can succeed.
 const TOO_LARGE: [&str; 6] = [
     "too large",
     "maximum payload",
@@ -38,7 +38,7 @@ const TOO_LARGE: [&str; 6] = [
     "larger than configured max",
     "exceeds configured limit",
 ];
-/// The clearer the sign, the earlier.
+/// Phrases that indicate the cause of a failure, the most specific first.
 const SIGNS: [&str; 14] = [
     "in use",
     "denied",
@@ -56,12 +56,12 @@ const SIGNS: [&str; 14] = [
     "requires",
 ];
 
-/// Whether a server says that it takes no more from any client.
+/// Returns whether a message reports a permanent error: the server is full or the request is too large.
 pub(crate) fn is_final(words: &str) -> bool {
     is_full(words) || has_any(&TOO_LARGE, words)
 }
 
-/// Whether a server says that it has no room left.
+/// Returns whether a message reports that the server has no space left.
 pub fn is_full(words: &str) -> bool {
     has_any(&FULL, words)
 }
@@ -71,7 +71,7 @@ fn has_any(signs: &[&str], words: &str) -> bool {
     signs.iter().any(|sign| words.contains(sign))
 }
 
-/// What a server wrote that names the cause of its end, or of its silence, on one line.
+/// Returns the line of a server's log that best explains why the server exited or does not respond.
 pub fn last_words(log: &Path) -> String {
     let mut text = Vec::new();
     if let Ok(mut file) = File::open(log) {
@@ -82,7 +82,7 @@ pub fn last_words(log: &Path) -> String {
     cause_in(&String::from_utf8_lossy(&text)).unwrap_or_else(|| "it printed nothing".into())
 }
 
-/// The line with the clearest sign, and of several the last.
+/// Returns the line with the most specific error phrase. If several lines contain that phrase, returns the last.
 fn cause_in(text: &str) -> Option<String> {
     let lines: Vec<String> = text.lines().filter(|line| !is_frame(line)).map(message).collect();
     let lines: Vec<&String> = lines.iter().filter(|line| !line.trim().is_empty()).collect();
@@ -92,14 +92,14 @@ fn cause_in(text: &str) -> Option<String> {
     Some(on_one_line(line))
 }
 
-/// Words as they can stand in a terminal.
+/// Replaces control characters with spaces and truncates the text, so that it can be printed in a terminal.
 pub(crate) fn on_one_line(words: &str) -> String {
     let visible = words.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter });
     visible.take(LONGEST).collect()
 }
 
-/// Whether a line is part of a stack: `at org.apache.Main.run(Main.java:12)`, `main.(*Server).run(0xc000010000)`, or the
-/// place of such a function.
+/// Returns whether a line is part of a stack trace: `at org.apache.Main.run(Main.java:12)`,
+/// `main.(*Server).run(0xc000010000)`, or the source location of such a function.
 fn is_frame(line: &str) -> bool {
     let line = line.trim();
     let function = line.split('(').next().unwrap_or_default();
@@ -109,7 +109,8 @@ fn is_frame(line: &str) -> bool {
         || (line.ends_with(')') && function.contains('.') && !function.contains(' '))
 }
 
-/// What a line says: of a log in JSON only the message and its error, since stacks stand there too.
+/// Returns the message of a log line. For a JSON line this is only the message and error fields, because other fields
+/// contain stack traces.
 fn message(line: &str) -> String {
     let line = line.trim();
     let Ok(Value::Object(entry)) = serde_json::from_str(line) else { return line.into() };
@@ -123,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_that_names_the_cause_is_found_in_every_kind_of_log() {
+    fn cause_is_found_in_every_log_format() {
         for (log, cause) in [
             (
                 "starting\nERROR: listen tcp: bind: address already in use\nbye\n\n",
@@ -157,7 +158,7 @@ go.uber.org/zap.(*Logger).Fatal(0xc0001, 0x2, 0x2)
     }
 
     #[test]
-    fn only_what_lasts_is_final() {
+    fn only_permanent_errors_are_final() {
         for words in [
             "etcdserver: mvcc: database space exceeded",
             "etcdserver: request is too large",

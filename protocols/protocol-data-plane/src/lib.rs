@@ -1,5 +1,5 @@
-//! The code that requests and the traffic between nodes run through when the nodes are processes: the clients of servers and of
-//! replicas, and the relay inside the proxy. Programs use it through `protocol-live`, which starts, watches and breaks the nodes.
+//! The data plane of clusters whose nodes are processes: the clients of servers and of replicas, and the relay inside
+//! the proxy. Programs use it through `protocol-live`, which starts and monitors the nodes and injects faults.
 //!
 //! This crate is optimised and `protocol-live` is not. An `async fn` is compiled in the crate that polls it, so the tasks that
 //! carry requests have to be spawned here, by functions that are not generic.

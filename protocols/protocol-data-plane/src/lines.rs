@@ -1,4 +1,4 @@
-//! The client of the line protocol. Every line begins with the number of its request, so that requests overlap.
+//! The client of the line protocol. Every line begins with a request number, so that requests can be pipelined.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,9 +13,9 @@ use tokio::task::JoinHandle;
 
 use crate::service::{Client, Failure, Status};
 
-/// The limit for a line of the server.
+/// The maximum length of a line from the server.
 const LONGEST_LINE_BYTES: u64 = 256 << 20;
-/// Characters of a line that an error repeats.
+/// The maximum number of characters of a line that an error quotes.
 const SHOWN_CHARACTERS: usize = 80;
 
 /// The requests that wait for answers.
@@ -23,7 +23,7 @@ const SHOWN_CHARACTERS: usize = 80;
 struct Pending {
     sent: u64,
     by_number: BTreeMap<u64, UnboundedSender<String>>,
-    /// Why the connection ended.
+    /// The reason why the connection ended.
     closed: Option<String>,
 }
 
@@ -41,7 +41,7 @@ struct Answers<'a> {
     pending: &'a Mutex<Pending>,
 }
 
-/// Returns the client of a server with this many nodes, whose task runs on the current runtime.
+/// Returns a client for a cluster of `nodes` servers. The client's task runs on the current runtime.
 pub fn client(stream: TcpStream, nodes: usize) -> Box<dyn Client> {
     let (reader, writer) = stream.into_split();
     Box::new(Connection::over(reader, writer, nodes))
@@ -88,7 +88,7 @@ impl Drop for Connection {
 }
 
 impl Answers<'_> {
-    /// The next line, unless it reports a failure.
+    /// Returns the next line, or an error if that line reports a failure.
     async fn next(&mut self) -> Result<String, Failure> {
         let closed = || Failure::Unknown(locked(self.pending).closed.clone().unwrap_or_default());
         let line = self.lines.recv().await.ok_or_else(closed)?;
@@ -112,7 +112,7 @@ impl Client for Connection {
         locked(&self.pending).closed.is_none()
     }
 
-    /// A manifest describes a log, so every operation appends.
+    /// Appends the command whatever the operation is, because a manifest always describes a log.
     async fn call(&self, _: Operation, command: Command) -> Result<u64, Failure> {
         let line = self.ask(&format!("append {}", BASE64_STANDARD.encode(command.encoded())))?.next().await?;
         if line == "ok" { Ok(0) } else { Err(unexpected(&line, "`ok`")) }
@@ -168,14 +168,14 @@ async fn receive(reader: impl AsyncRead + Unpin, pending: &Mutex<Pending>) -> St
         let Some((Ok(number), answer)) = parts.map(|(number, answer)| (number.parse(), answer)) else {
             return unexpected(&line, "a line that begins with the number of its request").why().into();
         };
-        // A request that has timed out is gone.
+        // A request that has timed out is no longer in the map.
         if let Some(request) = locked(pending).by_number.get(&number) {
             request.send(answer.into()).ok();
         }
     }
 }
 
-/// Writes requests until the connection ends, and returns why it ended. Requests that wait share a write.
+/// Writes requests until the connection ends, and returns why it ended. Queued requests are batched into one write.
 async fn send(mut writer: impl AsyncWrite + Unpin, mut queued: UnboundedReceiver<String>) -> String {
     let mut requests = Vec::new();
     while queued.recv_many(&mut requests, 1_024).await > 0 {
@@ -200,7 +200,7 @@ mod tests {
 
     use super::*;
 
-    /// A connection to a server that reads this many requests, writes these answers and closes.
+    /// Returns a connection to a server that reads `requests` requests, writes `answers` and closes.
     fn answering(requests: usize, answers: &'static str) -> Connection {
         let (ours, theirs) = tokio::io::duplex(1 << 16);
         tokio::spawn(async move {
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_find_their_requests_in_any_order_and_a_lost_one_has_an_unknown_outcome() {
+    async fn answers_match_out_of_order_and_lost_ones_are_unknown() {
         let connection = answering(4, "3 unknown leadership lost\r\n9 ok\n2 refused not the leader\n1 ok\n");
         let append = || connection.call(Operation::Append, Command::new(CommandId(0), b"x"));
         let (first, second, third, lost) = tokio::join!(biased; append(), append(), append(), append());
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_status_is_read_or_its_mistake_is_named() {
+    async fn status_is_parsed_and_malformed_status_is_reported() {
         let status = |answer| async move { answering(1, answer).status().await };
         assert_eq!(status("1 ok 2 7 9\n").await, Ok(Status { leader: Some(ReplicaId(2)), term: 7, held: 9 }));
         assert_eq!(status("1 ok - 0 0\n").await, Ok(Status::default()));

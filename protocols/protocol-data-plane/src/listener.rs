@@ -1,40 +1,40 @@
-//! What clients of a server say, as the harness understands it.
+//! The interface for parsing the requests that real clients send to a server.
 
 use std::collections::BTreeMap;
 
-/// Letters of such a name, at most.
+/// The maximum number of characters in the name of an unknown kind of request.
 const LONGEST_NAME: usize = 60;
-/// Kinds of requests that are not understood, at most; names are the clients' own.
+/// The maximum number of unknown kinds that are counted separately. Clients can send arbitrary names.
 const MOST_UNKNOWN: usize = 50;
 
-/// One request of a client.
+/// One parsed request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// Whether it reads.
+    /// Whether the request is a read.
     pub reads: bool,
-    /// What it reads or writes.
+    /// The key that the request reads or writes.
     pub key: Vec<u8>,
-    /// Bytes that it writes.
+    /// The number of bytes that the request writes.
     pub bytes: usize,
 }
 
-/// Understands what one client says, in pieces as they come.
+/// An incremental parser for the bytes that one client sends.
 pub trait Listener: Send {
-    /// Calls `heard` with every request that is complete now. What is not a request for data is skipped.
+    /// Parses more bytes, and calls `heard` for every request they complete. Requests that access no data are skipped.
     fn hear(&mut self, bytes: &[u8], heard: &mut dyn FnMut(Heard));
 
-    /// Takes the requests that it did not understand since this was asked last.
+    /// Returns the requests that could not be parsed since the last call.
     fn take_unknown(&mut self) -> Unknown {
         Unknown::default()
     }
 }
 
-/// Requests that were not understood, and so are missing in a recorded load: how many of each kind.
+/// The number of requests of each kind that could not be parsed, and that a recorded load therefore lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unknown(BTreeMap<String, u64>);
 
 impl Unknown {
-    /// Adds one of this kind.
+    /// Counts one request of this kind.
     pub fn note(&mut self, kind: &str) {
         self.add(kind.chars().filter(|letter| !letter.is_control()).take(LONGEST_NAME).collect(), 1);
     }
@@ -44,17 +44,17 @@ impl Unknown {
         *self.0.entry(if is_known { kind } else { "others".into() }).or_default() += count;
     }
 
-    /// Adds those that another client sent.
+    /// Adds the counts of another client.
     pub fn include(&mut self, others: Unknown) {
         others.0.into_iter().for_each(|(kind, count)| self.add(kind, count));
     }
 
-    /// All of them.
+    /// Returns the total number of unknown requests.
     pub fn count(&self) -> u64 {
         self.0.values().sum()
     }
 
-    /// The most frequent kinds with their counts, in words.
+    /// Formats the most frequent kinds with their counts.
     pub fn in_words(&self) -> String {
         const SHOWN: usize = 5;
         let mut kinds: Vec<(&String, &u64)> = self.0.iter().collect();
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_understood_is_counted_whatever_clients_call_it() {
+    fn unknown_requests_are_counted_with_bounded_sanitised_names() {
         let mut unknown = Unknown::default();
         (0..3).for_each(|_| unknown.note("EVAL\u{1b}[31m"));
         unknown.note("KEYS");

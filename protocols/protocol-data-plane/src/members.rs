@@ -1,4 +1,4 @@
-//! What is known of the nodes of a cluster: who leads, who answers, and the connections to them.
+//! The client's view of a cluster: the leader, the nodes that respond, and the connections to them.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -10,18 +10,18 @@ use tokio::time::timeout;
 use crate::node::{Node, PATIENCE};
 use crate::service::{Client, Failure, Room, Service, Status};
 
-/// How long a node of a running cluster may take to show that it can be used.
+/// The timeout for checking that a node of an externally managed cluster is usable.
 const FIRST_ANSWERS: Duration = Duration::from_secs(5);
-/// No node.
+/// The value of `leader` while no leader is known.
 const NOBODY: usize = usize::MAX;
 
 /// The nodes of a cluster, with the connections to them and their latest states.
 pub struct Members {
     service: Arc<dyn Service>,
     members: Vec<Member>,
-    /// Whom to ask; nobody while it is not known who leads.
+    /// The index of the leader, which receives the requests, or `NOBODY`.
     leader: AtomicUsize,
-    /// Whom to begin with when nobody is known to lead.
+    /// The index of the node to try first while no leader is known.
     turn: AtomicUsize,
 }
 
@@ -31,23 +31,23 @@ struct Member {
     known: Mutex<Known>,
 }
 
-/// What is known of a node.
+/// The last known state of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Known {
-    /// Whether its process is meant to run.
+    /// Whether the node's process is supposed to be running.
     pub is_up: bool,
     /// Whether its process is stopped by a signal.
     pub is_paused: bool,
-    /// How often it was started again.
+    /// The number of times that the node was restarted.
     pub restarts: u64,
-    /// The latest answer since its last start.
+    /// The latest status that the node reported since its last start.
     pub status: Option<Status>,
-    /// Why it ended by itself.
+    /// The reason why the node exited unexpectedly.
     pub failure: Option<String>,
 }
 
 impl Members {
-    /// Nodes that are started, with this many connections to each.
+    /// Creates the view of nodes that have been started, with `connections` connections to each.
     pub fn new(service: Arc<dyn Service>, nodes: Vec<Node>, connections: usize) -> Self {
         let member = |node| Member {
             node,
@@ -67,18 +67,18 @@ impl Members {
         self.members.iter().map(|member| &member.node)
     }
 
-    /// Locks and returns what is known of a node.
+    /// Locks and returns the last known state of a node.
     pub fn known(&self, id: ReplicaId) -> MutexGuard<'_, Known> {
         locked(&self.members[id.index()].known)
     }
 
-    /// The leader, as far as it is known.
+    /// Returns the leader, if one is known.
     pub fn leader(&self) -> Option<ReplicaId> {
         let leader = self.leader.load(Relaxed);
         (leader != NOBODY).then_some(ReplicaId(leader as u32))
     }
 
-    /// The highest term that a node named.
+    /// Returns the highest term that any node reported.
     pub fn term(&self) -> u64 {
         self.statuses().map(|status| status.term).max().unwrap_or(0)
     }
@@ -87,7 +87,8 @@ impl Members {
         ReplicaId::all(self.members.len()).filter_map(|id| self.known(id).status)
     }
 
-    /// A connection to the leader, or while there is none to any node: they know better than we do.
+    /// Returns a connection to the leader. Falls back to any other node, because the nodes may know more about the
+    /// leader than this client does.
     pub(crate) fn client(&self, number: u64) -> Option<(usize, Arc<dyn Client>)> {
         let count = self.members.len();
         let turn = self.turn.load(Relaxed);
@@ -99,13 +100,13 @@ impl Members {
         })
     }
 
-    /// A node did not serve: others are asked until it is known who leads.
+    /// Records that a node failed to serve a request. Other nodes are tried until the leader is known again.
     pub(crate) fn pass_over(&self, index: usize) {
         self.leader.compare_exchange(index, NOBODY, Relaxed, Relaxed).ok();
         self.turn.store(index + 1, Relaxed);
     }
 
-    /// The process of a node is gone, and with it all that was known.
+    /// Records that the process of a node has ended, and discards its status and connections.
     pub fn went_down(&self, id: ReplicaId) {
         let mut known = self.known(id);
         (known.is_up, known.is_paused, known.status) = (false, false, None);
@@ -114,13 +115,13 @@ impl Members {
         self.pass_over(id.index());
     }
 
-    /// A node answered, or did not.
+    /// Records the result of a status poll, which is `None` if the node did not answer.
     fn heard(&self, id: ReplicaId, status: Option<Status>) {
         let mut known = self.known(id);
         known.status = match status {
             _ if !known.is_up => None,
             Some(status) => Some(status),
-            // What it held it still holds, but nobody is to believe its word on who leads.
+            // The node still holds its commands, but its view of the leader may be stale.
             None => known.status.map(|old| Status { leader: None, ..old }),
         };
         drop(known);
@@ -128,7 +129,7 @@ impl Members {
         self.leader.store(elected(&named).map_or(NOBODY, ReplicaId::index), Relaxed);
     }
 
-    /// Keeps connections to a node and asks for its state, for ever.
+    /// Maintains the connections to a node and polls its status. Never returns.
     pub async fn watch(self: Arc<Self>, id: ReplicaId) {
         let member = &self.members[id.index()];
         let look_every = self.service.product().look_every;
@@ -151,7 +152,7 @@ impl Members {
         }
     }
 
-    /// Whether every node answers and lets its clients write, and how full each is.
+    /// Checks that every node responds and accepts writes, and returns the storage usage of each.
     pub async fn try_all(&self) -> Result<Vec<Option<Room>>, Failure> {
         let mut rooms = Vec::new();
         for node in self.nodes() {
@@ -159,7 +160,7 @@ impl Members {
                 let client = connect(&*self.service, node).await?;
                 client.status().await?;
                 client.prepare().await?;
-                // Who may not ask can still write.
+                // A client without permission to query the usage may still be able to write.
                 Ok(client.room().await.unwrap_or_default())
             };
             let late = Err(Failure::Refused(format!("it did not answer within {FIRST_ANSWERS:?}")));
@@ -171,7 +172,7 @@ impl Members {
         Ok(rooms)
     }
 
-    /// How full the nodes are now; nothing of those that don't tell.
+    /// Returns the current storage usage of each node, or `None` for a node that does not report it.
     pub async fn rooms(&self) -> Vec<Option<Room>> {
         let mut rooms = Vec::new();
         for member in &self.members {
@@ -184,7 +185,7 @@ impl Members {
         rooms
     }
 
-    /// Removes all commands, by whichever node does it.
+    /// Deletes all commands, trying each node until one succeeds.
     pub async fn clean_up(&self) -> Result<(), Failure> {
         let mut cleaned = Err(Failure::Refused("no node can be reached".into()));
         for node in self.nodes() {
@@ -199,15 +200,15 @@ impl Members {
         cleaned
     }
 
-    /// Makes every node ready for commands, one after the other. One that refuses is waited for; one that may become ready
-    /// by itself may be waiting for the next.
+    /// Prepares the nodes for commands, one after the other. Stops at a node that refuses, so that the caller retries
+    /// it first. Continues after an unknown outcome, because that node may be waiting for the next one.
     pub async fn prepare(&self) -> Result<(), Failure> {
         let mut prepared = Ok(());
         for member in &self.members {
             let client = member.clients().first().cloned().flatten();
             let client = client
                 .ok_or_else(|| Failure::Refused(format!("node {} accepts no connections", member.node.id)))?;
-            // A cluster that is still forming may drop the request, and has to be asked again.
+            // A cluster that is still forming may drop the request, so time out and let the caller retry.
             let answer = timeout(self.service.product().slowest_start / 3, client.prepare()).await;
             match answer.unwrap_or_else(|_| {
                 Err(Failure::Unknown(
@@ -223,7 +224,7 @@ impl Members {
 }
 
 impl Member {
-    /// Connects where there is no connection that works.
+    /// Replaces missing and closed connections.
     async fn connect(&self, service: &dyn Service) {
         let missing =
             |client: &Option<Arc<dyn Client>>| client.as_ref().is_none_or(|client| !client.is_open());
@@ -245,13 +246,13 @@ impl Member {
     }
 }
 
-/// Connects to a node, without waiting for long.
+/// Connects to a node, with a short timeout.
 pub async fn connect(service: &dyn Service, node: &Node) -> Result<Box<dyn Client>, Failure> {
     let late = || Failure::Refused(format!("{} did not answer within {PATIENCE:?}", node.address()));
     timeout(PATIENCE, service.connect(node)).await.unwrap_or_else(|_| Err(late()))
 }
 
-/// Whom nodes take for the leader: the one named in the highest term, and by most where terms are equal.
+/// Returns the leader that was reported with the highest term. Among equal terms, the leader reported most often wins.
 fn elected(named: &[Status]) -> Option<ReplicaId> {
     let votes = |leader| named.iter().filter(|status| status.leader == Some(leader)).count();
     let candidates = named.iter().filter_map(|status| Some((status.term, status.leader?)));
@@ -263,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_highest_term_decides_who_leads_and_then_the_majority() {
+    fn leader_is_chosen_by_term_then_by_votes() {
         let says = |leader: u32, term| Status { leader: Some(ReplicaId(leader)), term, held: 0 };
         let silent = Status { leader: None, term: 9, held: 0 };
         assert_eq!(elected(&[says(0, 1), says(0, 1), says(2, 2), silent]), Some(ReplicaId(2)));

@@ -1,4 +1,4 @@
-//! One node of a cluster, as its server is told about it.
+//! The configuration of one node of a cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,78 +10,78 @@ use crate::running::Access;
 use crate::tunables::LIMIT_MB;
 
 const LOOPBACK: &str = "127.0.0.1";
-/// What names of commands begin with in a cluster that holds nothing else.
+/// The prefix of command names in a cluster that is not shared with other users.
 pub const OWN_SPACE: &str = "bench";
 
-/// One node and where everything is.
+/// The configuration of one node: its addresses, paths and settings.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Node {
-    /// Its number, from 0.
+    /// The node's id, counted from 0.
     pub id: ReplicaId,
-    /// A number of the cluster's own.
+    /// A number that identifies the cluster.
     pub cluster: u64,
-    /// The program to run. Known on its host only, like the folder.
+    /// The program to run. Like the folder, it is known only on the node's host.
     #[serde(skip)]
     pub program: PathBuf,
-    /// Where it keeps its data; empty at its first start.
+    /// The node's data folder, which is empty at the first start.
     #[serde(skip)]
     pub folder: PathBuf,
-    /// The address that it listens on: 127.0.0.1 if it was started here.
+    /// The address that the node listens on: 127.0.0.1 if it was started on this machine.
     pub host: String,
-    /// Its port for clients.
+    /// The port for clients.
     pub client: u16,
-    /// The ports that it listens on for its peers; none are known in a cluster that others run.
+    /// The ports that the node listens on for its peers. Empty in an externally managed cluster.
     pub own: Vec<u16>,
-    /// Further ports of its own.
+    /// The node's additional ports, which are neither for clients nor for peers.
     pub other: Vec<u16>,
-    /// All nodes, itself included, as it is to find them.
+    /// All nodes, including this one, with the addresses at which this node reaches them.
     pub peers: Vec<Peer>,
     /// Values for the product's tunables.
     pub settings: Settings,
-    /// What names of commands begin with, so that they disturb nothing else that the cluster holds.
+    /// The prefix of command names, which separates them from other data in the cluster.
     pub space: String,
-    /// Who clients are. Not passed on.
+    /// The credentials of clients. They are never serialized.
     #[serde(skip)]
     pub access: Access,
 }
 
-/// Where a node finds a peer: mostly at the proxy in between.
+/// The address at which a node reaches a peer. This is usually an address of the proxy between them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Who it is.
+    /// The peer's id.
     pub id: ReplicaId,
-    /// The address.
+    /// The host to connect to.
     pub host: String,
-    /// The ports behind which it listens for its peers.
+    /// The ports that lead to the peer's ports for other nodes.
     pub ports: Vec<u16>,
 }
 
 impl Node {
-    /// The nodes beside this one.
+    /// Returns all nodes except this one.
     pub fn others(&self) -> impl Iterator<Item = &Peer> {
         self.peers.iter().filter(|peer| peer.id != self.id)
     }
 
-    /// Whether other machines reach it.
+    /// Returns whether other machines can reach the node.
     pub fn is_on_network(&self) -> bool {
         self.host != LOOPBACK
     }
 
-    /// This node as its peers are told to find it.
+    /// Returns this node's own entry in the list of peers.
     pub fn itself(&self) -> &Peer {
         &self.peers[self.id.index()]
     }
 
-    /// Bytes that a run may write, where others need the cluster too.
+    /// Returns the number of bytes that a run may write, or `None` if the cluster is not shared with other users.
     pub fn most_bytes(&self) -> Option<u64> {
         (self.space != OWN_SPACE).then(|| (self.settings.get(&LIMIT_MB) * 1e6) as u64)
     }
 
-    /// `HOST:PORT` for clients.
+    /// Returns the address for clients, as `HOST:PORT`.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.client)
     }
 }
 
-/// How long a connection or an answer about a node's state is waited for.
+/// The timeout for connecting to a node and for querying its state.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Why requests failed, in the words of the servers, and whether more of them make sense.
+//! Collects the servers' error messages for failed requests, and decides when a run should stop sending.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -8,34 +8,34 @@ use protocol_core::locked;
 
 use crate::error_messages::{is_final, is_full, on_one_line};
 
-/// Kinds of errors that are counted separately; some servers name something else in each.
+/// The maximum number of distinct messages that are counted. Some servers put varying details into every message.
 const MOST_KINDS: usize = 20;
-/// Kinds that are shown.
+/// The number of distinct messages that are shown.
 const SHOWN: usize = 3;
 
-/// The requests of a cluster that failed.
+/// Statistics of the failed requests of a cluster.
 #[derive(Debug, Default)]
 pub struct Refusals {
-    /// How many failed with which words.
+    /// The number of failures with each message.
     kinds: Mutex<BTreeMap<String, u64>>,
-    /// Those that were served, and those that were not, since it was last asked.
+    /// The numbers of served and failed requests since the last call of `all_were_served`.
     served: AtomicU64,
     failed: AtomicU64,
-    /// Whether any was served, ever.
+    /// Whether any request has ever been served.
     serves: AtomicBool,
-    /// Why no more are sent.
+    /// The reason why no more requests are sent.
     end: Mutex<Option<String>>,
-    /// Whether disks were given faults, whose effects pass.
+    /// Whether a disk fault was injected. Errors are then expected to be temporary.
     are_excused: AtomicBool,
 }
 
 impl Refusals {
-    /// A request failed with these words, or without any.
+    /// Records a failed request, with the server's message if there is one.
     pub(crate) fn note(&self, words: Option<&str>) {
         self.failed.fetch_add(1, Relaxed);
         let Some(words) = words else { return };
         let words = on_one_line(words);
-        // Where some are served, not all are too large.
+        // "Too large" ends the run only if no request was served, because other requests may be smaller.
         if is_full(&words) || (is_final(&words) && !self.serves.load(Relaxed)) {
             self.end_with(&words);
         }
@@ -45,26 +45,26 @@ impl Refusals {
         }
     }
 
-    /// A request was served.
+    /// Records a served request.
     pub(crate) fn note_served(&self) {
         self.served.fetch_add(1, Relaxed);
         self.serves.store(true, Relaxed);
     }
 
-    /// Whether some requests were served since this was asked last, and none failed.
+    /// Returns whether requests were served and none failed since the last call.
     pub fn all_were_served(&self) -> bool {
         let (served, failed) = (self.served.swap(0, Relaxed), self.failed.swap(0, Relaxed));
         served > 0 && failed == 0
     }
 
-    /// No more requests are sent, for this reason unless there is one already.
+    /// Stops the sending of requests, unless a disk fault was injected. Only the first reason is kept.
     pub fn end_with(&self, why: &str) {
         if !self.are_excused() {
             locked(&self.end).get_or_insert_with(|| why.into());
         }
     }
 
-    /// From now on servers may say that they can't write, and will again.
+    /// Records that a disk fault was injected. From now on, write errors are taken as temporary and do not end the run.
     pub fn excuse(&self) {
         self.are_excused.store(true, Relaxed);
     }
@@ -73,12 +73,12 @@ impl Refusals {
         self.are_excused.load(Relaxed)
     }
 
-    /// Why no more requests are sent, if none are.
+    /// Returns the reason why no more requests are sent, or `None` if the run continues.
     pub fn end(&self) -> Option<String> {
         locked(&self.end).clone()
     }
 
-    /// The most frequent errors with their counts, a line each.
+    /// Returns one line for each of the most frequent errors, with its count.
     pub fn lines(&self) -> Vec<String> {
         let mut kinds: Vec<(String, u64)> = locked(&self.kinds).clone().into_iter().collect();
         kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broken_disk_explains_what_servers_say() {
+    fn errors_after_a_disk_fault_do_not_end_the_run() {
         let refusals = Refusals::default();
         refusals.excuse();
         refusals.note(Some("MISCONF Errors writing to the AOF file: Input/output error"));
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_too_large_only_where_none_is_served() {
+    fn too_large_ends_the_run_only_if_nothing_was_served() {
         let (all, some) = (Refusals::default(), Refusals::default());
         some.note_served();
         [&all, &some].iter().for_each(|refusals| refusals.note(Some("etcdserver: request is too large")));

@@ -1,4 +1,4 @@
-//! Clusters that others run: where they are, who clients are to them, and how much they may be asked.
+//! Externally managed clusters: their endpoints, the credentials of clients, and the rate limit.
 
 use std::fmt::{self, Debug, Formatter};
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use protocol_core::locked;
 
-/// Variables that say who clients are. Secrets in arguments would be in every list of processes.
+/// The environment variables for credentials. Secrets in arguments would be visible in the process list.
 const USER: &str = "CONSENSUS_BENCH_USER";
 const PASSWORD: &str = "CONSENSUS_BENCH_PASSWORD";
 const PASSWORD_FILE: &str = "CONSENSUS_BENCH_PASSWORD_FILE";
@@ -16,31 +16,31 @@ const AUTHORITY: &str = "CONSENSUS_BENCH_CA_FILE";
 const CERTIFICATE: &str = "CONSENSUS_BENCH_CERT_FILE";
 const KEY: &str = "CONSENSUS_BENCH_KEY_FILE";
 
-/// Requests that may come at once after a pause.
+/// After a pause, the requests of this much time may be sent in one burst.
 const BURST: Duration = Duration::from_millis(100);
 
-/// A cluster that was not started here.
+/// An externally managed cluster, which the benchmark did not start.
 #[derive(Clone, Debug)]
 pub struct Running {
-    /// Host and port of every node, for clients.
+    /// The client host and port of every node.
     pub endpoints: Vec<(String, u16)>,
-    /// Who clients are.
+    /// The credentials of clients.
     pub access: Access,
 }
 
-/// Who clients are. Never printed and never stored.
+/// The credentials of clients. They are never printed or stored.
 #[derive(Clone, Default)]
 pub struct Access {
-    /// Name and password.
+    /// The user name and the password.
     pub user: Option<(String, String)>,
-    /// Files for encrypted connections.
+    /// The files for TLS connections.
     pub tls: Option<Tls>,
 }
 
-/// Files in PEM format.
+/// The files for TLS connections, in PEM format.
 #[derive(Clone, Debug)]
 pub struct Tls {
-    /// Certificate of the authority that signed the servers' own.
+    /// The certificate of the authority that signed the servers' certificates.
     pub authority: PathBuf,
     /// The client's own certificate, and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
@@ -53,7 +53,7 @@ impl Debug for Access {
 }
 
 impl Access {
-    /// As the environment says.
+    /// Reads the credentials from environment variables.
     pub fn from_env() -> Result<Access, String> {
         Access::from(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
     }
@@ -97,7 +97,7 @@ impl Access {
     }
 }
 
-/// Reads `HOST:PORT,HOST:PORT`, also with a scheme before the host.
+/// Parses `HOST:PORT,HOST:PORT`. Each host may be preceded by a URL scheme.
 pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
     let mut found = Vec::new();
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
@@ -118,10 +118,10 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
     if found.is_empty() { Err("there is no endpoint".into()) } else { Ok(found) }
 }
 
-/// How many requests a cluster may get.
+/// A rate limiter for the requests to a cluster.
 pub struct Limit {
     per_s: f64,
-    /// The moment up to which the allowance is spent.
+    /// The instant up to which the budget of requests has been used.
     spent: Mutex<Instant>,
     refused: AtomicU64,
 }
@@ -132,7 +132,7 @@ impl Limit {
         Limit { per_s, spent: Mutex::new(Instant::now()), refused: AtomicU64::new(0) }
     }
 
-    /// Whether one more request may be sent now.
+    /// Returns whether one more request may be sent now.
     pub(crate) fn admits(&self) -> bool {
         self.admits_at(Instant::now())
     }
@@ -149,7 +149,7 @@ impl Limit {
         true
     }
 
-    /// What was not sent, in words; nothing if all was.
+    /// Describes the requests that the limit rejected, or returns `None` if it rejected none.
     pub fn refusals(&self) -> Option<String> {
         let refused = self.refused.load(Relaxed);
         let allowed = self.per_s;
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_are_read_as_people_write_them() {
+    fn endpoints_are_parsed_and_validated() {
         let two = vec![("db1".to_string(), 2379), ("[::1]".to_string(), 2380)];
         assert_eq!(endpoints("https://DB1:2379/, [::1]:2380,"), Ok(two));
         for (text, expected) in [
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn who_clients_are_is_whole_and_not_shown() {
+    fn credentials_must_be_complete_and_are_not_printed() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("file");
         std::fs::write(&file, "secret\n").unwrap();
@@ -215,7 +215,7 @@ mod tests {
             each_tenth.filter(|&now| limit.admits_at(now)).count()
         };
         assert!((990..=1_000).contains(&admitted(1, 1_001)));
-        // After a pause of a second no more than a tenth of it comes at once.
+        // After a pause of one second, the burst is at most a tenth of a second's requests.
         assert!((190..=201).contains(&admitted(2_001, 2_101)));
         assert!(limit.refusals().unwrap().contains("limit_per_s"));
         assert_eq!(Limit::new(1.0).refusals(), None);

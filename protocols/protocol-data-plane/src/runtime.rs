@@ -1,4 +1,4 @@
-//! A runtime on a thread of its own.
+//! A tokio runtime on a dedicated thread.
 
 use std::io;
 use std::thread::JoinHandle;
@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// Runs tasks until it is dropped.
+/// A tokio runtime on a dedicated thread, which runs tasks until it is dropped.
 pub struct OwnRuntime {
     handle: Handle,
     quit: Option<oneshot::Sender<()>>,
@@ -27,7 +27,7 @@ impl OwnRuntime {
         Ok(OwnRuntime { handle, quit: Some(quit), thread: Some(thread) })
     }
 
-    /// Returns the handle that spawns tasks on it.
+    /// Returns the handle for spawning tasks on the runtime.
     pub fn handle(&self) -> &Handle {
         &self.handle
     }
@@ -42,7 +42,8 @@ impl Drop for OwnRuntime {
     }
 }
 
-/// Servers share all cores, whichever the thread that launches them keeps to.
+/// Resets this thread's CPU affinity to that of the process. Servers share all cores, even if the thread that launches
+/// them is pinned.
 pub fn use_all_cores() {
     #[cfg(target_os = "linux")]
     if let Ok(all) = rustix::thread::sched_getaffinity(Some(rustix::process::getpid())) {

@@ -1,4 +1,4 @@
-//! What a product has to say of itself.
+//! The traits and types by which a server product describes itself.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,84 +16,84 @@ use crate::listener::Listener;
 use crate::node::Node;
 use crate::running::Access;
 
-/// What a product is, as data.
+/// The static description of a server product.
 #[derive(Clone, Copy, Debug)]
 pub struct Product {
-    /// Short name, as given to `--protocol`.
+    /// The short name, as given to `--protocol`.
     pub name: &'static str,
-    /// The program that is a node, as it is called on `PATH`.
+    /// The name of the node's executable on `PATH`.
     pub program: &'static str,
-    /// Where packages put it; looked at before `PATH`.
+    /// The folders in which packages install the program. They are searched before `PATH`.
     pub folders: &'static [&'static str],
-    /// The Debian package that has it.
+    /// The Debian package that contains the program.
     pub package: &'static str,
-    /// Between two questions to a node about its state.
+    /// The interval between two polls of a node's status.
     pub look_every: Duration,
-    /// Family of its protocol.
+    /// The family of the product's protocol.
     pub family: Family,
-    /// What its nodes agree on.
+    /// The ordering guarantee that the nodes provide.
     pub order: Order,
-    /// Bytes of a command's payload, at most, where it sets a limit.
+    /// The maximum size of a command's payload, if the product has a limit.
     pub largest_payload_bytes: Option<usize>,
-    /// What an acknowledgement promises, in words.
+    /// A description of the guarantee that an acknowledgement gives.
     pub commit_means: &'static str,
-    /// What it is worth, where there is one order.
+    /// The durability of an acknowledged command, for a product with a total order.
     pub worth: Worth,
-    /// How many nodes its steps take; `majorities` for most.
+    /// Returns the quorum sizes. Most products use `majorities`.
     pub quorums: fn(usize, &Settings) -> Result<Quorums, LaunchError>,
-    /// What can be set for it, as its own documents name it.
+    /// The product's settings, under the names that its own documentation uses.
     pub tunables: &'static [Tunable],
-    /// What these have to keep to together.
+    /// The constraints that the settings must satisfy together.
     pub constraints: &'static [Constraint],
-    /// Whether its clients can [watch, register and lock](crate::write_mode::Manner).
+    /// Whether the product's clients can [watch, register and lock](crate::write_mode::Manner).
     pub manners: bool,
-    /// When nodes hear from a leader, and for how long it is silent before others replace it.
+    /// Returns the heartbeat interval and the election timeouts.
     pub timing: fn(&Settings) -> Timing,
-    /// How long a cluster may take to start, or a node to come back, on a busy machine.
+    /// The longest time that a cluster may need to start, or a node to restart, on a busy machine.
     pub slowest_start: Duration,
-    /// How nodes find each other.
+    /// The way in which nodes address each other.
     pub wiring: Wiring,
-    /// Ports that a node listens on for its peers.
+    /// The number of ports that a node listens on for its peers.
     pub peer_ports: usize,
-    /// Whether the first of these is also the port for clients.
+    /// Whether the first peer port is also the port for clients.
     pub peers_come_as_clients: bool,
-    /// Further ports of a node, for what is neither clients nor peers.
+    /// The number of additional ports of a node, which are neither for clients nor for peers.
     pub other_ports: usize,
-    /// Where one node's own data can be read.
+    /// Whether each node's own data can be read back, or only the data of the whole cluster.
     pub kept: Kept,
 }
 
-/// How nodes find each other, and so how the proxy gets between them.
+/// The way in which nodes address each other, which determines how the proxy is placed between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wiring {
-    /// All nodes must know a node by one address: the proxy finds out who connects.
+    /// All nodes must know a node by the same address, so the proxy has to identify the node that connects.
     OneAddress,
-    /// Each node can be told addresses of its own.
+    /// Each node can be given different addresses for its peers.
     OwnAddresses,
-    /// No proxy can get between them, as they do not use TCP.
+    /// The nodes do not use TCP, so no proxy can be placed between them.
     Direct,
 }
 
-/// Where the data of a cluster can be read back.
+/// The way in which the data of a cluster can be read back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// On every node its own.
+    /// Each node returns its own copy of the data.
     ByEachNode,
-    /// Only what all nodes agreed on, from any of them.
+    /// Any node returns the data that the cluster agreed on, but no node exposes its own copy.
     ByAll,
 }
 
-/// Why an operation was not acknowledged. What is unclear may have taken effect.
+/// The reason why an operation was not acknowledged. If in doubt, assume that the operation may have taken effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// It surely had no effect: it can be sent to another node.
+    /// The operation certainly had no effect, so it can be retried on another node.
     Refused(String),
-    /// It may have taken effect, or may yet.
+    /// The operation may have taken effect, or may still do so.
     Unknown(String),
 }
 
 impl Failure {
-    /// The server's or the client's own words.
+    /// Returns the error message of the server or the client.
     pub fn why(&self) -> &str {
         match self {
             Failure::Refused(why) | Failure::Unknown(why) => why,
@@ -101,52 +101,52 @@ impl Failure {
     }
 }
 
-/// What a node says of itself and its cluster.
+/// The status that a node reports about itself and its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// Whom it takes for the leader.
+    /// The node that this node considers the leader.
     pub leader: Option<ReplicaId>,
-    /// In which term, epoch or the like; 0 where the product names none.
+    /// The term, epoch or equivalent, or 0 if the product reports none.
     pub term: u64,
-    /// Commands that it holds.
+    /// The number of commands that the node holds.
     pub held: u64,
 }
 
-/// How full a node is.
+/// The storage usage of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Room {
-    /// Bytes that it holds.
+    /// The number of bytes in use.
     pub used: u64,
-    /// Bytes that it can hold; none where it sets no limit or does not tell.
+    /// The capacity in bytes, or `None` if the node has no limit or does not report it.
     pub most: Option<u64>,
-    /// Why it takes no writes now, in its own words.
+    /// The node's own message, if it currently rejects writes.
     pub closed: Option<String>,
 }
 
-/// What clusters of three nodes did with the product's defaults, on a machine that they had to themselves.
+/// Reference measurements of three-node clusters with the product's defaults, on an otherwise idle machine.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Usual {
-    /// Time of all cores for a command, clients included, at the highest rate with p99 < 100 ms.
+    /// The CPU time per command on all cores, including the clients, at the highest rate with p99 < 100 ms.
     pub core_ns_per_commit: f64,
-    /// What `HostSurvey::work_ns` was there.
+    /// The value of `HostSurvey::work_ns` on that machine.
     pub work_ns: f64,
-    /// How long nobody was served after the leader was killed: the median.
+    /// The median outage after the leader was killed.
     pub outage: Duration,
 }
 
-/// What clients notice while the leader's disk stands still.
+/// The effect on clients when the leader's disk stalls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskStall {
-    /// Nothing: the others' flushes are enough.
+    /// Clients are unaffected, because the flushes of the other nodes are sufficient.
     OthersServe,
-    /// Nobody is served until another node leads, after this time.
+    /// No request is served until another node becomes the leader, which takes this long.
     ReplacedAfter(Duration),
-    /// Nobody is served until the disk works again.
+    /// No request is served until the disk recovers.
     Waits,
 }
 
 impl DiskStall {
-    /// The outage when it stands still for so long.
+    /// Returns the outage that a disk stall of the given length causes.
     pub fn outage(self, stall: Duration) -> Duration {
         match self {
             DiskStall::OthersServe => Duration::ZERO,
@@ -156,120 +156,119 @@ impl DiskStall {
     }
 }
 
-/// A product: how its nodes are started, and how clients speak to them.
+/// A server product, which starts nodes and connects clients to them.
 #[async_trait]
 pub trait Service: Send + Sync + 'static {
-    /// What it is.
+    /// Returns the product's description.
     fn product(&self) -> Product;
 
-    /// What a version of it is, where versions differ in their limits or in what can be set.
+    /// Returns the description of one version, for products whose limits or settings differ between versions.
     fn product_of(&self, _version: &str) -> Product {
         self.product()
     }
 
-    /// Its heartbeat interval and election time-outs under these settings; by default [`Product::timing`].
+    /// Returns the heartbeat interval and election timeouts under these settings; by default [`Product::timing`].
     fn timing(&self, settings: &Settings) -> Timing {
         (self.product().timing)(settings)
     }
 
-    /// Nodes of a cluster, at most.
+    /// Returns the maximum number of nodes in a cluster.
     fn most_nodes(&self) -> usize {
         7
     }
 
-    /// Bytes that a node takes from its folder before it serves anyone.
+    /// Returns the number of bytes that a node allocates in its folder before it serves requests.
     fn first_bytes(&self) -> u64 {
         0
     }
 
-    /// What stays in a cluster that others run after everything was removed, and what takes it away; nothing if nothing
-    /// does.
+    /// Describes the data that remains in an externally managed cluster after the clean-up, and how to remove it.
+    /// Returns `None` if nothing remains.
     fn stays(&self) -> Option<&'static str> {
         None
     }
 
-    /// What prints the program's version.
+    /// Returns the command that prints the program's version.
     fn version(&self, program: &Path) -> Command {
         let mut command = Command::new(program);
         command.arg("--version");
         command
     }
 
-    /// The processes of a node, the server first, at its first start and at later ones. Writes the files that they read
-    /// into the node's folder.
+    /// Returns the commands for a node's processes, the server first, and writes the files that they read into the
+    /// node's folder. Called for the first start and for restarts.
     fn processes(&self, node: &Node) -> std::io::Result<Vec<Command>>;
 
-    /// Whether clients with this access can use a cluster that others run; if not, why.
+    /// Checks that clients with these credentials can use an externally managed cluster.
     fn attach(&self, _access: &Access) -> Result<(), String> {
         Err("what its nodes hold can only be seen where they were started".into())
     }
 
-    /// What is known of its speed, for a guess on other machines.
+    /// Returns reference measurements, from which the speed on other machines is estimated.
     fn usual(&self) -> Option<Usual> {
         None
     }
 
-    /// What its clients notice with its default settings while the leader's disk stands still; none where that was not
-    /// tried.
+    /// Returns the effect of a stall of the leader's disk with default settings, or `None` if that was not tested.
     fn on_disk_stall(&self) -> Option<DiskStall> {
         None
     }
 
-    /// The setting with which nodes flush a command before they acknowledge it, where they do not by default.
+    /// Returns the setting that makes nodes flush a command before acknowledging it, if they do not by default.
     fn flushes_by(&self) -> Option<(&'static str, f64)> {
         None
     }
 
-    /// The library with the same protocol inside, by the name of its adapter.
+    /// Returns the adapter name of the library that implements the same protocol.
     fn core(&self) -> Option<&'static str> {
         None
     }
 
-    /// Understands what its clients say; none if that is not known.
+    /// Returns a parser for the product's client protocol, or `None` if there is none.
     fn listener(&self) -> Option<Box<dyn Listener>> {
         None
     }
 
-    /// What nodes need beside them, such as a name service. Tasks on this runtime end with the cluster.
+    /// Starts auxiliary services that the nodes need, such as a name service. Tasks on `runtime` end with the cluster.
     fn companions(&self, _nodes: &[Node], _runtime: &Handle) -> std::io::Result<()> {
         Ok(())
     }
 
-    /// Connects to one node, and to no other.
+    /// Connects to the given node only.
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure>;
 }
 
 /// A connection to one node.
 #[async_trait]
 pub trait Client: Send + Sync {
-    /// Creates what commands go to. Called on every node once all of them run, and again when one was not ready. After a
-    /// refusal the next nodes have to wait.
+    /// Creates the stream, queue or key space for commands. Called on every node once all nodes run, and again if one
+    /// was not ready. After a refusal, the remaining nodes are skipped until the next attempt.
     async fn prepare(&self) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// Whether the connection still works, as far as the client knows. One that does not is replaced.
+    /// Returns whether the connection is still open, as far as the client knows. A closed connection is replaced.
     fn is_open(&self) -> bool {
         true
     }
 
-    /// Carries out a command and waits for the acknowledgement. Gives what a read saw, as
-    /// [`Operation::Read`] defines it, and else 0.
+    /// Executes a command and waits for the acknowledgement. Returns the result of a read as [`Operation::Read`]
+    /// defines it, and 0 for other operations.
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure>;
 
-    /// Removes all commands, where others run the cluster.
+    /// Deletes all commands from an externally managed cluster.
     async fn clean_up(&self) -> Result<(), Failure> {
         Err(Failure::Refused("this client can't remove it".into()))
     }
 
-    /// What the node says of the cluster.
+    /// Queries the node's status.
     async fn status(&self) -> Result<Status, Failure>;
 
-    /// How full the node is; nothing where it does not tell.
+    /// Returns the node's storage usage, or `None` if the node does not report it.
     async fn room(&self) -> Result<Option<Room>, Failure> {
         Ok(None)
     }
 
-    /// Hands over every command that the node holds, in order of slots. Called again after a refusal, and only then.
+    /// Calls `take` for every command that the node holds, in slot order. The call is retried only after a refusal.
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure>;
 }

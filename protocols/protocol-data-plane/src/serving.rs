@@ -1,4 +1,4 @@
-//! How requests of clients reach the nodes.
+//! Routes the requests of clients to the nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,12 +15,12 @@ use crate::refusals::Refusals;
 use crate::running::Limit;
 use crate::service::Failure;
 
-/// Between two attempts at what failed.
+/// The delay before a retry.
 pub const AGAIN_AFTER: Duration = Duration::from_millis(5);
 
-/// What carries out requests, on the clients' own thread.
+/// The dispatcher that executes requests on the clients' thread.
 pub struct Serving {
-    /// The nodes that are asked.
+    /// The nodes that receive the requests.
     pub members: Arc<Members>,
     /// Returns the operation of a command.
     pub operation: fn(CommandId, &Settings) -> Operation,
@@ -28,24 +28,24 @@ pub struct Serving {
     pub settings: Settings,
     /// Counts the commands that were sent again.
     pub resubmissions: Arc<AtomicU64>,
-    /// Where others use the cluster too.
+    /// The rate limit, if the cluster is shared with other users.
     pub limit: Option<Arc<Limit>>,
-    /// The room that the run has in such a cluster.
+    /// The run's storage budget, if the cluster is shared with other users.
     pub allowance: Option<Arc<Allowance>>,
-    /// Collects why requests failed.
+    /// The statistics of failed requests.
     pub refusals: Arc<Refusals>,
 }
 
 impl Serving {
-    /// Starts serving on this runtime, and returns where requests are submitted.
+    /// Starts serving on this runtime, and returns the channel for submitting requests.
     pub fn spawn(self, runtime: &Handle) -> UnboundedSender<Request> {
         let (requests, submitted) = unbounded_channel();
         runtime.spawn(self.serve(submitted));
         requests
     }
 
-    /// One task takes requests from other threads and starts the rest here: waking this thread costs more than a request,
-    /// and is needed only while it sleeps.
+    /// Receives requests from other threads and spawns a task for each on this thread. Waking this thread costs more
+    /// than a request does, and the channel needs to wake it only while it is idle.
     async fn serve(self, mut submitted: UnboundedReceiver<Request>) {
         let serving = Arc::new(self);
         while let Some(request) = submitted.recv().await {
@@ -69,8 +69,8 @@ impl Serving {
         reply.answer(answered);
     }
 
-    /// Asks one node after the other until one takes the command. Once it may have taken effect it is not sent again.
-    /// `words` are the latest of a node that did not.
+    /// Tries one node after another until one accepts the command. A command that may have taken effect is not retried.
+    /// `words` is set to the latest error message.
     async fn ask(&self, command: Command, words: &mut Option<String>) -> Result<Committed, SubmitError> {
         let operation = (self.operation)(command.id(), &self.settings);
         let command = match self.settings.get(&Operation::SIZES) == 0.0 {

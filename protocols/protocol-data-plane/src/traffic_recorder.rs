@@ -15,30 +15,30 @@ use crate::listener::{Heard, Listener, Unknown};
 use crate::runtime::OwnRuntime;
 use crate::service::Service;
 
-/// Bytes that are read at once, at most.
+/// The maximum number of bytes per read.
 const CHUNK: usize = 64 << 10;
-/// Keys that are counted; of later ones only the requests are.
+/// The maximum number of distinct keys that are counted. Requests for further keys still count in the totals.
 const MOST_KEYS: usize = 1_000_000;
-/// Between two looks whether to stop.
+/// The interval between two checks of whether to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// All that was heard.
+/// The statistics of all recorded requests.
 #[derive(Clone, Debug, Default)]
 pub struct Overheard {
-    /// Requests in each second.
+    /// The number of requests in each second.
     pub per_second: Vec<u64>,
-    /// Those of them that read.
+    /// The total number of reads.
     pub reads: u64,
-    /// How often each key was used, by its hash.
+    /// The number of uses of each key, by the key's hash.
     pub keys: HashMap<u64, u64>,
-    /// How many values of each size were written.
+    /// The number of written values of each size.
     pub sizes: BTreeMap<usize, u64>,
-    /// Connections, whatever they said.
+    /// The number of connections, including those without a recognised request.
     pub connections: u64,
 }
 
 impl Overheard {
-    /// Adds a request that came so long after the start.
+    /// Records a request that arrived at time `at` after the start.
     pub fn note(&mut self, at: Duration, heard: &Heard) {
         let second = at.as_secs() as usize;
         if self.per_second.len() <= second {
@@ -58,14 +58,14 @@ impl Overheard {
         }
     }
 
-    /// All requests.
+    /// Returns the total number of requests.
     pub fn requests(&self) -> u64 {
         self.per_second.iter().sum()
     }
 }
 
-/// Passes connections to a port of this machine on to a server, until it is over, and listens. `ready` is called with the
-/// address that clients are to use.
+/// Forwards connections from a local port to `server` and records their requests, until `is_over` returns `true`.
+/// `ready` is called with the address that clients should use.
 pub fn overhear(
     service: &Arc<dyn Service>,
     port: u16,
@@ -77,7 +77,7 @@ pub fn overhear(
         let why = format!("the client protocol of {} can't be recorded", service.product().name);
         return Err(io::Error::new(io::ErrorKind::Unsupported, why));
     }
-    // Later it would be each client's error.
+    // Fail now if the server is unreachable. Otherwise each client would get the error later.
     std::net::TcpStream::connect(server)?;
     let runtime = OwnRuntime::new("overhear")?;
     let door = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
@@ -90,7 +90,7 @@ pub fn overhear(
         let Ok(door) = TcpListener::from_std(door) else { return };
         loop {
             let Ok((client, _)) = door.accept().await else {
-                // Too many open files, as long as there are.
+                // There are too many open files. Retry until some are closed.
                 tokio::time::sleep(LOOK_EVERY).await;
                 continue;
             };
@@ -124,7 +124,7 @@ async fn pass_on(
         if to_server.write_all(&buffer[..length]).await.is_err() {
             return;
         }
-        // The server has it already, so listening delays nobody.
+        // The bytes have already been forwarded, so parsing them does not delay the request.
         let at = started.elapsed();
         listener.hear(&buffer[..length], &mut |heard| locked(&all).0.note(at, &heard));
         locked(&all).1.include(listener.take_unknown());

@@ -1,8 +1,8 @@
-//! How commands are written where a service does more than store: clients watch, register and lock.
+//! Write modes for services that do more than store data: their clients watch, register and lock.
 
 use protocol_core::{CommandId, Constraint, Role, Scale, Settings, Situation, Tunable};
 
-/// Locks that commands share.
+/// The number of locks that commands share.
 const LOCKS: u64 = 16;
 
 const WATCHED: Tunable = share("watched_percent", "percentage of writes that wait for a watch notification");
@@ -11,10 +11,10 @@ const LEASED: Tunable =
 const LOCKED: Tunable =
     share("locked_percent", "percentage of writes made under one of 16 locks, each held with a lease");
 
-/// What decides how commands are written.
+/// The tunables that set the percentage of each write mode.
 pub const MANNERS: [Tunable; 3] = [WATCHED, LEASED, LOCKED];
 
-/// The shares can't be more than all commands.
+/// Requires the percentages to add up to at most 100.
 pub const MANNERS_FIT: Constraint = Constraint {
     says: "watched_percent + leased_percent + locked_percent ≤ 100",
     broken: |Situation { settings, .. }| {
@@ -40,23 +40,24 @@ const fn share(name: &'static str, about: &'static str) -> Tunable {
     }
 }
 
-/// How a command is written.
+/// The write mode of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
-    /// Just so.
+    /// An ordinary write.
     Plain,
-    /// Acknowledged after a watch notification.
+    /// A write that is acknowledged after a watch notification.
     Watched,
-    /// While an entry exists that would end with its client.
+    /// A write made while an entry exists that is tied to the client's lease.
     Leased,
-    /// Under the lock with this number.
+    /// A write made under the lock with this number.
     Locked(u64),
 }
 
 impl Manner {
-    /// How this command is written.
+    /// Returns the write mode of a command.
     pub fn of(id: CommandId, settings: &Settings) -> Manner {
-        // Neighbours differ, and every share is met among a few hundred commands.
+        // Hash the id so that consecutive commands differ, and a few hundred commands are enough to meet every
+        // percentage.
         let place = id.0.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let percent = (place >> 40) as f64 / (1_u64 << 24) as f64 * 100.0;
         let manners = [Manner::Watched, Manner::Leased, Manner::Locked(place % LOCKS)];
@@ -70,7 +71,7 @@ impl Manner {
         Manner::Plain
     }
 
-    /// Whether any command is written other than plainly.
+    /// Returns whether any command uses a mode other than `Plain`.
     pub fn any(settings: &Settings) -> bool {
         MANNERS.iter().any(|share| settings.get(share) > 0.0)
     }
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_manner_gets_its_share_and_all_locks_are_used() {
+    fn write_modes_match_their_percentages_and_use_all_locks() {
         assert_eq!(Manner::of(CommandId(7), &Settings::default()), Manner::Plain);
         let settings = Settings::default().or(&WATCHED, 20.0).or(&LEASED, 5.0).or(&LOCKED, 50.0);
         let manners: Vec<Manner> = (0..10_000).map(|id| Manner::of(CommandId(id), &settings)).collect();
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_all_commands_are_refused() {
+    fn percentages_above_100_in_total_are_refused() {
         let broken = |locked| {
             let settings = Settings::default().or(&WATCHED, 60.0).or(&LOCKED, locked);
             (MANNERS_FIT.broken)(&Situation { replicas: 3, timing: Default::default(), settings: &settings })

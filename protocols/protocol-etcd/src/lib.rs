@@ -1,4 +1,4 @@
-//! etcd: every command is a key of its own, or a register.
+//! The adapter for etcd. Every command is stored under its own key, or in a register.
 
 mod manners;
 mod messages;
@@ -28,15 +28,14 @@ use messages::{
     PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse,
 };
 
-/// Keys of a page when all are read.
+/// The number of keys per page when all keys are read back.
 const PAGE: i64 = 10_000;
-/// Bytes of a request, at most (`--max-request-bytes`); and what it has beside the value.
+/// The maximum size of a request (`--max-request-bytes`), and a request's overhead in addition to the value.
 const LARGEST_REQUEST: usize = 1_572_864;
 const ASIDE: usize = 256;
-/// A member has two files of its log from the start.
+/// The size of the two log files that a member allocates at start-up.
 const FIRST_FILES: u64 = 128_000_000;
-/// Behind the name that all keys begin with, keys of commands have this, those of clients and their locks the next, and
-/// those of registers the last.
+/// The byte that follows the common key prefix: for commands, for clients and their locks, and for registers.
 const COMMANDS: u8 = b'c';
 const CLIENTS: u8 = b'l';
 const REGISTERS: u8 = b'r';
@@ -121,7 +120,7 @@ impl Service for Etcd {
         Ok(())
     }
 
-    /// raft-rs is a port of etcd's own.
+    /// Returns raft-rs, which is a port of etcd's Raft library.
     fn core(&self) -> Option<&'static str> {
         Some("raft-rs")
     }
@@ -138,7 +137,7 @@ impl Service for Etcd {
             endpoint = endpoint.tls_config(encryption(tls)?).map_err(|error| unreachable(&error))?;
         }
         let channel = endpoint.tcp_nodelay(true).connect().await.map_err(|error| unreachable(&error))?;
-        // A page of large values is one message; tonic's own limit is 4 MB.
+        // A page of large values is a single message, and tonic's default limit is 4 MB.
         let grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(1 << 30);
         let (space, settings) = (node.space.clone(), node.settings.clone());
         let quota = room::Quota::of(node);
@@ -153,7 +152,7 @@ impl Service for Etcd {
     }
 }
 
-/// The last cause: what stands before it only says that there is one.
+/// Converts a connection error to its root cause. The outer errors add no information.
 fn unreachable(error: &dyn std::error::Error) -> Failure {
     let causes = std::iter::successors(Some(error), |error| error.source());
     Failure::Refused(causes.last().map(ToString::to_string).unwrap_or_default())
@@ -174,7 +173,7 @@ fn encryption(tls: &Tls) -> Result<ClientTlsConfig, Failure> {
 struct Connection {
     grpc: tonic::client::Grpc<Channel>,
     node: ReplicaId,
-    /// What all keys begin with.
+    /// The prefix of all keys.
     space: String,
     settings: Settings,
     quota: room::Quota,
@@ -219,7 +218,7 @@ impl Connection {
         Ok(self.ask::<_, RangeResponse>("/etcdserverpb.KV/Range", request).await?.kvs)
     }
 
-    /// Numbers in keys keep their order.
+    /// Builds a key. The number is big-endian, so keys sort in numeric order.
     fn key(&self, kind: u8, number: u64) -> Bytes {
         let mut key = BytesMut::with_capacity(self.space.len() + 9);
         key.put_slice(self.space.as_bytes());
@@ -228,13 +227,13 @@ impl Connection {
         key.freeze()
     }
 
-    /// The first key after all of this kind.
+    /// Returns the first key after all keys of this kind.
     fn end(&self, kind: u8) -> Bytes {
         [self.space.as_bytes(), &[kind + 1]].concat().into()
     }
 }
 
-/// etcd says itself when it did not even propose a write.
+/// Classifies an error. Certain messages show that etcd did not propose the write, so that it had no effect.
 fn failure(status: &tonic::Status) -> Failure {
     const NOT_PROPOSED: [&str; 3] =
         ["etcdserver: no leader", "etcdserver: too many requests", "tcp connect error"];
@@ -246,7 +245,7 @@ fn failure(status: &tonic::Status) -> Failure {
 
 #[async_trait]
 impl Client for Connection {
-    /// Removing nothing shows whether clients may write.
+    /// Checks that the client may write, by deleting the still empty key range.
     async fn prepare(&self) -> Result<(), Failure> {
         self.clean_up().await
     }
@@ -280,7 +279,7 @@ impl Client for Connection {
     async fn status(&self) -> Result<Status, Failure> {
         let status = self.ask_status().await?;
         let header = status.header.unwrap_or_default();
-        // Members are known by numbers of etcd's own, so each speaks of itself alone.
+        // etcd identifies members by its own ids, so each member can report only whether it is the leader itself.
         let leads = status.leader != 0 && status.leader == header.member_id;
         // The empty key space has revision 1.
         let held = u64::try_from(header.revision - 1).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Writes of clients that watch, register or lock.
+//! The write modes of clients that watch, register or lock.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -13,11 +13,11 @@ use super::messages::{
 };
 use super::{CLIENTS, Connection, failure};
 
-/// How long what a client held outlives it.
+/// The lease's time to live, for which a client's keys and locks outlive the client.
 const LEASE_S: i64 = 5;
 
 impl Connection {
-    /// Writes a command in its manner. What its client held is given back after the answer.
+    /// Writes a command in the given mode. The client's lease is revoked in the background afterwards.
     pub(crate) async fn write(&self, manner: Manner, put: PutRequest) -> Result<(), Failure> {
         match manner {
             Manner::Plain => self.put(put).await,
@@ -38,7 +38,7 @@ impl Connection {
                 held.map_err(before)?;
                 self.put(put).await?;
                 let connection = self.clone();
-                // Should it fail, the lease ends by itself.
+                // If revoking fails, the lease expires by itself.
                 tokio::spawn(async move { connection.revoke(lease).await });
                 Ok(())
             }
@@ -47,7 +47,7 @@ impl Connection {
 
     async fn watch(&self, key: Bytes) -> Result<Streaming<WatchResponse>, Failure> {
         let question = WatchRequest { create: Some(WatchCreateRequest { key }) };
-        // The watch ends with the stream of questions.
+        // Keep the request stream open, because the watch ends with it.
         let questions = once(async { question }).chain(pending());
         let codec = tonic_prost::ProstCodec::<WatchRequest, WatchResponse>::default();
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
@@ -74,7 +74,7 @@ impl Connection {
     }
 }
 
-/// Whatever became of what comes before the command, that surely had no effect.
+/// Converts the failure of a step before the write into a refusal, because the command itself had no effect.
 fn before(failure: Failure) -> Failure {
     Failure::Refused(failure.why().into())
 }

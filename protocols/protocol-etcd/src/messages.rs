@@ -1,14 +1,14 @@
-//! The few messages of etcd that a benchmark needs, with the field numbers of its `rpc.proto` and `kv.proto`. Fields that
-//! are left out are skipped when an answer is read.
+//! The few etcd messages that the benchmark needs, with the field numbers of etcd's `rpc.proto` and `kv.proto`. Fields
+//! that are omitted here are skipped when a response is decoded.
 
 use bytes::Bytes;
 
-/// What every answer begins with.
+/// The header of every response.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Header {
     #[prost(uint64, tag = "2")]
     pub(crate) member_id: u64,
-    /// Of the key space as this member has it.
+    /// The revision of the key space on this member.
     #[prost(int64, tag = "3")]
     pub(crate) revision: i64,
 }
@@ -19,7 +19,7 @@ pub(crate) struct PutRequest {
     pub(crate) key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) value: Bytes,
-    /// The key ends with this lease; 0 for none.
+    /// The lease with which the key expires, or 0 for none.
     #[prost(int64, tag = "3")]
     pub(crate) lease: i64,
 }
@@ -90,14 +90,14 @@ pub(crate) struct DeleteRequest {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct DeleteResponse {}
 
-/// What clients of others send: here the part that a fulfilled condition leads to.
+/// A transaction from a recorded client. Only the steps of its success branch are decoded.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TransactionRequest {
     #[prost(message, repeated, tag = "2")]
     pub(crate) success: Vec<TransactionStep>,
 }
 
-/// One of these.
+/// One step of a transaction. Only one of the fields is set.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TransactionStep {
     #[prost(message, optional, tag = "1")]
@@ -118,7 +118,7 @@ pub(crate) struct AuthenticateRequest {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct AuthenticateResponse {
-    /// Goes with every later question.
+    /// The token that must accompany every later request.
     #[prost(string, tag = "2")]
     pub(crate) token: String,
 }
@@ -131,7 +131,7 @@ pub(crate) struct RangeRequest {
     pub(crate) range_end: Bytes,
     #[prost(int64, tag = "3")]
     pub(crate) limit: i64,
-    /// Answered by this member alone.
+    /// Whether this member answers without consulting the others.
     #[prost(bool, tag = "7")]
     pub(crate) serializable: bool,
 }
@@ -159,17 +159,17 @@ pub(crate) struct StatusRequest {}
 pub(crate) struct StatusResponse {
     #[prost(message, optional, tag = "1")]
     pub(crate) header: Option<Header>,
-    /// Bytes of the member's store, those included that were freed in it.
+    /// The size of the member's store in bytes, including freed space.
     #[prost(int64, tag = "3")]
     pub(crate) db_size: i64,
     #[prost(uint64, tag = "4")]
     pub(crate) leader: u64,
     #[prost(uint64, tag = "6")]
     pub(crate) raft_term: u64,
-    /// Alarms among them.
+    /// The member's errors, including its alarms.
     #[prost(string, repeated, tag = "8")]
     pub(crate) errors: Vec<String>,
-    /// From version 3.6 on; 0 before.
+    /// The quota in bytes. Versions before 3.6 report 0.
     #[prost(int64, tag = "12")]
     pub(crate) db_size_quota: i64,
 }

@@ -1,4 +1,4 @@
-//! What clients of etcd say: calls of gRPC, each a stream of HTTP/2.
+//! Parses the requests of etcd clients: gRPC calls, each on its own HTTP/2 stream.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use protocol_live::{Heard, Listener, Unknown};
 
 use super::messages::{DeleteRequest, PutRequest, RangeRequest, TransactionRequest};
 
-/// What every client says first.
+/// The HTTP/2 connection preface, which every client sends first.
 const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// A longer frame is not etcd's.
+/// The maximum size of a frame. Longer frames are not etcd traffic.
 const LONGEST: usize = 64 << 20;
-/// Length, kind, flags and stream.
+/// The size of a frame header: length, type, flags and stream.
 const FRAME_HEAD: usize = 9;
-/// Whether it is compressed, and its length.
+/// The size of a gRPC message header: compression flag and length.
 const MESSAGE_HEAD: usize = 5;
 
 const DATA: u8 = 0;
@@ -25,18 +25,18 @@ const END_OF_HEADERS: u8 = 0x4;
 const PADDED: u8 = 0x8;
 const WITH_PRIORITY: u8 = 0x20;
 
-/// One connection.
+/// The parser for one connection.
 pub(crate) struct Calls {
     waiting: Vec<u8>,
     greeted: bool,
     headers: Vec<u8>,
     decoder: Decoder<'static>,
-    /// Calls whose message is not complete, by their streams.
+    /// The calls whose message is still incomplete, by stream.
     open: BTreeMap<u32, (Call, Vec<u8>)>,
     unknown: Unknown,
 }
 
-/// Services whose calls are not a load on data.
+/// The services whose calls access no data and are ignored.
 const ASIDE: [&str; 4] =
     ["/etcdserverpb.Auth/", "/etcdserverpb.Cluster/", "/etcdserverpb.Maintenance/", "/grpc.health"];
 
@@ -152,7 +152,7 @@ fn request(call: Call, message: &[u8]) -> Option<Heard> {
         Call::Put => PutRequest::decode(message).ok().map(puts),
         Call::Delete => DeleteRequest::decode(message).ok().map(deletes),
         Call::Transaction => {
-            // As one request: what it writes, and if nothing, what it reads.
+            // A transaction counts as one request: its first write, or else its first read.
             let steps = TransactionRequest::decode(message).ok()?.success;
             let writes = steps
                 .iter()
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_understood_however_they_are_cut() {
+    fn calls_are_parsed_across_chunk_boundaries() {
         let mut encoder = Encoder::new();
         let put = PutRequest { key: Bytes::from("a"), value: Bytes::from("value"), lease: 0 };
         let range = RangeRequest { key: Bytes::from("b"), ..RangeRequest::default() };

@@ -1,5 +1,5 @@
-//! How much a member's store may grow: beyond its quota the whole cluster takes no writes, from anybody, until people see to
-//! it.
+//! The storage quota of a member. Once a store exceeds it, the whole cluster rejects all writes until an operator
+//! intervenes.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use tokio::sync::OnceCell;
 
 use crate::messages::StatusResponse;
 
-/// Of clusters that are started here: the disk ends first.
+/// The quota of clusters that the benchmark starts. It is so large that the disk fills up first.
 pub(crate) const OWN_QUOTA: &str = "68719476736";
-/// Without `--quota-backend-bytes`.
+/// The default quota, without `--quota-backend-bytes`.
 const USUAL_QUOTA: u64 = 2 << 30;
-/// How etcd calls it among its metrics.
+/// The name of the quota among etcd's metrics.
 const METRIC: &str = "etcd_server_quota_backend_bytes ";
 const ALARM: &str = "alarm:";
 
 /// The quota of one member.
 #[derive(Clone)]
 pub(crate) struct Quota {
-    /// Where its metrics are; none where they are encrypted.
+    /// The address of the member's metrics, or `None` if they are served over TLS.
     metrics: Option<String>,
     known: Arc<OnceCell<Option<u64>>>,
 }
@@ -32,14 +32,14 @@ impl Quota {
         Quota { metrics, known: Arc::default() }
     }
 
-    /// What a member's status says, with the quota that versions before 3.6 name only among their metrics.
+    /// Returns the storage usage in a member's status. Versions before 3.6 report the quota only among their metrics.
     pub(crate) async fn room(&self, status: &StatusResponse) -> Room {
         let used = u64::try_from(status.db_size).unwrap_or(0);
         let told = match u64::try_from(status.db_size_quota) {
             Ok(quota @ 1..) => Some(quota),
             _ => *self.known.get_or_init(|| self.by_metrics()).await,
         };
-        // A store that is larger than the usual quota has another one.
+        // A store that exceeds the default quota must have a different, unknown quota.
         let most = told.or((used < USUAL_QUOTA).then_some(USUAL_QUOTA));
         let closed = status.errors.iter().find(|error| error.contains(ALARM)).cloned();
         Room { used, most, closed }
@@ -56,7 +56,7 @@ impl Quota {
     }
 }
 
-/// Metrics are numbers like `2.147483648e+09`.
+/// Parses the quota from the metrics, whose values look like `2.147483648e+09`.
 fn quota_in(metrics: &str) -> Option<u64> {
     let value = metrics.lines().find_map(|line| line.strip_prefix(METRIC))?;
     value.trim().parse::<f64>().ok().filter(|quota| *quota > 0.0).map(|quota| quota as u64)
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quota_is_that_of_the_status_of_the_metrics_or_the_usual_one() {
+    fn quota_comes_from_status_then_metrics_then_the_default() {
         let status = StatusResponse { db_size: 5, ..StatusResponse::default() };
         assert_eq!(room(&status, None), Room { used: 5, most: Some(USUAL_QUOTA), closed: None });
         assert_eq!(room(&status, Some(7)).most, Some(7));

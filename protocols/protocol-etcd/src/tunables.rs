@@ -1,4 +1,5 @@
-//! What can be set for etcd. The defaults are its own, which its documents advise for members that are near each other.
+//! The tunables of etcd. The defaults are etcd's own, which its documentation recommends for members that are close
+//! together.
 
 use std::time::Duration;
 
@@ -27,12 +28,12 @@ pub(crate) const ALL: [Tunable; 5] = [HEARTBEAT, ELECTION, SNAPSHOT_COUNT, BATCH
 const OF_3_6: [Tunable; 5] =
     [HEARTBEAT, ELECTION, Tunable { default: 10_000.0, ..SNAPSHOT_COUNT }, BATCH_INTERVAL, BATCH_LIMIT];
 
-/// With the defaults of a version.
+/// Returns the tunables with the defaults of this version.
 pub(crate) fn of(version: &str) -> &'static [Tunable] {
     if is_from(version, (3, 6)) { &OF_3_6 } else { &ALL }
 }
 
-/// etcd does not start otherwise.
+/// Requires an election timeout of at least five heartbeats, without which etcd does not start.
 pub(crate) const SEVERAL_HEARTBEATS: Constraint = Constraint {
     says: "election_timeout_ms ≥ 5 heartbeat_interval_ms",
     broken: |Situation { settings, .. }| {
@@ -84,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_takes_the_silence_of_five_heartbeats() {
+    fn election_timeout_must_span_five_heartbeats() {
         let broken = |settings: &Settings| {
             (SEVERAL_HEARTBEATS.broken)(&Situation { replicas: 3, timing: Timing::default(), settings })
         };

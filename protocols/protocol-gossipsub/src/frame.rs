@@ -1,4 +1,4 @@
-//! What the streams of libp2p send, as messages between replicas.
+//! The writes of libp2p's streams, as messages between replicas.
 
 use bytes::{Buf, BufMut, Bytes};
 use protocol_core::{Message, MessageKind, Wire, WireError};
@@ -7,10 +7,10 @@ const HEADER_BYTES: usize = 5;
 /// The first byte of an RPC with an update: the tag of its field `publish`.
 const PUBLISH: u8 = 0x12;
 
-/// One write to a stream, which after the negotiation is one RPC. A frame without bytes opens its connection.
+/// One write to a stream, which after protocol negotiation is one RPC. An empty frame opens its connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Frame {
-    /// Counted by the end that dials.
+    /// The number of the connection, which the dialling end assigns.
     pub(crate) connection: u32,
     /// Whether the sender opened the stream.
     pub(crate) outbound: bool,

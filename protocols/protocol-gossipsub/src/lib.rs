@@ -13,7 +13,7 @@ use protocol_core::{
 
 use replica::Node;
 
-/// The library's limit of 65,536 bytes for a message, without the topic, the command's id and their lengths.
+/// The library's limit of 65,536 bytes per message, minus space for the topic, the command's id and their lengths.
 const LARGEST_PAYLOAD_BYTES: usize = 65_536 - 64;
 
 const MESH: Tunable = Tunable::linear("mesh_replicas", (2.0, 100.0), 6.0)
@@ -60,7 +60,7 @@ impl Protocol for Gossipsub {
     }
 }
 
-/// With default settings the mesh and the interval are the library's.
+/// Builds the library's configuration. The default settings give the library's default mesh size and interval.
 fn config(spec: &ClusterSpec) -> Result<Config, LaunchError> {
     let (mesh, interval) = (spec.settings.get(&MESH) as usize, spec.timing.heartbeat * 20);
     ConfigBuilder::default()

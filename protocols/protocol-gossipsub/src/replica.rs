@@ -1,4 +1,4 @@
-//! One swarm as a [`Replica`]: its connections, what it publishes and what it receives.
+//! One libp2p swarm as a [`Replica`], which manages its connections and publishes and receives commands.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -18,9 +18,9 @@ use protocol_core::{
 use crate::frame::Frame;
 use crate::transport::{Connection, Established, Links, Outbox};
 
-/// Lets the library look at its own timers.
+/// The timer that lets the library check its own timers.
 const TICK: TimerId = TimerId(0);
-/// Commands no longer wait for replicas that have not subscribed.
+/// The timer after which commands no longer wait for replicas that have not subscribed.
 const STARTED: TimerId = TimerId(1);
 
 pub(crate) struct Node {
@@ -37,7 +37,7 @@ pub(crate) struct Node {
     dialled: u32,
     application: Application,
     has_started: bool,
-    /// Commands that had nobody to go to yet.
+    /// The commands that wait for subscribed peers.
     queue: Vec<Command>,
     deliveries: u64,
 }
@@ -71,7 +71,8 @@ impl Node {
         })
     }
 
-    /// Each replica dials half of the others: the library wants some of its neighbours to be of those.
+    /// Returns whether this replica dials `peer`. Each replica dials half of the others, because the library wants some
+    /// outbound connections in its mesh.
     fn dials(&self, peer: ReplicaId) -> bool {
         peer != self.id && (self.id < peer) == (self.id.0 + peer.0).is_multiple_of(2)
     }
@@ -97,7 +98,7 @@ impl Node {
     }
 
     fn close(&mut self, peer: ReplicaId, effects: &mut Effects<Self>) {
-        // What arrived before the end counts.
+        // Process the messages that arrived before the connection closed.
         self.run(effects);
         self.swarm.disconnect_peer_id(self.peers[peer.index()]).ok();
         self.run(effects);
@@ -112,21 +113,21 @@ impl Node {
             return;
         }
         for command in std::mem::take(&mut self.queue) {
-            // Another replica had it from the client first, and died after it had sent it here.
+            // Another replica received the command from the client first, and crashed after forwarding it here.
             if self.application.has_applied(command.id()) {
                 effects.reply(command.id(), Slot(0), 0);
                 continue;
             }
             match self.swarm.behaviour_mut().publish(self.topic.clone(), command.encoded().to_vec()) {
                 Err(PublishError::Duplicate) => {}
-                // One that the library drops reaches nobody else, and its client sees that.
+                // A command that the library drops reaches no other replica, which its client notices.
                 _ => {
                     effects.proposed_batch(1);
                     effects.deliver(Slot(self.deliveries), command);
                     self.deliveries += 1;
                 }
             }
-            // The library's queues are bounded.
+            // Drain the library's queues after each command, because they are bounded.
             self.run(effects);
         }
     }
@@ -145,7 +146,7 @@ impl Node {
         self.written.try_iter().for_each(|(to, frame)| effects.send(to, frame));
     }
 
-    /// The swarm gives up a connection whose peer does not answer its negotiation in time.
+    /// Redials lost connections. The swarm drops a connection whose peer does not complete the negotiation in time.
     fn dial_again(&mut self, effects: &mut Effects<Self>) {
         let is_lost = |peer: &ReplicaId| !self.swarm.is_connected(&self.peers[peer.index()]);
         for peer in Vec::from_iter(self.connections.keys().copied().filter(is_lost)) {
@@ -160,7 +161,7 @@ fn refused(error: impl ToString) -> LaunchError {
 
 impl Replica for Node {
     type Message = Frame;
-    /// Nothing is written.
+    /// Unused, because this replica writes no records.
     type Record = Command;
     const FIFO: bool = true;
 

@@ -1,4 +1,4 @@
-//! The links between replicas as a transport of libp2p. A connection has the two streams that gossipsub uses: one opened
+//! A libp2p transport over the links between replicas. A connection has the two streams that gossipsub uses: one opened
 //! by each end.
 
 use std::future::{Ready, ready};
@@ -18,7 +18,7 @@ use protocol_core::ReplicaId;
 
 use crate::frame::Frame;
 
-/// Where streams leave what they write.
+/// The channel to which streams send their writes.
 pub(crate) type Outbox = Sender<(ReplicaId, Frame)>;
 /// The swarm's side of a connection.
 pub(crate) type Established = (PeerId, StreamMuxerBox);
@@ -26,7 +26,7 @@ pub(crate) type Established = (PeerId, StreamMuxerBox);
 /// The replica's side of a connection.
 pub(crate) struct Connection {
     number: u32,
-    /// To the stream that this end opened, and to the peer's.
+    /// The senders that feed the stream that this end opened, and the stream that the peer opened.
     feeds: [UnboundedSender<io::Result<Bytes>>; 2],
 }
 
@@ -40,7 +40,7 @@ impl Connection {
         (Connection { number, feeds: [to_own, to_other] }, StreamMuxerBox::new(Streams { outbound, inbound }))
     }
 
-    /// Passes a frame on to its stream, unless it is of an earlier connection.
+    /// Passes a frame on to its stream, unless it belongs to an earlier connection.
     pub(crate) fn feed(&self, frame: Frame) {
         if frame.connection == self.number {
             self.feeds[usize::from(frame.outbound)].unbounded_send(Ok(frame.bytes)).ok();
@@ -48,7 +48,8 @@ impl Connection {
     }
 }
 
-/// Gives the swarm the connection that the replica has prepared: as dialled if the swarm asks for it, else as accepted.
+/// The transport that gives the swarm a connection prepared by the replica: as outbound if the swarm dials, and
+/// otherwise as inbound.
 pub(crate) struct Links(pub(crate) Receiver<Established>);
 
 impl Transport for Links {
@@ -93,7 +94,8 @@ impl StreamMuxer for Streams {
         self.inbound.take().map_or(Poll::Pending, |stream| Poll::Ready(Ok(stream)))
     }
 
-    /// The library asks again only when its stream failed. That ends the connection.
+    /// Returns the only outbound stream. The library asks again only if that stream failed, and the error then ends the
+    /// connection.
     fn poll_outbound(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<Stream>> {
         Poll::Ready(self.outbound.take().ok_or_else(|| io::ErrorKind::BrokenPipe.into()))
     }

@@ -1,4 +1,4 @@
-//! The library's application: it makes blocks of waiting commands, and checks those of other leaders.
+//! The library's application, which builds blocks from pending commands and validates the blocks of other leaders.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -15,10 +15,10 @@ use protocol_core::{Batch, Command, CommandId, EffectQueues, Mempool, Wire, lock
 use crate::outbox::{Outbox, Output};
 use crate::store::Store;
 
-/// Blocks that have to follow one before all replicas know that it is committed.
+/// The number of blocks that must follow a block before all replicas know that it is committed.
 const CHAIN: usize = 3;
 
-/// Commands, shared by the replica and the library's thread.
+/// The pending commands, which the replica and the library's thread share.
 pub(crate) struct Commands {
     store: Store,
     ledger: Mutex<Ledger>,
@@ -27,7 +27,7 @@ pub(crate) struct Commands {
 
 struct Ledger {
     mempool: Mempool,
-    /// Of the block that is executed next.
+    /// The height of the next block to execute.
     height: BlockHeight,
 }
 
@@ -42,7 +42,8 @@ impl Commands {
         self.arrived.notify_one();
     }
 
-    /// Delivers what the store has as committed. The library's events would tell too, on a thread that spins.
+    /// Executes the blocks that the store lists as committed. The library's events would also report them, but on a
+    /// thread that busy-waits.
     pub(crate) fn execute<M: Clone, R>(&self, effects: &mut EffectQueues<M, R>) {
         let mut ledger = self.ledger();
         while let Some(batch) =
@@ -53,7 +54,7 @@ impl Commands {
         }
     }
 
-    /// The commands of this block and those before it that some replica may not have executed.
+    /// Returns the commands of this block and its ancestors that some replica may not have executed yet.
     fn under_way(&self, block: Option<CryptoHash>) -> BTreeSet<CommandId> {
         let next = self.ledger().height;
         let is_pending =
@@ -87,7 +88,7 @@ pub(crate) struct Blocks {
     pub(crate) commands: Arc<Commands>,
     pub(crate) outbox: Outbox,
     pub(crate) largest_batch: usize,
-    /// How long a leader with nothing to commit waits for a command.
+    /// The time for which a leader with nothing to commit waits for a command.
     pub(crate) idle: Duration,
 }
 
@@ -129,7 +130,7 @@ impl App<Store> for Blocks {
     }
 }
 
-/// It belongs to the thread of the protocol, whose panic nothing else would show.
+/// Reports a panic of the library's protocol thread, which owns this value. Nothing else would reveal that panic.
 impl Drop for Blocks {
     fn drop(&mut self) {
         if std::thread::panicking() {

@@ -1,4 +1,4 @@
-//! The keys of replicas and clients. They follow from the seed, and so are not secret.
+//! The keys of replicas and clients. They are derived from the seed, so they are not secret.
 
 use bytes::Bytes;
 use ed25519_dalek::{SIGNATURE_LENGTH, Signature, Signer, SigningKey, Verifier, VerifyingKey};
@@ -6,7 +6,7 @@ use hotstuff_rs::types::crypto_primitives::{CryptoHasher, Digest};
 use protocol_core::{Mempool, Seal};
 
 pub(crate) struct Keys {
-    /// In the order in which the library lets them lead.
+    /// The replicas' keys, in the order in which the library chooses leaders.
     pub(crate) replicas: Vec<SigningKey>,
     clients: SigningKey,
 }
@@ -29,7 +29,7 @@ impl Keys {
         Seal::new(move |command| Bytes::copy_from_slice(&key.sign(command.encoded()).to_bytes()))
     }
 
-    /// One that takes commands with that seal.
+    /// Returns a mempool that accepts only commands with the clients' signature.
     pub(crate) fn mempool(&self) -> Mempool {
         let key = self.clients.verifying_key();
         Mempool::new(SIGNATURE_LENGTH, move |command, seal| {

@@ -25,7 +25,7 @@ use replica::Node;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HotStuff;
 
-/// Equal answers that a client waits for: one of them is honest.
+/// Returns the number of matching responses that a client waits for, so that at least one is from an honest replica.
 fn answers(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 3 + 1
 }
@@ -43,7 +43,7 @@ impl Protocol for HotStuff {
             quorums: |replicas, _| {
                 Ok(Quorums::from([("commit", replicas * 2 / 3 + 1), ("reply", answers(replicas))]))
             },
-            // A proposal to all others, and a vote of each to the next leader.
+            // The proposal goes to all other replicas, and each of them sends a vote to the next leader.
             floors: |replicas| Floors {
                 signatures_per_batch: replicas as f64,
                 ..Floors::without_cryptography(2.0 * (replicas as f64 - 1.0), 7.0)
@@ -61,8 +61,8 @@ impl Protocol for HotStuff {
         }
     }
 
-    /// A dead replica costs the view whose votes it would collect, and its own. What earlier views of an epoch left
-    /// over is added.
+    /// Returns the range of the outage. A crashed replica stalls both its own view and the view whose votes it would
+    /// collect. The unused time of earlier views in the epoch is added to that.
     fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
         let view = setup::view_time(timing);
         (view, view * (settings.get(&setup::EPOCH) as u32 + 1))

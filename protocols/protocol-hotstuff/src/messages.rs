@@ -13,7 +13,7 @@ use protocol_core::{Content, MessageKind, WireError};
 pub(crate) struct Packet(pub(crate) Message);
 
 impl Packet {
-    /// Tells a replica that the view of this certificate is over.
+    /// Returns the message that tells a replica that the view of this certificate is over.
     pub(crate) fn advance(progress_certificate: ProgressCertificate) -> Self {
         Packet(PacemakerMessage::AdvanceView(AdvanceView { progress_certificate }).into())
     }
@@ -33,8 +33,8 @@ impl Packet {
         )
     }
 
-    /// Takes out the certificate that a vote to time out carries, as a message of its own. Within the vote the library
-    /// panics at one that is new to it but of a view that it has left.
+    /// Removes the certificate from a timeout vote, and returns it as a separate message. Inside the vote, the library
+    /// panics on a certificate that is new to it but belongs to a view that it has left.
     pub(crate) fn take_certificate(&mut self) -> Option<Packet> {
         use {PacemakerMessage::TimeoutVote, ProgressMessage::PacemakerMessage as Pacemaker};
         let Message::ProgressMessage(Pacemaker(TimeoutVote(vote))) = &mut self.0 else { return None };
@@ -60,7 +60,7 @@ impl Content for Packet {
     }
 }
 
-/// Keys that are set or deleted together: one record of the log.
+/// A batch of keys that are set or deleted together, which forms one log record.
 #[derive(Clone)]
 pub(crate) struct Writes(pub(crate) Vec<(Vec<u8>, Option<Vec<u8>>)>);
 

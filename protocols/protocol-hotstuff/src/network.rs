@@ -1,4 +1,4 @@
-//! The library's network. Two of its threads ask in a loop without a pause, and are made to wait here.
+//! The library's network. Two of the library's threads busy-wait, so this module makes them block.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -21,11 +21,11 @@ pub(crate) struct Links {
     keys: Arc<[VerifyingKey]>,
     outbox: Outbox,
     inbox: Queue<(VerifyingKey, Message)>,
-    /// One entry for each request that the thread which serves blocks has been given.
+    /// One entry for each request that has been passed to the thread that serves blocks.
     requests: Queue<()>,
-    /// Whether the last message that was received is such a request.
+    /// Whether the last received message was such a request.
     gave_request: bool,
-    /// Between advertisements, and between looks at whether the replica has ended.
+    /// The interval between advertisements, and between checks of whether the replica has stopped.
     interval: Duration,
 }
 
@@ -35,7 +35,7 @@ impl Links {
         Links { me, keys: keys.into(), outbox, inbox, requests, gave_request: false, interval }
     }
 
-    /// Gives the library a message.
+    /// Passes an incoming message to the library.
     pub(crate) fn arrived(&self, from: ReplicaId, mut packet: Packet) {
         for Packet(message) in packet.take_certificate().into_iter().chain([packet]) {
             self.inbox.put((self.keys[from.index()], message));
@@ -53,12 +53,13 @@ impl Network for Links {
         if let Message::ProgressMessage(ProgressMessage::BlockSyncAdvertiseMessage(advertisement)) = &message
         {
             self.outbox.put(to_others);
-            // The last thing that the serving thread does in its loop.
+            // Block here, because this is the last step in the serving thread's loop.
             if matches!(advertisement, BlockSyncAdvertiseMessage::AdvertiseBlock(_)) {
                 self.requests.take(self.interval);
             }
         } else {
-            // To itself first, or the others could end the view before the leader has its own block.
+            // Deliver to this replica first. Otherwise the others could end the view before the leader has its own
+            // block.
             self.arrived(self.me, Packet(message));
             self.outbox.put(to_others);
         }
@@ -81,7 +82,7 @@ impl Network for Links {
     }
 }
 
-/// A channel that can be cloned as a whole. Only one thread takes from it.
+/// A channel whose two ends can be cloned together. Only one thread receives from it.
 #[derive(Clone)]
 struct Queue<T>(Sender<T>, Arc<Mutex<Receiver<T>>>);
 
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
     use crate::keys::Keys;
 
-    /// Woken when others can have a message.
+    /// The waker runs as soon as other replicas could receive a message, so this replica's inbox must already have it.
     impl Wake for Links {
         fn wake(self: Arc<Self>) {
             assert!(self.inbox.take(Duration::ZERO).is_some());

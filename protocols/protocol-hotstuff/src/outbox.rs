@@ -1,4 +1,4 @@
-//! What the library's threads tell their replica, in the order in which they did it.
+//! The outputs of the library's threads for their replica, in the order in which they were produced.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};
@@ -9,10 +9,10 @@ use protocol_core::{Encoded, ReplicaId};
 use crate::messages::{Packet, Writes};
 
 pub(crate) enum Output {
-    /// To one replica, or to all others.
+    /// A message to one replica, or to all others if there is no id.
     Send(Option<ReplicaId>, Encoded<Packet>),
     Persist(Encoded<Writes>),
-    /// A block with this many commands.
+    /// A block with this many commands was proposed.
     Proposed(u64),
     Panicked,
 }
@@ -33,7 +33,7 @@ impl Outbox {
         self.waker.get_or_init(|| waker);
     }
 
-    /// After a crash the threads run for a moment longer, and nobody hears them.
+    /// Queues an output. After a crash the threads run for a moment longer, and their outputs are discarded.
     pub(crate) fn put(&self, output: Output) {
         if let (Ok(()), Some(waker)) = (self.outputs.send(output), self.waker.get()) {
             waker.wake_by_ref();

@@ -1,4 +1,4 @@
-//! One replica of the library as a [`Replica`]: inputs go to its threads, and what they did becomes effects.
+//! One replica of the library as a [`Replica`]: inputs go to the library's threads, and their outputs become effects.
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -20,7 +20,7 @@ use crate::outbox::{Outbox, Output};
 use crate::setup::configuration;
 use crate::store::Store;
 
-/// The key of [`Node::advance`]; those of the library begin with small numbers.
+/// The store key of [`Node::advance`]. The library's keys begin with small numbers, so there is no conflict.
 const ADVANCE: &[u8] = b"advance";
 
 pub(crate) struct Node {
@@ -32,8 +32,8 @@ pub(crate) struct Node {
     commands: Arc<Commands>,
     outbox: Outbox,
     outputs: Receiver<Output>,
-    /// The certificate that ended the last view. The library sends it once, and replicas in different views wait for each
-    /// other for ever, so it is repeated on every new connection.
+    /// The certificate that ended the last view. It is resent on every new connection, because the library sends it
+    /// only once, and replicas in different views would wait for each other forever.
     advance: Encoded<Packet>,
     view: u64,
     synced: SyncToken,
@@ -75,7 +75,7 @@ impl Node {
         }
     }
 
-    /// A message leaves when all that was written before it is durable, as if each write had waited for the disk.
+    /// Sends a message once all earlier writes are durable, as if each write had been synchronous.
     fn send(&mut self, to: Option<ReplicaId>, packet: &Encoded<Packet>, effects: &mut Effects<Self>) {
         if std::mem::take(&mut self.has_written) {
             self.synced.0 += 1;
@@ -115,7 +115,7 @@ impl Node {
 impl Replica for Node {
     type Message = Encoded<Packet>;
     type Record = Encoded<Writes>;
-    /// The library repeats neither proposals nor votes, and drops votes that overtake their proposal.
+    /// The library retransmits neither proposals nor votes, and drops votes that overtake their proposal.
     const FIFO: bool = true;
 
     fn wake_with(&mut self, waker: Waker) {

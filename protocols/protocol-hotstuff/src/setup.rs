@@ -1,4 +1,4 @@
-//! The library's configuration, from a scenario's times and settings.
+//! Builds the library's configuration from a scenario's timing and settings.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ pub(crate) const EPOCH: Tunable = Tunable::logarithmic("epoch_views", (1.0, 1_00
     .about("views that share their time-outs; only the last of them needs a certificate to time out")
     .trades("time to detect a failed replica");
 
-/// The library drops fractions of a second.
+/// Returns the timeout of a view, rounded up to whole seconds because the library drops fractions.
 pub(crate) fn view_time(timing: Timing) -> Duration {
     Duration::from_secs(timing.election_min.as_secs_f64().ceil().max(1.0) as u64)
 }
@@ -19,17 +19,18 @@ pub(crate) fn view_time(timing: Timing) -> Duration {
 pub(crate) fn configuration(me: SigningKey, spec: &ClusterSpec) -> Configuration {
     Configuration {
         me,
-        // That of the genesis certificate, which begins the first view.
+        // This must be the chain id of the genesis certificate, which begins the first view.
         chain_id: ChainID::new(0),
         block_sync_request_limit: 64,
-        // The network paces advertisements.
+        // The adapter's network paces the advertisements.
         block_sync_server_advertise_time: Duration::ZERO,
         block_sync_response_timeout: spec.timing.election_min,
-        // The library forgets entries that have not expired, and keeps those that have for ever.
+        // The library's check is inverted: it removes entries that have not expired, and keeps expired ones forever.
         block_sync_blacklist_expiry_time: Duration::from_secs(3_600),
         block_sync_trigger_min_view_difference: 2,
         block_sync_trigger_timeout: spec.timing.election_min,
-        // The library never subtracts what it takes out of this buffer, so any limit would be reached.
+        // The library never subtracts removed messages from this buffer's size, so any limit would eventually be
+        // reached.
         progress_msg_buffer_capacity: BufferSize::new(u64::MAX),
         epoch_length: EpochLength::new(spec.settings.get(&EPOCH) as u32),
         max_view_time: view_time(spec.timing),

@@ -20,13 +20,14 @@ type Map = BTreeMap<Vec<u8>, Vec<u8>>;
 #[derive(Clone)]
 pub(crate) struct Store {
     map: Arc<RwLock<Map>>,
-    /// They never change. The library would decode their keys several times for each message.
+    /// The validators, which never change. They are cached because the library would decode their keys several times
+    /// per message.
     validators: ValidatorSet,
     outbox: Outbox,
 }
 
 impl Store {
-    /// What the records of an earlier life say, or a new chain.
+    /// Recovers the store from its records, or initialises a new chain if there are none.
     pub(crate) fn open(records: Vec<Encoded<Writes>>, keys: &[VerifyingKey], outbox: Outbox) -> Self {
         let mut validators = ValidatorSet::new();
         keys.iter().for_each(|key| validators.put(key, Power::new(1)));
@@ -44,8 +45,8 @@ impl Store {
         self.highest_view_entered().map_or(0, |view| view.int())
     }
 
-    /// The library restarts in the view after its last one, where those that did not restart can't follow without its
-    /// vote to time out. This lets it restart in its last view, in which it must not vote for a block any more.
+    /// Makes the library restart in its last view, without voting for another block in that view. By default it
+    /// restarts in the next view, which the other replicas cannot enter without this replica's timeout vote.
     fn stay_in_view(&self) {
         let (view, mut writes) = (self.view(), Writes::new());
         writes.set(&HIGHEST_VIEW_ENTERED, &view.saturating_sub(1).to_le_bytes());
@@ -103,7 +104,7 @@ impl KVGet for Store {
     }
 }
 
-/// Writes wait until it is dropped.
+/// A read view of the store. Writes block until it is dropped.
 pub(crate) struct Snapshot<'a>(RwLockReadGuard<'a, Map>);
 
 impl KVGet for Snapshot<'_> {
@@ -111,7 +112,8 @@ impl KVGet for Snapshot<'_> {
         self.0.get(key).cloned()
     }
 
-    /// The library's version gives every block without its data, so that a replica could never catch up.
+    /// Returns a block's data. The library's default returns every block without its data, so no replica could catch
+    /// up.
     fn block_data(&self, block: &CryptoHash) -> Result<Option<Data>, KVGetError> {
         Ok(self.block_datum(block, 0).map(|batch| Data::new(vec![batch])))
     }

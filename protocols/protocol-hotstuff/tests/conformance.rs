@@ -1,3 +1,3 @@
-//! The library keeps the contract.
+//! Runs the conformance tests on the adapter.
 
 protocol_conformance::byzantine_log!(protocol_hotstuff::HotStuff);

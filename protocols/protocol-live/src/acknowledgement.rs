@@ -1,8 +1,8 @@
-//! The durability of acknowledged commands, by experiment: whether answers wait while the disks of a majority are held, and whether
-//! a node acknowledges commands while all others are paused.
+//! Determines the durability of acknowledged commands by two experiments: whether responses wait while the flushes of a
+//! majority are held, and whether a node acknowledges commands while all other nodes are paused.
 //!
-//! A held flush takes a fixed time longer. One answer within that time proves that the server did not wait for it, and a busy
-//! machine can only make answers later.
+//! Holding a flush delays it by a fixed time. A single response within that time proves that the server did not wait
+//! for the flush, because a busy machine can only make responses later.
 
 use std::io;
 use std::path::Path;
@@ -18,48 +18,49 @@ use crate::supervisor::family_of;
 use crate::synchronous::{Ways, open_files};
 use crate::traced_disks::TracedDisks;
 
-/// Longer than any of them takes for a command, and shorter than it takes to replace a leader.
+/// The timeout for a command while the followers are paused. It is longer than any system needs for a command, and
+/// shorter than the time to replace a leader.
 const PATIENCE_ALONE: Duration = Duration::from_secs(2);
-/// A flush is held for this long, or for this many times the fastest command if that is longer.
+/// A flush is held for this long, or for `HOLD_IN_COMMANDS` times the latency of the fastest command if that is longer.
 const SHORTEST_HOLD: Duration = Duration::from_millis(150);
 const HOLD_IN_COMMANDS: u32 = 8;
-/// Commands that are timed with each majority.
+/// The number of commands that are timed with each majority.
 const TRIALS: u32 = 3;
-/// An early answer proves nothing if a new file may have taken the command, so the experiment is repeated.
+/// The maximum number of attempts. An early response proves nothing if the command may have gone to a new file.
 const ATTEMPTS: usize = 3;
 
-/// What was seen of one system.
+/// The observed durability of one system.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// Flushes and synchronous writes of each node per command.
+    /// The number of flushes and synchronous writes per command, for each node.
     pub flushes: Vec<f64>,
-    /// Bytes between nodes per command.
+    /// The number of bytes sent between nodes per command.
     pub bytes: f64,
-    /// Whether the leader acknowledged a command while all others stood still.
+    /// Whether the leader acknowledged a command while all other nodes were paused.
     pub alone: bool,
-    /// What follows from it.
+    /// The durability that follows from the observations.
     pub worth: Worth,
 }
 
-/// What was seen, with the experiment on the disks.
+/// The observed durability, with the details of the disk experiment.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Examined {
-    /// With a doubt, its durability is the least that is certain.
+    /// The observations. If there is a `doubt`, the durability is a lower bound.
     pub seen: Seen,
-    /// What held disks did to the answers, as a sentence; none if the leader needs no other node.
+    /// A sentence on how held flushes affected the responses, or `None` if the leader needs no other node.
     pub with_held_disks: Option<String>,
-    /// Why commands may be more durable than was seen.
+    /// The reason why commands may be more durable than observed.
     pub doubt: Option<String>,
 }
 
-/// Runs a cluster with its data on disk, and finds its durability. Where the experiments can't tell it, the error says why.
+/// Runs a cluster with its data on disk, and determines its durability. Fails if the experiments are inconclusive.
 pub fn observe(protocol: &dyn Protocol, commands: u64) -> Result<Seen, String> {
     let Examined { seen, doubt, .. } = examine(protocol, commands)?;
     doubt.map_or(Ok(seen), |doubt| Err(format!("can't tell whether commands are on disks: {doubt}")))
 }
 
-/// The same with what the experiments showed.
+/// Runs a cluster with its data on disk, and returns its durability with the details of the experiments.
 #[doc(hidden)]
 pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -78,7 +79,7 @@ pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, Strin
     })
 }
 
-/// A cluster under experiments.
+/// The state of the experiments on one cluster.
 struct Bench<'a> {
     cluster: &'a dyn Cluster,
     folder: &'a Path,
@@ -88,7 +89,7 @@ struct Bench<'a> {
 
 impl Bench<'_> {
     async fn examine(&mut self, commands: u64) -> io::Result<Examined> {
-        // The first one waits for a leader.
+        // The first command waits for a leader to be elected.
         self.submit().await?;
         let before = self.cluster.observe();
         let (mut ways, fastest) = self.watch(commands).await?;
@@ -143,7 +144,7 @@ impl Bench<'_> {
         Ok(Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt })
     }
 
-    /// Sends one command, and gives the time until its acknowledgement.
+    /// Sends one command, and returns the time until its acknowledgement.
     async fn submit(&mut self) -> io::Result<Duration> {
         let (command, began) = (Command::new(CommandId(self.sent), &PAYLOAD), Instant::now());
         self.sent += 1;
@@ -151,14 +152,15 @@ impl Bench<'_> {
         Ok(began.elapsed())
     }
 
-    /// None for a library in this process.
+    /// Returns the process ids of a node. The list is empty for a library that runs in this process.
     fn processes_of(&self, id: ReplicaId) -> Vec<u32> {
         let started =
             self.cluster.processes().into_iter().filter(|one| one.replica == id && one.process != 0);
         started.flat_map(|one| family_of(one.process)).collect()
     }
 
-    /// How each node writes while it serves these commands, and the time of the fastest. Libraries are not traced.
+    /// Sends `commands` commands, and returns each node's traced writes and the lowest latency. Libraries are not
+    /// traced.
     async fn watch(&mut self, commands: u64) -> io::Result<(Vec<Ways>, Duration)> {
         let mut watched = Vec::new();
         for id in ReplicaId::all(NODES) {
@@ -172,7 +174,7 @@ impl Bench<'_> {
         for _ in 0..commands {
             fastest = fastest.min(self.submit().await?);
         }
-        // A follower may be late.
+        // A follower may lag behind.
         sleep(SHORTEST_HOLD).await;
         let mut ways = Vec::new();
         for (id, log, open) in watched {
@@ -184,7 +186,8 @@ impl Bench<'_> {
         Ok((ways, fastest))
     }
 
-    /// The first majority whose held disks do not delay every answer, in whichever way they are held, with the time of that answer.
+    /// Finds the first majority for which a response arrives early however its disks are held. Returns that majority
+    /// and the response time.
     async fn answer_despite_held_disks(
         &mut self,
         ways: &[Ways],
@@ -213,7 +216,7 @@ impl Bench<'_> {
         Ok(None)
     }
 
-    /// Holds a server by a tracer with these options, and a library by its own log.
+    /// Holds the flushes of a node: for a server by a tracer with these options, and for a library by a disk fault.
     async fn hold(&mut self, id: ReplicaId, options: Option<&[String]>, time: Duration) -> io::Result<()> {
         let Some(options) = options else {
             return self.cluster.break_disk(id, DiskFault::Slow(time)).await.map_err(io::Error::other);
@@ -222,10 +225,10 @@ impl Bench<'_> {
         self.disks.attach(id, &processes, options, &log)
     }
 
-    /// The time of an answer that came before a held flush could end.
+    /// Returns the latency of a response that arrived before a held flush could have finished, if there is one.
     async fn early_answer(&mut self, hold: Duration) -> Option<Duration> {
         for trial in 0..TRIALS {
-            // A server with one thread stands still in the flush of an earlier command, and may flush at fixed intervals.
+            // A single-threaded server blocks in the flush of an earlier command, and may flush at fixed intervals.
             sleep(hold * trial * 7 / 4).await;
             if let Some(time) = self.submit().await.ok().filter(|time| *time < hold) {
                 return Some(time);
@@ -235,7 +238,7 @@ impl Bench<'_> {
     }
 }
 
-/// Whether a command is acknowledged while all nodes but the leader stand still.
+/// Returns whether a command is acknowledged while all nodes except the leader are paused.
 async fn acknowledges_alone(
     cluster: &dyn Cluster,
     submitted: impl Future<Output = io::Result<Duration>>,

@@ -1,4 +1,4 @@
-//! What the process of a replica is told.
+//! The configuration that is passed to a replica's process.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,18 +7,18 @@ use std::process::Command;
 use protocol_core::{LaunchSpec, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-/// What the process of a replica is told.
+/// The configuration that is passed to a replica's process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Assignment {
     pub(crate) replica: ReplicaId,
-    /// Where replicas connect to each other, by replica.
+    /// The address on which each replica accepts its peers.
     pub(crate) addresses: Vec<SocketAddr>,
-    /// Where the coordinator connects, and then other generators of its load.
+    /// The address to which the coordinator connects, followed by any additional load generators.
     pub(crate) control: SocketAddr,
-    /// What they have to say first.
+    /// The number that clients must send first.
     pub(crate) password: u64,
     pub(crate) spec: LaunchSpec,
 }
 
-/// Makes the command that serves an assignment, and what it reads from its standard input.
+/// A function that returns the command that serves an assignment, and the text for that command's standard input.
 pub type Start = dyn Fn(&Assignment) -> io::Result<(Command, String)> + Send + Sync;

@@ -1,4 +1,4 @@
-//! Servers as a cluster that the benchmark drives.
+//! The implementation of `Cluster` for servers.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -26,20 +26,20 @@ use crate::read_back::{answers, read_back};
 use crate::servers::Seen;
 use crate::start::{Links, Machinery, Started};
 
-/// How long a server may take to end in order before it is killed: less than the ten seconds that a fault may take.
+/// The timeout for a graceful shutdown, after which the server is killed. A fault may take at most ten seconds.
 const LONGEST_END: Duration = Duration::from_secs(8);
-/// How long it may take to remove what a run wrote: nobody else would.
+/// The timeout for deleting a run's data. It is long because nothing else would delete the data.
 const SLOWEST_CLEAN_UP: Duration = Duration::from_secs(120);
-/// Other hosts are not looked at more often than this.
+/// The minimum interval between two polls of other hosts.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
 
-/// Who started a cluster.
+/// The owner of a cluster, which started it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Owner {
     This,
-    /// Nothing is broken there, and nothing left behind.
+    /// The cluster is externally managed. The benchmark injects no faults and deletes its data afterwards.
     Others,
-    /// Another process of this benchmark, which sees to it.
+    /// Another process of this benchmark started the cluster and manages it.
     Inviter,
 }
 
@@ -48,23 +48,23 @@ pub(crate) struct LiveCluster {
     pub(crate) members: Arc<Members>,
     pub(crate) service: Arc<dyn Service>,
     pub(crate) order: Order,
-    /// Whether a crash is an end in order.
+    /// Whether a crash is a graceful shutdown.
     pub(crate) ends_in_order: bool,
     pub(crate) owner: Owner,
     pub(crate) limit: Option<Arc<Limit>>,
     pub(crate) allowance: Option<Arc<Allowance>>,
     pub(crate) refusals: Arc<Refusals>,
-    /// Whether it was given a fault, which explains requests that failed.
+    /// Whether a fault was injected, in which case failed requests are expected.
     pub(crate) was_broken: AtomicBool,
     pub(crate) requests: UnboundedSender<Request>,
     pub(crate) resubmissions: Arc<AtomicU64>,
     pub(crate) machinery: Mutex<Option<Arc<Machinery>>>,
-    /// The last look at other hosts.
+    /// The time and result of the last poll of the hosts.
     pub(crate) looked: Mutex<Option<(Instant, Seen)>>,
 }
 
 impl LiveCluster {
-    /// Removes what the run wrote, in a cluster that goes on without it.
+    /// Deletes the run's data from an externally managed cluster.
     pub(crate) async fn clean_up(&self) {
         let name = self.service.product().name;
         let members = self.members.clone();
@@ -75,7 +75,7 @@ impl LiveCluster {
         if let Some(refusals) = self.limit.as_ref().and_then(|limit| limit.refusals()) {
             eprintln!("{name}: {refusals}");
         }
-        // Others free the room by themselves, a little later.
+        // Products for which `stays` is `None` free the space by themselves a little later.
         if let (Some(allowance), Some(_)) = (&self.allowance, self.service.stays())
             && let Some(remains) = allowance.remains(&self.members.rooms().await)
         {
@@ -83,13 +83,13 @@ impl LiveCluster {
         }
     }
 
-    /// A node whose log says that it has no room left, in its own words.
+    /// Returns the message of a node whose log reports that it has no space left.
     pub(crate) fn full_by_logs(&self) -> Option<String> {
         let mut words = self.ids().filter_map(|id| Some((id, self.last_words(id)?)));
         words.find(|(_, words)| is_full(words)).map(|(id, words)| format!("node {id}: {words}"))
     }
 
-    /// Why it is given no faults here; none if it is.
+    /// Returns the reason why this process may not inject faults, or `None` if it may.
     fn hands_off(&self) -> Option<&'static str> {
         match self.owner {
             Owner::This => None,
@@ -100,7 +100,7 @@ impl LiveCluster {
         }
     }
 
-    /// Where nodes listen for clients.
+    /// Returns the addresses on which the nodes listen for clients.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.members.nodes().map(Node::address).collect()
     }
@@ -109,7 +109,7 @@ impl LiveCluster {
         ReplicaId::all(self.members.nodes().count())
     }
 
-    /// Does something on the clients' thread.
+    /// Runs a task on the clients' thread.
     pub(crate) async fn among_clients(
         &self,
         task: impl Future<Output = Result<(), Failure>> + Send + 'static,
@@ -123,7 +123,7 @@ impl LiveCluster {
         locked(&self.machinery).clone()
     }
 
-    /// Does something with what was started here, if anything was and still runs.
+    /// Calls `act` with the started servers. Returns `None` if this process started none or has stopped them.
     fn with_started<T>(&self, act: impl FnOnce(&Started) -> T) -> Option<T> {
         self.machinery()?.started.as_ref().map(act)
     }
@@ -140,7 +140,7 @@ impl LiveCluster {
         }
     }
 
-    /// Looks at all hosts, and notes which servers ended although nobody ended them.
+    /// Polls all hosts, and records the servers that exited unexpectedly.
     pub(crate) fn look(&self) -> Seen {
         let mut looked = locked(&self.looked);
         let are_elsewhere = self.members.nodes().any(Node::is_on_network);
@@ -160,7 +160,7 @@ impl LiveCluster {
             match answer {
                 Ok(Answer::Seen(one)) => seen.add(one),
                 Ok(_) => {}
-                // With their host its nodes are gone.
+                // The nodes of an unreachable host count as exited.
                 Err(error) => {
                     let there = self.ids().filter(|id| id.index() % count == index);
                     seen.ended.extend(there.map(|id| (id, error.to_string())));
@@ -177,7 +177,7 @@ impl LiveCluster {
         seen
     }
 
-    /// Changes the links of all hosts.
+    /// Applies a network fault on all hosts.
     fn change_links(&self, fault: Fault) -> Result<(), FaultError> {
         let unsupported = |why: &str| FaultError::Unsupported { fault, why: why.into() };
         let refused = |why: String| FaultError::NotApplicable { fault, why };
@@ -210,7 +210,7 @@ impl LiveCluster {
         self.tell(id, order).map(drop).map_err(refused)
     }
 
-    /// Asks a server to end, as an upgrade does, and waits until it has, though not for ever.
+    /// Shuts a server down gracefully, as an upgrade does, and waits at most `LONGEST_END` for it to exit.
     async fn end_in_order(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
         self.signal(fault, HostOrder::Terminate(id), id)?;
         let deadline = Instant::now() + LONGEST_END;
@@ -221,7 +221,8 @@ impl LiveCluster {
         Ok(())
     }
 
-    /// What one node holds, or all together; none when it can't be read, which the node's status says then.
+    /// Reads back the commands of one node, or of the whole cluster if nodes expose no copy of their own. On failure,
+    /// records the reason in the node's status and returns `None`.
     fn read_back(&self, id: ReplicaId) -> Option<AppliedLog> {
         if !self.order.shows_in_logs() {
             return Some(AppliedLog::new(self.order));
@@ -242,7 +243,7 @@ impl LiveCluster {
 #[async_trait]
 impl Cluster for LiveCluster {
     fn submit(&self, request: Request) {
-        // Once the cluster was stopped nobody takes it.
+        // Sending fails once the cluster has been stopped.
         self.requests.send(request).ok();
     }
 
@@ -258,7 +259,7 @@ impl Cluster for LiveCluster {
             Fault::Restart(id) if known(id).is_up => Err(FaultError::is_running(fault, id)),
             Fault::Resume(id) if !known(id).is_paused => Err(FaultError::is_running(fault, id)),
             Fault::Crash(id) => {
-                // First, so that nobody takes it for an end of its own.
+                // Mark the node as down first, so that its exit is not reported as unexpected.
                 self.members.went_down(id);
                 if self.ends_in_order {
                     self.end_in_order(fault, id).await?;
@@ -267,7 +268,7 @@ impl Cluster for LiveCluster {
             }
             Fault::Restart(id) => {
                 self.signal(fault, HostOrder::Again(id), id)?;
-                // What was seen before is not to end it again.
+                // Discard the cached poll, which would mark the node as down again.
                 *locked(&self.looked) = None;
                 let mut known = self.members.known(id);
                 (known.is_up, known.failure) = (true, None);
@@ -295,7 +296,7 @@ impl Cluster for LiveCluster {
         self.was_broken.store(true, Relaxed);
         self.refusals.excuse();
         if !self.members.known(id).is_up {
-            // Its disk has no faults either.
+            // The disk of a node that is down has no fault to heal.
             return if fault == DiskFault::Heal { Ok(()) } else { Err(refused("it is down")) };
         }
         self.tell(id, HostOrder::BreakDisk(id, fault)).map(drop).map_err(|error| refused(&error.to_string()))
@@ -310,7 +311,7 @@ impl Cluster for LiveCluster {
 
     async fn answers_reads(&self, id: ReplicaId) -> Option<bool> {
         let (machinery, node) = (self.machinery()?, self.members.nodes().nth(id.index()).cloned()?);
-        // What all nodes agreed on is not an answer of this one, and to read a queue is to take from it.
+        // The data that all nodes agreed on says nothing about this node, and reading a queue consumes its messages.
         if !self.order.shows_in_logs() || self.service.product().kept == Kept::ByAll {
             return None;
         }
@@ -344,7 +345,7 @@ impl Cluster for LiveCluster {
 
     fn refuses(&self) -> Option<String> {
         let end = self.refusals.end();
-        // A server without room may say so in its log only, and leave its clients waiting.
+        // A full server may report the problem only in its log, and leave its clients waiting.
         if end.is_some() || self.refusals.all_were_served() {
             return end;
         }

@@ -1,4 +1,4 @@
-//! Clusters without the harness: for measurements that look at single commands.
+//! Launches clusters without the harness, for measurements of individual commands.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,15 +7,15 @@ use protocol_core::{Cluster, LaunchError, LaunchSpec, NetworkSpec, Protocol, Sto
 
 /// The size of the cluster.
 pub const NODES: usize = 3;
-/// One at a time.
+/// The number of commands, which are sent one at a time.
 pub const COMMANDS: u64 = 200;
-/// Of a bench target that is only to be tried.
+/// The number of commands when a bench target is run only as a test.
 pub const COMMANDS_OF_TRIAL: u64 = 20;
 /// The payload of every command.
 pub const PAYLOAD: [u8; 64] = [7; 64];
 
-/// A cluster with its data in this folder, and with this tunable if it has it: libraries count their flushes anyway, and
-/// have no proxy.
+/// Launches a cluster with its data in `folder`. The tunable is set only if the protocol has it: libraries always count
+/// their flushes, and have no proxy.
 pub async fn launch(
     protocol: &dyn Protocol,
     folder: &Path,
@@ -30,7 +30,7 @@ pub async fn launch(
     protocol.launch(spec).await
 }
 
-/// Whether a protocol has a tunable.
+/// Returns whether a protocol has a tunable.
 pub fn has(protocol: &dyn Protocol, tunable: &Tunable) -> bool {
     protocol.descriptor().tunables.iter().any(|one| one.name == tunable.name)
 }

@@ -1,4 +1,4 @@
-//! Flushes of servers to storage, counted where they ask the system for them. The product has no say in it.
+//! Counts the flushes of servers by tracing their system calls, so that the count does not rely on the product.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -8,12 +8,12 @@ use std::sync::Mutex;
 
 use protocol_core::locked;
 
-/// Prints the calls of a process. Stopped only at those that are asked for, a server runs nearly as fast as without.
+/// The program that traces system calls. It stops a server only at the selected calls, so the overhead is small.
 pub(crate) const TRACER: &str = "strace";
-/// All that wait until data is on its device.
+/// The system calls that wait until data is on its device.
 pub(crate) const CALLS: &str = "fsync,fdatasync,sync_file_range,msync,syncfs";
 
-/// The flushes of one node.
+/// A counter for the flushes of one node.
 #[derive(Debug)]
 pub(crate) struct Flushes {
     log: PathBuf,
@@ -27,12 +27,12 @@ struct Count {
 }
 
 impl Flushes {
-    /// Those of a node whose processes write to this log.
+    /// Creates a counter that reads the tracer's log at this path.
     pub(crate) fn in_log(log: PathBuf) -> Self {
         Flushes { log, read: Mutex::default() }
     }
 
-    /// The same command, with its flushes in a log. The server stays our child, so that signals reach it.
+    /// Wraps a command so that its flushes are logged. The server remains a child of this process, so signals reach it.
     pub(crate) fn counted(command: &Command, log: &Path) -> Command {
         let mut traced = Command::new(TRACER);
         traced.args(["-D", "-f", "--seccomp-bpf", "-qqq", "--signal=none", "-A", "-e"]);
@@ -50,7 +50,7 @@ impl Flushes {
         traced
     }
 
-    /// Flushes so far. Reads only what was written since the last time.
+    /// Returns the number of flushes so far. Reads only the part of the log that is new since the last call.
     pub(crate) fn count(&self) -> u64 {
         let mut known = locked(&self.read);
         if let Ok(more) = read_from(&self.log, known.bytes) {
@@ -61,7 +61,7 @@ impl Flushes {
     }
 }
 
-/// Whole lines from here on.
+/// Reads the complete lines from offset `start` onwards.
 fn read_from(log: &Path, start: u64) -> io::Result<Vec<u8>> {
     let mut file = File::open(log)?;
     file.seek(SeekFrom::Start(start))?;
@@ -71,13 +71,13 @@ fn read_from(log: &Path, start: u64) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// A call that another thread interrupts takes two lines, and the second one says that it is resumed.
+/// Counts the calls in a tracer's log. A call that another thread interrupts has a second line, marked as resumed.
 pub(crate) fn calls_in(text: &[u8]) -> u64 {
     let is_resumed = |line: &[u8]| line.windows(4).any(|part| part == b"<...");
     text.split(|&byte| byte == b'\n').filter(|line| line.contains(&b'(') && !is_resumed(line)).count() as u64
 }
 
-/// Whether this machine can count them; the error says how to get what is missing.
+/// Checks that the tracer is installed. The error says how to install it.
 pub(crate) fn check_tracer() -> io::Result<()> {
     let missing = |error: io::Error| {
         let why = format!("counting flushes needs `{TRACER}` (Debian: `apt install {TRACER}`): {error}");
@@ -119,7 +119,7 @@ mod tests {
         let status = Flushes::counted(&writer, &log).status().unwrap();
         assert!(status.success() && folder.path().join("data").exists());
         let flushes = Flushes::in_log(log);
-        // The tracer writes down the last calls after the process has ended.
+        // The tracer logs the last calls after the process has exited.
         while flushes.count() == 0 {
             std::thread::yield_now();
         }

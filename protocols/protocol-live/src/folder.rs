@@ -1,4 +1,4 @@
-//! Where nodes keep their data.
+//! The data folders of nodes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,18 +7,18 @@ use protocol_core::StorageSpec;
 use protocol_data_plane::allowance::in_mb;
 use tempfile::TempDir;
 
-/// In memory on every Linux; elsewhere folders for temporary files do.
+/// The in-memory file system of Linux. Other systems use the folder for temporary files instead.
 const IN_MEMORY: &str = "/dev/shm";
-/// With less, a file system is full: what is written comes in blocks.
+/// A file system with fewer free bytes counts as full, because data is written in blocks.
 const NOTHING: u64 = 64 << 10;
-/// Folders are called this, and then by the process that made them.
+/// The prefix of folder names. It is followed by the id of the process that created the folder.
 const PREFIX: &str = "consensus-bench-";
 
 /// The folder of a cluster. Dropping it removes it.
 pub(crate) enum DataFolder {
-    /// Made for it.
+    /// A temporary folder that was created for the cluster.
     OfItsOwn(TempDir),
-    /// Where the run keeps its logs, and removed with them.
+    /// The folder of the run's logs, which the run removes.
     OfTheRun(PathBuf),
 }
 
@@ -35,7 +35,7 @@ impl DataFolder {
         }
     }
 
-    /// For replicas on a host that knows no folder of the run.
+    /// Creates a folder on a remote host, where the run has no folder.
     pub(crate) fn of_host(durable: bool) -> io::Result<Self> {
         if !durable {
             return Self::create(&StorageSpec::Memory);
@@ -53,7 +53,7 @@ impl DataFolder {
     }
 }
 
-/// Whether nothing more fits into a folder. Not every server says so in its log, or to its clients.
+/// Returns whether a folder's file system is full. Not every server reports this in its log or to its clients.
 pub(crate) fn is_full(folder: &Path) -> bool {
     free_bytes(folder).is_some_and(|free| free < NOTHING)
 }
@@ -63,7 +63,7 @@ fn free_bytes(folder: &Path) -> Option<u64> {
     Some(system.f_bavail.saturating_mul(system.f_frsize))
 }
 
-/// Refuses a folder that has not this much room.
+/// Fails if a folder has fewer than `bytes` bytes of free space.
 pub(crate) fn check_room(folder: &Path, bytes: u64) -> io::Result<()> {
     let Some(free) = free_bytes(folder).filter(|&free| free < bytes) else { return Ok(()) };
     let remedy = if folder.starts_with(IN_MEMORY) {
@@ -81,7 +81,7 @@ fn own_folder_in(parent: &Path) -> io::Result<TempDir> {
     tempfile::Builder::new().prefix(&format!("{PREFIX}{}-", std::process::id())).tempdir_in(parent)
 }
 
-/// Removes what benchmarks left that were killed.
+/// Removes the folders left behind by benchmarks that were killed.
 fn remove_abandoned(parent: &Path) {
     for entry in parent.read_dir().into_iter().flatten().flatten() {
         let name = entry.file_name();
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_without_room_is_refused_with_the_remedy() {
+    fn folder_without_enough_space_is_refused_with_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
         assert!(check_room(folder.path(), 1).is_ok());
         let error = check_room(folder.path(), u64::MAX).unwrap_err().to_string();
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn only_folders_of_dead_processes_are_abandoned() {
         let parent = tempfile::tempdir().unwrap();
-        // No process has this number: Linux ends at 4,194,304.
+        // No process has this id, because the limit on Linux is 4,194,304.
         let names = ["consensus-bench-4194999-x", "consensus-bench-mine", "other-4194999-x"];
         let own = format!("{PREFIX}{}-x", std::process::id());
         for name in names.into_iter().chain([own.as_str()]) {

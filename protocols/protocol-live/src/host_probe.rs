@@ -9,25 +9,25 @@ use rustix::fs::FallocateFlags;
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 
-/// What servers write at once, about: an entry of etcd's log in the advice of its own documents.
+/// The approximate size of a server's write: one entry of etcd's log, according to etcd's documentation.
 const WRITE: [u8; 2_300] = [7; 2_300];
-/// Logs take their space ahead, so that a flush need not note a new length.
+/// The number of bytes to preallocate. Logs do the same, so that a flush does not have to update the file's length.
 const AHEAD: u64 = 64 << 20;
 const BETWEEN_WRITES: Duration = Duration::from_millis(2);
 const NAP: Duration = Duration::from_millis(1);
-/// A fixed piece of work, which shows how fast a core is.
+/// The number of iterations of the loop that measures the speed of a core.
 const WORK: u64 = 20_000_000;
 
-/// Some times, in nanoseconds.
+/// A summary of measured durations, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
-    /// Median.
+    /// The median.
     pub p50_ns: u64,
     /// The 99th percentile.
     pub p99_ns: u64,
-    /// The longest.
+    /// The maximum.
     pub most_ns: u64,
-    /// How many.
+    /// The number of samples.
     pub n: usize,
 }
 
@@ -42,24 +42,24 @@ impl Times {
     }
 }
 
-/// What one host can do.
+/// The measured capabilities of one host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HostSurvey {
-    /// To bring a little to the disk.
+    /// The latency of a small write followed by a flush.
     pub flush: Times,
-    /// How late a thread wakes up that only sleeps.
+    /// The wake-up delay of a thread that does nothing but sleep.
     pub late: Times,
-    /// Share of the cores' time that the hypervisor gave to others; none where that is not told.
+    /// The fraction of CPU time that the hypervisor stole, or `None` if the system does not report it.
     pub stolen: Option<f64>,
-    /// Cores.
+    /// The number of usable cores.
     pub cores: usize,
-    /// Time of one core for a fixed piece of work.
+    /// The time that one core needs for a fixed amount of work.
     pub work_ns: u64,
-    /// Files and connections that a process may have open; none without a limit.
+    /// The limit on a process's open files and connections, or `None` if there is no limit.
     pub open_files: Option<u64>,
 }
 
-/// Looks at this machine.
+/// Measures this machine for the duration `lasts`.
 pub(crate) fn look(folder: &Path, lasts: Duration) -> io::Result<HostSurvey> {
     let (deadline, before) = (Instant::now() + lasts, stolen_and_all());
     let (flush, late) = std::thread::scope(|scope| {
@@ -80,7 +80,7 @@ pub(crate) fn look(folder: &Path, lasts: Duration) -> io::Result<HostSurvey> {
     })
 }
 
-/// Cores that this process may use: an allocation or a quota may leave fewer than the machine has.
+/// Returns the number of cores that this process may use. An allocation or a quota may limit it.
 pub(crate) fn usable_cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
@@ -88,7 +88,7 @@ pub(crate) fn usable_cores() -> usize {
 fn flushes(folder: &Path, deadline: Instant) -> io::Result<Vec<u64>> {
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", folder.display()));
     let mut file: File = tempfile::tempfile_in(folder).map_err(named)?;
-    // Not every file system can.
+    // Not every file system supports preallocation.
     rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, AHEAD).ok();
     let mut times = Vec::new();
     while times.is_empty() || (Instant::now() < deadline && (times.len() * WRITE.len()) < AHEAD as usize) {
@@ -121,7 +121,7 @@ fn work() -> u64 {
     started.elapsed().as_nanos() as u64
 }
 
-/// Ticks that the hypervisor gave to others, and all.
+/// Returns the stolen and the total CPU time, in ticks.
 fn stolen_and_all() -> Option<(u64, u64)> {
     stolen_in(&std::fs::read_to_string("/proc/stat").ok()?)
 }
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_machine_is_looked_at_and_left_as_it_was() {
+    fn survey_measures_this_machine_and_leaves_no_files() {
         let folder = tempfile::tempdir().unwrap();
         let seen = look(folder.path(), Duration::from_millis(50)).unwrap();
         assert!(seen.flush.n > 0 && seen.flush.p50_ns <= seen.flush.p99_ns && seen.late.n > 0);

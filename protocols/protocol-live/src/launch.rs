@@ -1,4 +1,4 @@
-//! From a plan to a cluster that takes commands.
+//! Launches a cluster from a plan, and waits until it accepts commands.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,7 +17,7 @@ use protocol_data_plane::tunables::{LIMIT, LIMIT_MB};
 use crate::cluster::{LiveCluster, Owner};
 use crate::start::{Machinery, Origin, Plan, start};
 
-/// Products whose running clusters were announced to be written to.
+/// The products for which the notice about writing to an externally managed cluster has been printed.
 static ANNOUNCED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
 impl LiveCluster {
@@ -70,7 +70,7 @@ impl LiveCluster {
             machinery: Mutex::new(Some(Arc::new(machinery))),
             looked: Mutex::default(),
         };
-        // Who waits for the launch waits no longer than this, and is to hear the cause.
+        // Give up shortly before the caller's own timeout, so that the caller gets the cause.
         let ready = cluster.until_ready(patient(product.slowest_start).mul_f64(0.95)).await;
         if ready.is_err() && owner == Owner::Others {
             cluster.clean_up().await;
@@ -78,7 +78,8 @@ impl LiveCluster {
         ready.map(|()| Arc::new(cluster))
     }
 
-    /// Waits until all nodes answer: what is created before may keep fewer copies than it says.
+    /// Waits until all nodes respond, and then prepares them. A stream or queue created earlier might get fewer
+    /// replicas than configured.
     async fn until_ready(&self, limit: Duration) -> Result<(), LaunchError> {
         let name = self.service.product().name;
         let deadline = Instant::now() + limit;
@@ -118,8 +119,8 @@ impl LiveCluster {
     }
 }
 
-/// Looks at every node of a cluster that others run. If one can't be used or is full, the cause is known at once; if not,
-/// its owners learn what they let in.
+/// Checks every node of an externally managed cluster, and fails at once if one is unusable or full. Otherwise tells
+/// the user how much the run may write, and returns that budget.
 async fn visit(
     service: &dyn Service,
     machinery: &Machinery,
@@ -137,7 +138,7 @@ async fn visit(
     let allowance = match allowance {
         Ok(allowance) => Arc::new(allowance),
         Err(why) => {
-            // Nodes before the one that can't be used may have been made ready.
+            // Clean up, because the nodes before the unusable one may already have been prepared.
             let members = members.clone();
             machinery.clients.handle().spawn(async move { members.clean_up().await.ok() }).await.ok();
             return Err(refused(&why));

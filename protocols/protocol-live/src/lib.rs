@@ -1,10 +1,10 @@
-//! Clusters whose nodes are processes: servers that others wrote, and libraries whose replicas have [a process
+//! Clusters whose nodes are processes: third-party servers, and libraries whose replicas have [a process
 //! each](Distributed).
 //!
-//! A product says how one node is started ([`Service`]) and how clients speak to it ([`Client`]). Everything else is
-//! here and the same for all: finding the program, ports and folders, processes that end with the benchmark, faults by
-//! signals and by a proxy between the nodes, routing requests to the leader, and reading back what each node holds. The
-//! parts that requests run through are in `protocol-data-plane`.
+//! A product defines how a node is started ([`Service`]) and how clients talk to it ([`Client`]). This crate provides
+//! the rest for all products: finding the program, allocating ports and folders, ending processes with the benchmark,
+//! injecting faults by signals and by a proxy between the nodes, routing requests to the leader, and reading back each
+//! node's data. The code that requests run through is in `protocol-data-plane`.
 
 pub mod acknowledgement;
 mod assignment;

@@ -1,7 +1,8 @@
-//! Links between servers that no proxy can carry: the kernel delays, drops and holds back their packets (`tc netem`).
+//! Network faults for servers whose traffic the proxy cannot carry: the kernel delays, drops and queues their packets
+//! (`tc netem`).
 //!
-//! Only what nodes send each other is touched, on its way out of the host of its sender. That needs root, a host for each
-//! node, and a device that nobody has given rules before.
+//! Only traffic between nodes is affected, as it leaves the sender's host. This needs root, one host per node, and a
+//! network device without existing rules.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,29 +14,30 @@ use std::sync::Mutex;
 use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked};
 use serde::{Deserialize, Serialize};
 
-/// The root of our rules on a device, and its first class: everything that is not between nodes.
+/// The handle of the root qdisc that is added to a device. Its first class carries all traffic that is not between
+/// nodes.
 const ROOT: &str = "cb:";
-/// Classes that one root can have, without that for everything else.
+/// The maximum number of classes under one root, excluding the class for other traffic.
 const MOST_PEERS: usize = 15;
-/// Packets that the kernel holds back for a link, at most.
+/// The maximum number of packets that the kernel queues for a link.
 const HELD_BACK: &str = "100000";
 
-/// The ways from the node of one host to its peers.
+/// The links from the node of one host to its peers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Ways {
     pub(crate) from: ReplicaId,
-    /// Where the node listens for its peers.
+    /// The port on which the node listens for its peers.
     pub(crate) port: u16,
     pub(crate) to: Vec<(ReplicaId, IpAddr, u16)>,
     pub(crate) link: LinkSpec,
 }
 
-/// Rules of the kernel, which end with this process.
+/// The kernel's traffic rules for one node. They are removed when this process ends.
 pub(crate) struct Netem {
     from: ReplicaId,
     device: String,
     link: LinkSpec,
-    /// By peer: its class, and what faults make of the link.
+    /// The traffic class and the current faults of the link to each peer.
     peers: Mutex<BTreeMap<ReplicaId, Way>>,
     guard: Child,
 }
@@ -66,7 +68,7 @@ impl Netem {
         netem.tc(&words(&root_with(ways.to.len())))?;
         for (&(to, address, port), class) in ways.to.iter().zip(2..) {
             netem.apply("add", locked(&netem.peers)[&to])?;
-            // What goes to the peer's port, and answers from the own one.
+            // Match packets to the peer's port, and responses from this node's port.
             for end in [format!("dport {port}"), format!("sport {}", ways.port)] {
                 netem.tc(&words(&format!(
                     "filter add dev DEV parent {ROOT} protocol ip u32 match ip dst {address}/32 match ip {end} 0xffff \
@@ -77,7 +79,7 @@ impl Netem {
         Ok(netem)
     }
 
-    /// Does to the links from this host what a fault does.
+    /// Applies a fault to the links that start at this host.
     pub(crate) fn change(&self, fault: Fault) -> io::Result<()> {
         let mut peers = locked(&self.peers);
         for (&peer, way) in peers.iter_mut() {
@@ -116,20 +118,20 @@ impl Drop for Netem {
     }
 }
 
-/// The root with a way for each peer and one for everything else, which goes the first way. The kernel's own map of
-/// priorities needs three.
+/// Returns the command for a root qdisc with one band per peer, and a first band for all other traffic. The kernel's
+/// default priority map would need three bands, so every priority is mapped to the first.
 fn root_with(peers: usize) -> String {
     format!("qdisc add dev DEV root handle {ROOT} prio bands {} priomap{}", peers + 1, " 0".repeat(16))
 }
 
-/// A link as the kernel is told.
+/// Returns the `netem` options for a link.
 fn condition(link: &LinkSpec, way: Way) -> String {
     if way.cut {
         return " loss 100%".into();
     }
     let link = link.degraded(way.degradation);
     let mut text = String::new();
-    // The kernel's jitter goes both ways from the middle.
+    // The kernel's jitter is symmetric around the delay.
     let (middle_us, swing_us) = ((link.delay + link.jitter / 2).as_micros(), (link.jitter / 2).as_micros());
     if middle_us > 0 {
         text += &format!(" delay {middle_us}us");
@@ -152,7 +154,7 @@ fn words(line: &str) -> Vec<String> {
     line.split_whitespace().map(String::from).collect()
 }
 
-/// The one device that leads to all peers.
+/// Returns the single network device through which all peers are routed.
 fn device_to(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
     let mut devices = Vec::new();
     for (_, address, _) in peers {
@@ -173,12 +175,12 @@ fn device_in(route: &str) -> Option<String> {
     route.split_whitespace().skip_while(|word| *word != "dev").nth(1).map(String::from)
 }
 
-/// Rules that the kernel makes by itself have no number.
+/// Returns whether a device has only the kernel's default rules, which have the handle `0:`.
 fn is_untouched(rules: &str) -> bool {
     rules.lines().all(|line| line.split_whitespace().nth(2) == Some("0:"))
 }
 
-/// Removes our rules when this process ends, however it does.
+/// Starts a child process that removes the rules when this process ends for any reason.
 fn guard(device: &str) -> io::Result<Child> {
     let mut guard = Command::new("sh");
     // The device is an argument, not part of the script.
@@ -205,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_are_described_as_the_kernel_wants_them() {
+    fn links_are_formatted_as_netem_options() {
         let ms = Duration::from_millis;
         let way = Way { class: 2, cut: false, degradation: Degradation::default() };
         assert_eq!(condition(&LinkSpec::default(), way), "");
@@ -217,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn every_priority_has_a_way_however_few_there_are() {
+    fn all_priorities_map_to_the_first_band() {
         let root = words(&root_with(1));
         let map = root.iter().skip_while(|word| *word != "priomap").skip(1);
         assert_eq!(map.filter(|way| *way == "0").count(), 16);

@@ -1,4 +1,4 @@
-//! Ports that nobody uses.
+//! Finds free ports.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -8,13 +8,15 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpSocket;
 
-/// Below the ports that Linux gives to those who connect, so that no connection takes one while a node is down.
+/// The ports to choose from. They are below Linux's ephemeral ports, so that no outgoing connection takes one while a
+/// node is down.
 const RANGE: Range<u16> = 15_000..30_000;
 
-/// How far this process has looked, with some room for ports that were in use: those that it gave away may not be yet.
+/// The offset at which this process's next search starts, with a margin for ports that were in use. Ports that were
+/// handed out earlier may not be bound yet.
 static LOOKED_AT: AtomicU32 = AtomicU32::new(0);
 
-/// One of some equal parts of the range. Hosts of one cluster have a part each, so that a port tells the node.
+/// One of several equal parts of the port range. Each host of a cluster has its own part, so a port identifies a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Part {
     index: usize,
@@ -33,7 +35,7 @@ impl Part {
     }
 }
 
-/// This many free ports. They are looked for from another place by each process.
+/// Returns `count` free ports. Each process starts its search at a different port.
 pub(crate) fn free(count: usize, part: Part) -> io::Result<Vec<u16>> {
     let range = part.range();
     let length = range.len() as u32;
@@ -48,7 +50,7 @@ pub(crate) fn free(count: usize, part: Part) -> io::Result<Vec<u16>> {
     Ok(found)
 }
 
-/// Those of these ports that are free.
+/// Returns those of the given ports that are free.
 pub(crate) fn free_of(ports: Vec<u16>) -> Vec<u16> {
     let count = ports.len();
     free_among(ports.into_iter(), count)
@@ -82,7 +84,7 @@ mod tests {
         );
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, ports[0])).unwrap();
         assert!(!free(20, Part::of(0, 1)).unwrap().contains(&taken.local_addr().unwrap().port()));
-        // More than a small part has: others need ports meanwhile.
+        // Exhaust only a small part of the range, because other tests need ports at the same time.
         assert!(free(20, Part::of(0, 1_000)).is_err());
     }
 

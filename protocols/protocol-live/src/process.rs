@@ -1,7 +1,7 @@
-//! Processes of servers: started, stopped and looked after by one thread.
+//! Starts, signals and monitors the processes of servers, all from one thread.
 //!
-//! Linux can end a process when the *thread* that started it ends. So one thread starts them all and lives as long as the
-//! cluster; whatever becomes of the benchmark, no server outlives it.
+//! Linux can kill a process when the *thread* that started it ends. One thread therefore starts all processes and lives
+//! as long as the cluster. No server outlives the benchmark, however the benchmark ends.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,13 +16,13 @@ use rustix::process::Signal;
 
 use crate::supervisor::{die_with_parent, end_group, signal_family};
 
-/// Which process: node, and its number there; the server is 0.
+/// The key of a process: the node's index, and the process's index within the node. The server has index 0.
 pub(crate) type Name = (usize, usize);
 
 type Children = BTreeMap<Name, Child>;
 type Task = Box<dyn FnOnce(&mut Children) + Send>;
 
-/// The thread that is the parent of all. Dropping it ends them.
+/// A handle to the thread that is the parent of all processes. Dropping it kills them.
 pub(crate) struct Processes {
     tasks: Option<Sender<Task>>,
     thread: Option<JoinHandle<()>>,
@@ -42,7 +42,7 @@ impl Processes {
         Ok(Processes { tasks: Some(tasks), thread: Some(thread) })
     }
 
-    /// Does something on the parent's thread, and waits for it.
+    /// Runs a task on the parent thread, and waits for the result.
     fn with<T: Send + 'static>(
         &self,
         task: impl FnOnce(&mut Children) -> T + Send + 'static,
@@ -56,7 +56,7 @@ impl Processes {
         done.recv().map_err(|_| gone())
     }
 
-    /// Starts a process that reads this; what it prints goes to the end of `log`.
+    /// Starts a process with `input` as its standard input. Its output is appended to `log`.
     pub(crate) fn start(
         &self,
         name: Name,
@@ -76,7 +76,7 @@ impl Processes {
         })?
     }
 
-    /// Sends a signal to a process and those that it started. Waits for its end when it is killed.
+    /// Sends a signal to a process and its descendants. For `SIGKILL`, waits until the process has exited.
     pub(crate) fn signal(&self, name: Name, signal: Signal) -> io::Result<()> {
         self.with(move |children| {
             let Some(child) = children.get_mut(&name) else { return };
@@ -89,20 +89,20 @@ impl Processes {
         })
     }
 
-    /// Whether a process ended by itself, and how.
+    /// Returns the exit status of a process that has exited unexpectedly.
     pub(crate) fn ended(&self, name: Name) -> Option<String> {
         let look =
             move |children: &mut Children| Some(children.get_mut(&name)?.try_wait().ok()??.to_string());
         self.with(look).ok()?
     }
 
-    /// The kernel's numbers of all processes.
+    /// Returns the ids of all processes.
     pub(crate) fn all(&self) -> Vec<(Name, u32)> {
         self.with(|children| children.iter().map(|(&name, child)| (name, child.id())).collect())
             .unwrap_or_default()
     }
 
-    /// Those of one node.
+    /// Returns the process ids of one node.
     pub(crate) fn of_node(&self, node: usize) -> Vec<u32> {
         self.all().into_iter().filter(|((of, _), _)| *of == node).map(|(_, process)| process).collect()
     }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn processes_print_to_their_log_end_and_take_their_children_along() {
+    fn processes_are_logged_and_killed_with_their_children() {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         let processes = Processes::new().unwrap();
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_named() {
+    fn missing_program_is_named_in_the_error() {
         let folder = tempfile::tempdir().unwrap();
         let (command, log) = (Command::new("/no/such"), folder.path().join("log"));
         let error = Processes::new().unwrap().start((0, 0), command, Stdio::null(), &log);

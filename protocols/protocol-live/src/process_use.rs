@@ -1,23 +1,24 @@
-//! What processes took so far, as the kernel counts it.
+//! The resource usage of processes, as the kernel reports it.
 
 use protocol_core::{ProcessUse, ReplicaId};
 
-/// What the process of a replica took; none once it is gone, or where the system does not report it.
+/// Returns the resource usage of a replica's process, or `None` if the process is gone or the system does not report
+/// it.
 pub(crate) fn used_by(replica: ReplicaId, process: u32) -> Option<ProcessUse> {
     let read = |file: &str| std::fs::read_to_string(format!("/proc/{process}/{file}")).ok();
     let (cpu_ns, pages) = parse(&read("stat")?)?;
-    // Of another user's process it is not told.
+    // This file is not readable for another user's process.
     let stored_bytes = read("io").as_deref().and_then(stored).unwrap_or(0);
     let resident_bytes = pages * rustix::param::page_size() as u64;
     Some(ProcessUse { replica, process, cpu_ns, resident_bytes, stored_bytes })
 }
 
-/// For how long the cores of this machine were busy; none where the system does not report it.
+/// Returns the time for which this machine's cores were busy, or `None` if the system does not report it.
 pub(crate) fn busy_ns() -> Option<u64> {
     busy(&std::fs::read_to_string("/proc/stat").ok()?)
 }
 
-/// Waiting for storage is idle: the core was free.
+/// Parses the busy time from `/proc/stat`. I/O wait counts as idle, because the core was free.
 fn busy(stat: &str) -> Option<u64> {
     let ticks: Vec<u64> = stat
         .strip_prefix("cpu ")?
@@ -35,9 +36,9 @@ fn busy(stat: &str) -> Option<u64> {
 /// Linux counts CPU time in hundredths of a second on every machine.
 const TICK_NS: u64 = 10_000_000;
 
-/// CPU time and resident pages.
+/// Parses the CPU time and the number of resident pages from a process's `stat` file.
 fn parse(stat: &str) -> Option<(u64, u64)> {
-    // The name, in brackets, may hold anything. After it, the state is field 3 of proc(5).
+    // The name, in parentheses, may contain any character. The state, which follows it, is field 3 of proc(5).
     let (_, fields) = stat.rsplit_once(')')?;
     let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
     let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();

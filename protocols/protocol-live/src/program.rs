@@ -1,18 +1,18 @@
-//! Finding a product's program, and asking it for its version.
+//! Finds a product's program and determines its version.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use protocol_data_plane::service::Product;
 
-/// A program that this machine does not have.
+/// The error for a program that is not installed on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {
-    /// The product.
+    /// The name of the product.
     pub name: &'static str,
-    /// What it is called.
+    /// The name of the executable.
     pub program: &'static str,
-    /// The package that has it.
+    /// The package that contains the program.
     pub package: &'static str,
 }
 
@@ -29,7 +29,8 @@ impl std::fmt::Display for Missing {
 
 impl std::error::Error for Missing {}
 
-/// The program of a product: `chosen`, or the first of its name on `PATH` or where packages put it.
+/// Returns the path of a product's program: `chosen`, or else the first match in the product's folders and then on
+/// `PATH`.
 pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf, Missing> {
     if let Some(chosen) = chosen {
         return Ok(chosen.into());
@@ -44,7 +45,7 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
     })
 }
 
-/// The version that a command prints: its first word that begins with digits and a dot.
+/// Runs a command and returns the version that it prints: the first word that begins with digits and a dot.
 pub fn version(command: Command) -> Option<String> {
     version_in(&crate::supervisor::output_of(command).ok()?.1)
 }
@@ -60,7 +61,7 @@ fn version_in(text: &str) -> Option<String> {
     version.map(Into::into)
 }
 
-/// Whether a version is this one or a later one.
+/// Returns whether `version` is at least the given major and minor version.
 pub fn is_from(version: &str, (major, minor): (u64, u64)) -> bool {
     let number = |part: &str| {
         let digits = part.find(|letter: char| !letter.is_ascii_digit()).map_or(part, |end| &part[..end]);

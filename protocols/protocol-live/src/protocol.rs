@@ -1,4 +1,4 @@
-//! A product as a protocol in the benchmark's list.
+//! The implementation of `Protocol` for server products.
 
 use std::any::Any;
 use std::io;
@@ -35,12 +35,12 @@ pub struct Server {
     service: Arc<dyn Service>,
     name: &'static str,
     origin: Origin,
-    /// Where its nodes run, if not on this machine.
+    /// The agent and the hosts, if the nodes do not run on this machine.
     elsewhere: Option<(Agent, Arc<Hosts>)>,
     implementation: &'static str,
-    /// As this version of it is.
+    /// The description of the installed version of the product.
     product: Product,
-    /// How a running cluster is asked for.
+    /// The rule for the size of an externally managed cluster.
     size_rule: Option<SizeRule>,
     registers: bool,
     tunables: &'static [Tunable],
@@ -48,7 +48,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// The product with this program, or the one that is installed. The error says how to get it.
+    /// Finds the product's program, which is `chosen` or else the installed one. The error says how to install it.
     pub fn find(service: Arc<dyn Service>, chosen: Option<&Path>) -> Result<Server, String> {
         let product = service.product();
         let program = find_program(&product, chosen).map_err(|missing| missing.to_string())?;
@@ -62,16 +62,16 @@ impl Server {
         Ok(Server::new(service, product, Origin::Program(installed), implementation))
     }
 
-    /// The product with a program whose name and version are known.
+    /// Creates a server from a program whose path and version are already known.
     pub fn of_program(service: Arc<dyn Service>, program: PathBuf, implementation: &'static str) -> Server {
         let (product, installed) =
             (service.product(), Installed { service: service.clone(), program, implementation });
         Server::new(service, product, Origin::Program(installed), implementation)
     }
 
-    /// A cluster of the product that others run.
+    /// Attaches to an externally managed cluster of the product.
     pub fn attach(service: Arc<dyn Service>, running: Running) -> Result<Server, String> {
-        // Its owners may have raised what limits a payload.
+        // The cluster's operators may have raised the payload limit.
         let product = Product { largest_payload_bytes: None, ..service.product() };
         let name = product.name;
         service.attach(&running.access).map_err(|why| format!("{name} can't be attached to: {why}"))?;
@@ -109,13 +109,13 @@ impl Server {
         }
     }
 
-    /// The server behind a protocol, if it is one.
+    /// Downcasts a protocol to a `Server`, or returns `None` if it is not one.
     pub fn behind(protocol: &dyn Protocol) -> Option<&Server> {
         protocol.as_any()?.downcast_ref()
     }
 
-    /// Listens to clients of another cluster, until it is over: `ready` is called with the address that they are to use
-    /// instead of the server's.
+    /// Records the requests of another cluster's clients until `is_over` returns `true`. `ready` is called with the
+    /// address that the clients should use instead of the server's.
     pub fn overhear(
         &self,
         port: u16,
@@ -126,7 +126,7 @@ impl Server {
         self.overhear_all(port, server, ready, is_over).map(|(understood, _)| understood)
     }
 
-    /// The same, with the requests that were not understood.
+    /// Records requests as `overhear` does, and also returns the counts of those that could not be parsed.
     pub fn overhear_all(
         &self,
         port: u16,
@@ -137,44 +137,45 @@ impl Server {
         overhear(&self.service, port, server, Box::new(ready), &is_over)
     }
 
-    /// The same servers as registers that clients read and write, judged by what reads see.
+    /// Returns a variant that uses the servers as read/write registers, and is checked by the results of reads.
     pub fn as_registers(&self, name: &'static str) -> Server {
         let tunables = tunables_of(&self.product, matches!(self.origin, Origin::Running(_)), true);
         Server { name, registers: true, tunables, ..self.clone() }
     }
 
-    /// The same servers with their nodes on these hosts in turn, where `agent` [starts them](Server::serve). A cluster
-    /// that others run stays where it is.
+    /// Returns a variant whose nodes are placed on `hosts` round-robin, where `agent` [starts them](Server::serve).
+    /// This has no effect on an externally managed cluster.
     pub fn on_hosts(&self, agent: Agent, hosts: Arc<Hosts>) -> Server {
         Server { elsewhere: Some((agent, hosts)), ..self.clone() }
     }
 
-    /// Whether others run the cluster.
+    /// Returns whether the cluster is externally managed.
     pub fn runs_already(&self) -> bool {
         matches!(self.origin, Origin::Running(_))
     }
 
-    /// Requests per second that the cluster may get under these settings; none where it is nobody else's.
+    /// Returns the limit on requests per second under these settings, or `None` if the cluster is not externally
+    /// managed.
     pub fn most_per_s(&self, settings: &Settings) -> Option<f64> {
         self.runs_already().then(|| settings.get(&LIMIT))
     }
 
-    /// What is known of its speed on some machine.
+    /// Returns the product's reference measurements, if it has any.
     pub fn usual(&self) -> Option<Usual> {
         self.service.usual()
     }
 
-    /// What its clients notice while the leader's disk stands still; none where that was not tried.
+    /// Returns the effect of a stall of the leader's disk on clients, or `None` if that was not tested.
     pub fn on_disk_stall(&self) -> Option<DiskStall> {
         self.service.on_disk_stall()
     }
 
-    /// The library with the same protocol inside, by name.
+    /// Returns the name of the library that implements the same protocol.
     pub fn core(&self) -> Option<&'static str> {
         self.service.core()
     }
 
-    /// Runs nodes here as the standard input says, until nobody gives orders any more.
+    /// Runs nodes on this machine as ordered on standard input, until the orders end.
     pub fn serve(&self) -> io::Result<()> {
         match &self.origin {
             Origin::Program(installed) => serve_servers(installed.clone()),
@@ -182,7 +183,7 @@ impl Server {
         }
     }
 
-    /// Launches a cluster and says where its nodes listen for clients, for load generators of others.
+    /// Launches a cluster and also returns its client addresses, for use by external load generators.
     pub async fn launch_in_the_open(
         &self,
         spec: LaunchSpec,
@@ -288,24 +289,24 @@ impl Protocol for Server {
     }
 }
 
-/// Descriptors live as long as the program, and there are a handful of these.
+/// Leaks a string. Descriptors live as long as the program, and there are only a few such strings.
 fn kept(text: String) -> &'static str {
     Box::leak(text.into_boxed_str())
 }
 
-/// Says how a cluster of so many endpoints is asked for.
+/// Returns the rule that tells the user to ask for one replica per endpoint.
 fn as_many_as(endpoints: usize) -> SizeRule {
     SizeRule { rule: kept(format!("`--replicas {endpoints}`, one for each endpoint")), fits: |_| true }
 }
 
-/// The quorums of a product whose commits and elections take a majority.
+/// Returns the quorums of a product whose commits and elections need a majority.
 pub fn majorities(replicas: usize, _: &Settings) -> Result<Quorums, LaunchError> {
     let majority = replicas / 2 + 1;
     Ok(Quorums::from([("commit", majority), ("election", majority)]))
 }
 
-/// All that can be set for a product, or for a running cluster of it. Descriptors live as long as the program, and there are
-/// a handful of products.
+/// Returns all tunables of a product, or of an externally managed cluster of it. The list is leaked, because
+/// descriptors live as long as the program and there are only a few products.
 fn tunables_of(product: &Product, is_running: bool, registers: bool) -> &'static [Tunable] {
     let of_registers: &[Tunable] =
         if registers { &[Operation::KEYS, Operation::READ_PERCENT, Operation::SKEW] } else { &[] };

@@ -1,4 +1,4 @@
-//! What a node holds after a run, read by its clients.
+//! Reads a node's commands back through a client after a run.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -11,13 +11,13 @@ use protocol_data_plane::service::{Failure, Service};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// How long it may take. A node that has just been through a fault may refuse for a while.
+/// The timeout for reading back. A node that has just recovered from a fault may refuse for a while.
 const PATIENCE: Duration = Duration::from_secs(25);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// How long a node may take to hand over something, to count as one that answers.
+/// The time within which a node must return its first command to count as responsive.
 const FIRST_ANSWER: Duration = Duration::from_secs(4);
 
-/// Reads all of it on the clients' thread, and waits for it.
+/// Reads all of a node's commands on the clients' thread, and blocks until that is done.
 pub(crate) fn read_back(
     service: Arc<dyn Service>,
     node: Node,
@@ -42,7 +42,7 @@ pub(crate) fn read_back(
     receiver.recv().unwrap_or_else(|_| Err(Failure::Refused("the client panicked".into())))
 }
 
-/// Whether a node hands over anything of what it holds.
+/// Returns whether a node responds to a request to read back its commands.
 pub(crate) async fn answers(service: Arc<dyn Service>, node: Node) -> bool {
     let (handed_over, first) = oneshot::channel();
     let reading = async {

@@ -17,51 +17,51 @@ use crate::process::Processes;
 use crate::proxy::Proxy;
 use crate::wiring::Door;
 
-/// A product that this machine has.
+/// A product that is installed on this machine.
 #[derive(Clone)]
 pub(crate) struct Installed {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) program: PathBuf,
-    /// Name and version.
+    /// The product's name and version.
     pub(crate) implementation: &'static str,
 }
 
 impl Installed {
-    /// Where a node keeps its data, below the folder of its host.
+    /// Returns a node's data folder, inside the folder of its host.
     pub(crate) fn folder_of(&self, host: &Path, id: ReplicaId) -> PathBuf {
         host.join(format!("{}-{id}", self.service.product().name))
     }
 }
 
-/// What a host is told of its servers.
+/// The configuration that a host receives for its servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Setup {
-    /// Those of this host; it has the programs and the folders.
+    /// The nodes of this host. The host fills in their programs and folders.
     pub(crate) nodes: Vec<Node>,
-    /// Where each node of the cluster listens for its peers, on all hosts.
+    /// The peer ports of every node of the cluster, on all hosts.
     pub(crate) listens: Vec<Vec<u16>>,
-    /// The proxy's, as seen from here.
+    /// The forwarding rules of this host's proxy.
     pub(crate) doors: Vec<Door>,
-    /// The links behind them; none without a proxy.
+    /// The parameters of the proxy's links, or `None` if there is no proxy.
     pub(crate) link: Option<LinkSpec>,
     pub(crate) seed: u64,
     pub(crate) counts_flushes: bool,
 }
 
-/// What can be seen of the servers of one host, or of several together.
+/// The result of polling the servers of one or more hosts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Seen {
     pub(crate) nodes: Vec<ReplicaId>,
-    /// Bytes that each node of the cluster sent through the proxies that were looked at.
+    /// The number of bytes that each node of the cluster sent through the proxies of the polled hosts.
     pub(crate) bytes: Vec<u64>,
-    /// Of the nodes, where they are counted.
+    /// The number of flushes of each entry of `nodes`. Empty if flushes are not counted.
     pub(crate) flushes: Vec<u64>,
-    /// Servers that ended, and how.
+    /// The servers that exited, each with the reason.
     pub(crate) ended: Vec<(ReplicaId, String)>,
 }
 
 impl Seen {
-    /// Adds what another host saw.
+    /// Merges the result of another host into this one.
     pub(crate) fn add(&mut self, other: Seen) {
         self.nodes.extend(other.nodes);
         self.flushes.extend(other.flushes);
@@ -76,16 +76,16 @@ impl Seen {
     }
 }
 
-/// Servers that were started.
+/// The running servers of one host.
 pub(crate) struct Servers {
     service: Arc<dyn Service>,
     nodes: Vec<Node>,
     listens: Vec<Vec<u16>>,
     proxy: Option<Proxy>,
-    /// For what nodes need beside them, where there is no proxy.
+    /// The runtime for auxiliary services, if there is no proxy whose runtime they can share.
     _companions: Option<OwnRuntime>,
     processes: Arc<Processes>,
-    /// By node; empty when they are not counted.
+    /// The flush counter of each node. Empty if flushes are not counted.
     flushes: Vec<Flushes>,
 }
 
@@ -140,12 +140,12 @@ impl Servers {
         Ok(())
     }
 
-    /// Starts the server of a node that has ended.
+    /// Restarts the server of a node that has exited.
     pub(crate) fn start_again(&self, id: ReplicaId) -> io::Result<()> {
         let node = self.nodes.iter().find(|node| node.id == id);
         let node = node.ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))?;
         let mut commands = self.service.processes(node)?;
-        // Companions of the server, such as those who watch it, have not ended.
+        // The server's auxiliary processes, such as monitors, are still running.
         commands.truncate(1);
         self.start_processes(node, commands)
     }
@@ -163,7 +163,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Where a node keeps its data, if it is on this host and nothing else traces it.
+    /// Returns a node's data folder. Fails if the node is not on this host or is already being traced.
     pub(crate) fn traceable(&self, id: ReplicaId) -> io::Result<&Path> {
         if !self.flushes.is_empty() {
             return Err(io::Error::other(
@@ -175,7 +175,7 @@ impl Servers {
             .ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))
     }
 
-    /// A connection from a server of this host to another node that does not come through the proxy.
+    /// Finds a connection from a server of this host to another node that bypasses the proxy.
     pub(crate) fn bypass(&self) -> Option<(ReplicaId, ReplicaId)> {
         self.proxy.as_ref()?.bypass(&self.listens)
     }
@@ -192,7 +192,7 @@ impl Servers {
     }
 }
 
-/// Beside the node's folder, which is the server's own.
+/// Returns the path of a node's flush log. It is next to the node's folder, which belongs to the server.
 fn flushes_of(node: &Node) -> PathBuf {
     node.folder.with_extension("flushes")
 }

@@ -1,4 +1,4 @@
-//! Starts the servers of a cluster on their hosts, or finds those of one that others run.
+//! Starts the servers of a cluster on their hosts, or describes the nodes of an externally managed cluster.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
@@ -18,33 +18,33 @@ use crate::ports::{self, Part};
 use crate::servers::{Installed, Setup};
 use crate::wiring::{Door, Listens, by_doors, directly, doors_of};
 
-/// Some ports may be in use on some host.
+/// The number of extra ports to look for, because some may be in use on other hosts.
 const SPARE_PORTS: usize = 3;
 
-/// Where a cluster comes from.
+/// The origin of a cluster.
 #[derive(Clone)]
 pub(crate) enum Origin {
-    /// Its nodes are started.
+    /// This process starts the nodes from an installed program.
     Program(Installed),
-    /// Others run it.
+    /// The cluster is externally managed.
     Running(Running),
     /// Another process started these nodes.
     Invited(Vec<Node>),
 }
 
-/// What a cluster is launched with.
+/// The parameters for launching a cluster.
 pub(crate) struct Plan {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) origin: Origin,
     pub(crate) hosts: Vec<HostSpec>,
-    /// The program that obeys on other hosts.
+    /// The program that executes orders on remote hosts.
     pub(crate) agent: Agent,
     pub(crate) spec: LaunchSpec,
-    /// Connections to every node.
+    /// The number of connections to each node.
     pub(crate) connections: usize,
     /// Whether the proxy is between the nodes.
     pub(crate) is_proxied: bool,
-    /// Whether a crash asks a server to end instead of killing it.
+    /// Whether a crash is a graceful shutdown instead of a kill.
     pub(crate) ends_in_order: bool,
     /// Whether flushes to storage are counted.
     pub(crate) counts_flushes: bool,
@@ -58,21 +58,21 @@ impl Plan {
     }
 }
 
-/// What runs, and ends in this order.
+/// The running parts of a cluster. They are stopped in the order of the fields.
 pub(crate) struct Machinery {
     pub(crate) clients: OwnRuntime,
-    /// Only of a cluster that was started here.
+    /// The hosts and links, if this process started the cluster.
     pub(crate) started: Option<Started>,
 }
 
-/// What delays, drops and cuts what nodes send each other.
+/// The mechanism that delays, drops and cuts the traffic between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Links {
     /// The proxy of each host.
     Proxy,
     /// The kernel of each host.
     Kernel,
-    /// Nothing can, and why.
+    /// No mechanism is available, for the given reason.
     Nothing(String),
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct Started {
     pub(crate) measured: Option<HostsMeasured>,
 }
 
-/// The nodes of a cluster, after everything was started that has a port or a process.
+/// Starts all processes and listeners of a cluster, and returns them with the cluster's nodes.
 pub(crate) fn start(plan: &Plan) -> io::Result<(Machinery, Vec<Node>)> {
     let (started, nodes) = match &plan.origin {
         Origin::Program(installed) => {
@@ -191,7 +191,7 @@ fn launch(plan: &Plan, installed: &Installed) -> io::Result<(Started, Vec<Node>)
     Ok((Started { fleet, links, measured }, nodes))
 }
 
-/// Where no proxy can be between nodes that have a host each, the kernels of these can do the same.
+/// Sets up `tc netem` for nodes that cannot use the proxy. This needs one host per node.
 fn links_by_kernel(plan: &Plan, fleet: &Fleet, nodes: &[Listens]) -> Links {
     if plan.service.product().wiring != Wiring::Direct || !plan.is_proxied {
         return Links::Nothing(
@@ -219,7 +219,7 @@ fn links_by_kernel(plan: &Plan, fleet: &Fleet, nodes: &[Listens]) -> Links {
     }
 }
 
-/// Whether servers can be on these hosts together.
+/// Checks that the servers can be spread over these hosts.
 fn check_hosts(hosts: &[HostSpec], plan: &Plan) -> io::Result<()> {
     let wiring = plan.service.product().wiring;
     if hosts.len() < 2 || wiring == Wiring::Direct {

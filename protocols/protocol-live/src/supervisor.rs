@@ -1,10 +1,12 @@
-//! The end of every child process, with all that it started, however this process ends.
+//! Ends every child process and its descendants, however this process ends.
 //!
-//! A process group is not enough, because daemons and helpers leave it. On Linux a child therefore also gets a mark that all its
-//! descendants inherit and that anybody can read in `/proc`: a unique value for its limit of file locks, which the kernel no longer
-//! enforces. Unlike a variable or an open file, it survives a cleared environment, a changed process title and closed files.
+//! A process group is not enough, because daemons and helpers leave it. On Linux a child therefore also gets a mark
+//! that all its descendants inherit and that anybody can read in `/proc`: a unique value for its limit of file locks,
+//! which the kernel no longer enforces. Unlike an environment variable or an open file, the mark survives a cleared
+//! environment, a changed process title and closed files.
 //!
-//! A guard, which is a shell that waits for the end of a pipe from this process, kills whatever still has such a mark.
+//! A guard process, which is a shell that waits until a pipe from this process closes, kills every process that still
+//! has such a mark.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Seek};
@@ -17,11 +19,12 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 /// A mark ends in the seven digits of the child's process id.
 const IDS: u64 = 10_000_000;
-/// The digits before them, which are the same for all children of this process.
+/// The leading digits of a mark, which are the same for all children of this process.
 static RUN: LazyLock<u64> =
     LazyLock::new(|| 10_000_000_000 + RandomState::new().hash_one(0) % 80_000_000_000);
 const MARK: &str = "Max file locks";
-/// Searches until no new process appears, because one may fork while it is killed.
+/// The guard's script. It repeats its search until no new process appears, because a process may fork while being
+/// killed.
 const GUARD: &str = r#"read -r _
 PATH=/usr/bin:/bin:$PATH before=
 for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
@@ -32,10 +35,11 @@ for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
 done"#;
 const MOST_SEARCHES: usize = 16;
 
-/// Makes a command's process and its descendants end with this process, and the process itself with the thread that starts it. A
-/// key press in the terminal does not reach them.
+/// Makes a command's process and its descendants end with this process. The command's own process also ends with the
+/// thread that starts it. Signals from the terminal, such as Ctrl-C, do not reach these processes.
 ///
-/// Faults of disks trace servers, which some systems allow to parents only unless a process permits it.
+/// The process also permits any other process to trace it. Disk faults need this, because some systems otherwise allow
+/// only parents to trace.
 #[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
 pub fn die_with_parent(command: &mut Command) {
     command.process_group(0);
@@ -43,11 +47,11 @@ pub fn die_with_parent(command: &mut Command) {
     {
         start_guard();
         let run = *RUN;
-        // SAFETY: between fork and exec only what is safe in signal handlers may be done, and these are system calls that
+        // SAFETY: only async-signal-safe operations are allowed between fork and exec, and these are system calls that
         // allocate nothing.
         unsafe {
             command.pre_exec(move || {
-                // Refused where the system knows no such restriction.
+                // This fails on systems that do not restrict tracing.
                 rustix::process::set_ptracer(rustix::process::PTracer::Any).ok();
                 set_mark(Some(run * IDS + u64::from(std::process::id())));
                 Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?)
@@ -56,7 +60,7 @@ pub fn die_with_parent(command: &mut Command) {
     }
 }
 
-/// Where the hard limit is finite this fails, and the process group remains.
+/// Sets or clears this process's mark. This fails if the hard limit is finite, which leaves only the process group.
 #[cfg(target_os = "linux")]
 fn set_mark(mark: Option<u64>) {
     use rustix::process::{Resource, Rlimit, setrlimit};
@@ -74,8 +78,9 @@ fn start_guard() {
     let mut guard = Command::new("/bin/sh");
     guard.args(["-c", GUARD, "consensus-bench-guard", MARK, &RUN.to_string()]).current_dir("/");
     guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
-    // SAFETY: one system call that allocates nothing. This process may be the child of another run, whose end must not end the
-    // guard before its work.
+    // SAFETY: this is one system call that allocates nothing.
+    // The mark is cleared because this process may be the child of another run, whose end must not kill the guard
+    // before it has done its work.
     unsafe {
         guard.pre_exec(|| {
             set_mark(None);
@@ -86,17 +91,17 @@ fn start_guard() {
     *started = guard.spawn().ok();
 }
 
-/// All living processes that a child has started, and the child itself; only the child where the system does not tell.
+/// Returns a child and all its living descendants, or only the child if the system does not list them.
 pub(crate) fn family_of(child: u32) -> Vec<u32> {
     let members = Vec::from_iter(members_of(child).map(|(process, _)| process));
     if members.is_empty() { vec![child] } else { members }
 }
 
-/// The same, each with whether it is in the child's process group.
+/// Returns a child and its living descendants, each with a flag for whether it is in the child's process group.
 fn members_of(child: u32) -> impl Iterator<Item = (u32, bool)> {
     let mark = (*RUN * IDS + u64::from(child)).to_string();
     let member = move |process: u32| {
-        // Threads of the kernel are in no group.
+        // Kernel threads are in no process group.
         let group = group_of_living(process).filter(|&group| group != 0)?;
         let is_marked = || {
             let limits = std::fs::read_to_string(format!("/proc/{process}/limits")).ok()?;
@@ -108,7 +113,7 @@ fn members_of(child: u32) -> impl Iterator<Item = (u32, bool)> {
     all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter_map(member)
 }
 
-/// Whether a process exists and has not ended; false where the system does not tell.
+/// Returns whether a process exists and has not exited. Returns `false` if the system does not report this.
 pub(crate) fn is_alive(process: u32) -> bool {
     group_of_living(process).is_some()
 }
@@ -120,7 +125,7 @@ fn group_of_living(process: u32) -> Option<u32> {
     (!matches!(state, "Z" | "X")).then_some(group)
 }
 
-/// Sends a signal once to a child and to each process that it started. Returns how many of them had left its group.
+/// Sends a signal once to a child and to each of its descendants. Returns the number that had left its process group.
 pub(crate) fn signal_family(child: u32, signal: Signal) -> usize {
     let id = |process: u32| Pid::from_raw(process as i32);
     if let Some(group) = id(child) {
@@ -131,7 +136,7 @@ pub(crate) fn signal_family(child: u32, signal: Signal) -> usize {
     others.filter(|process| kill_process(*process, signal).is_ok()).count()
 }
 
-/// Kills a process with those that it started, and waits for it.
+/// Kills a child and its descendants, and waits for the child.
 pub fn end_group(child: &mut Child) {
     for _ in 0..MOST_SEARCHES {
         if signal_family(child.id(), Signal::KILL) == 0 {
@@ -141,7 +146,8 @@ pub fn end_group(child: &mut Child) {
     child.wait().ok();
 }
 
-/// Runs a command to its end, and gives all that it printed. What it leaves running is killed, and can't hold a pipe open.
+/// Runs a command to completion, and returns its status and all its output. Processes that it leaves running are
+/// killed, and cannot block the call by holding a pipe open.
 pub fn output_of(mut command: Command) -> io::Result<(ExitStatus, String)> {
     let (mut file, mut printed) = (tempfile::tempfile()?, Vec::new());
     die_with_parent(&mut command);
@@ -161,7 +167,8 @@ mod tests {
 
     use super::*;
 
-    /// Prints the id of a helper that has left the group, the environment and the files of its parent.
+    /// A script that starts a helper outside its parent's group, environment and open files, and prints the helper's
+    /// id.
     const DAEMON: &str = "setsid env -i sh -c 'echo \"helper $$\"; exec sleep 600 >&- 2>&-' & wait";
     const VICTIM: &str = "CONSENSUS_BENCH_SUPERVISED";
 
@@ -191,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_ends_with_the_child_that_started_it_and_with_no_other() {
+    fn killing_a_child_ends_only_its_own_daemon() {
         let (mut one, mut other) = (start(), start());
         let helpers = [helper_of(&mut one), helper_of(&mut other)];
         end_group(&mut one);

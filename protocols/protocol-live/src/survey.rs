@@ -1,4 +1,4 @@
-//! What hosts can do, before anything is installed on them, and the links between them.
+//! Measures hosts and the links between them, before anything is installed on them.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,23 +12,24 @@ use serde::{Deserialize, Serialize};
 use crate::host_probe::HostSurvey;
 use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, LinkMeasured, Order, misunderstood};
 
-/// All hosts, with the link from each to the next one; none of a single host.
+/// The measurements of all hosts, and of the link from each host to the next. A single host has no links.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Survey {
-    /// By name.
+    /// The name and the measurements of each host.
     pub hosts: Vec<(String, HostSurvey)>,
-    /// In the same order: median round trip, and bytes per second.
+    /// The median round-trip time and the bytes per second of each link, in the order of `hosts`.
     pub links: Vec<(u64, u64)>,
 }
 
-/// Looks at all hosts at once, for so long. Data is written to `folder` there, or to the one for temporary files.
+/// Measures all hosts in parallel for the duration `lasts`. Each host writes to `folder`, or by default to its folder
+/// for temporary files.
 pub fn survey(
     hosts: &[HostSpec],
     agent: &Agent,
     folder: Option<&Path>,
     lasts: Duration,
 ) -> io::Result<Survey> {
-    // Nothing is started there.
+    // A survey starts no nodes.
     let crew = Crew::Replicas(Arc::new(|_| Err(io::Error::other("nothing runs during a survey"))));
     let reached = Fleet::reach(hosts, hosts.len(), 1, &StorageSpec::Memory, &crew, agent)?;
     let order = || Order::Survey { folder: folder.map(PathBuf::from), lasts };

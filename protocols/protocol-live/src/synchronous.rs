@@ -1,6 +1,8 @@
-//! The ways in which a server waits for its disk, as a tracer sees them, and the options that make the tracer hold each of them.
+//! Detects in a tracer's log the ways in which a server waits for its disk, and builds the tracer options that hold
+//! (delay) each of them.
 //!
-//! `sync_file_range`, `msync` without `MS_SYNC`, and `O_DIRECT` without `O_DSYNC` promise no durability, and do not count.
+//! `sync_file_range`, `msync` without `MS_SYNC`, and `O_DIRECT` without `O_DSYNC` guarantee no durability, so they do
+//! not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,24 +11,24 @@ use std::time::Duration;
 
 const FLUSHES: [&str; 4] = ["fsync", "fdatasync", "syncfs", "sync"];
 const WRITES: [&str; 5] = ["write", "pwrite64", "writev", "pwritev", "pwritev2"];
-/// Calls after which the kernel writes and flushes by itself, where no tracer can hold it.
+/// The calls after which the kernel writes and flushes asynchronously, so that no tracer can hold the flush.
 const ASYNCHRONOUS: [(&str, &str); 2] = [("io_uring_enter", "io_uring"), ("io_submit", "asynchronous I/O")];
 /// The bit that `O_SYNC` and `O_DSYNC` share, on all processors that Rust's Linux targets usually have.
 const O_DSYNC: u32 = 0o10000;
 
-/// What one node did while it was watched.
+/// The durable writes that one node made while it was traced.
 #[derive(Debug, Default)]
 pub(crate) struct Ways {
-    /// Flushes and synchronous writes.
+    /// The number of flushes and synchronous writes.
     pub(crate) count: u64,
-    /// The calls that flushed, or wrote with a flag for that one call.
+    /// The calls that flushed, or that wrote with a per-call sync flag.
     calls: BTreeSet<&'static str>,
     /// The files whose writes were synchronous, as the tracer prints them.
     files: BTreeSet<String>,
     asynchronous: Option<&'static str>,
 }
 
-/// The files of some processes that are open for synchronous writes, by their descriptors.
+/// Returns the descriptors and paths of the files that these processes have open for synchronous writes.
 pub(crate) fn open_files(processes: &[u32]) -> BTreeSet<String> {
     let of_process = |process: &u32| {
         let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
@@ -49,7 +51,7 @@ pub(crate) fn open_files(processes: &[u32]) -> BTreeSet<String> {
     processes.iter().flat_map(of_process).collect()
 }
 
-/// With `-xx` the tracer prints every byte of a path in hexadecimal, so that no name can be taken for syntax.
+/// Escapes every byte of a path in hexadecimal, as the tracer does with `-xx`, so that no name is mistaken for syntax.
 fn escaped(path: &[u8]) -> String {
     path.iter().map(|byte| format!("\\x{byte:02x}")).collect()
 }
@@ -60,18 +62,19 @@ fn unescaped(path: &str) -> String {
 }
 
 impl Ways {
-    /// The tracer's options for a log with one line for each call that succeeded, and with the paths of descriptors.
+    /// Returns the tracer options for a log with one line per successful call, including the paths of descriptors.
     pub(crate) fn watching() -> Vec<String> {
         let others = ["msync", "open", "openat", "openat2", "dup", "dup2", "dup3", "fcntl"]
             .into_iter()
             .chain(ASYNCHRONOUS.map(|(call, _)| call));
-        // A processor may lack a call.
+        // The `?` lets the tracer ignore calls that an architecture lacks.
         let calls =
             Vec::from_iter(FLUSHES.into_iter().chain(WRITES).chain(others).map(|call| format!("?{call}")));
         ["-z", "-y", "-xx", "-s0", &format!("--trace={}", calls.join(","))].map(String::from).into()
     }
 
-    /// Reads such a log. `open` are the synchronous files at its beginning.
+    /// Parses a log written with the `watching` options. `open` lists the synchronous files that were open at its
+    /// start.
     pub(crate) fn in_log(log: &str, mut open: BTreeSet<String>) -> Ways {
         let mut ways = Ways::default();
         for line in log.lines() {
@@ -109,7 +112,8 @@ impl Ways {
         ways
     }
 
-    /// The tracer's options that hold each of these ways for a time. A tracer that selects files can't also hold calls on others.
+    /// Returns the sets of tracer options that delay the observed calls by `time`. Flushes and synchronous writes need
+    /// separate sets, because a tracer that filters by path cannot also hold calls on other files.
     pub(crate) fn holds(&self, time: Duration) -> Vec<Vec<String>> {
         let of = |calls: Vec<&str>| {
             let calls = calls.join(",");
@@ -125,17 +129,18 @@ impl Ways {
         }
     }
 
-    /// The kind of asynchronous calls that it made, which can't be held.
+    /// Returns the kind of asynchronous I/O that the node used, if any. Such calls cannot be held.
     pub(crate) fn asynchronous(&self) -> Option<&'static str> {
         self.asynchronous
     }
 
-    /// Also holds these files, which are open for synchronous writes but may not have had one yet.
+    /// Adds files to hold, which are open for synchronous writes but may not have been written yet.
     pub(crate) fn add_files(&mut self, open: &BTreeSet<String>) {
         self.files.extend(open.iter().filter_map(|descriptor| path_of(descriptor)).map(String::from));
     }
 
-    /// All files in the folders of its synchronous ones. A new one may be the next segment of a log, which is not held.
+    /// Lists all files in the folders of the synchronous files. A new file may be the next log segment, which is not
+    /// held.
     pub(crate) fn neighbours(&self) -> BTreeSet<PathBuf> {
         let folders = BTreeSet::from_iter(
             self.files.iter().filter_map(|path| Some(PathBuf::from(unescaped(path)).parent()?.to_owned())),
@@ -144,7 +149,7 @@ impl Ways {
     }
 }
 
-/// Of a descriptor such as `3</path>`.
+/// Returns the path of a descriptor such as `3</path>`.
 fn path_of(descriptor: &str) -> Option<&str> {
     descriptor.split_once('<')?.1.strip_suffix('>')
 }
@@ -154,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_promises_durability_counts() {
+    fn only_durable_writes_are_counted() {
         let (log, other) = (escaped("/é (1)/log".as_bytes()), escaped(b"/other"));
         let lines = [
             format!("7 write(3<{log}>, \"\"..., 9) = 9"),

@@ -1,5 +1,5 @@
-//! Faults of the disks of servers. While one lasts, a tracer is attached to the server's own process, and holds or fails its
-//! flushes where they ask the system for them. At all other times nothing is attached.
+//! Disk faults for servers. During a fault, a tracer is attached to the server's process and delays or fails its flush
+//! system calls. At all other times nothing is attached.
 
 mod between_calls;
 
@@ -20,36 +20,36 @@ use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
 use crate::process::{Name, Processes};
 use crate::supervisor::{family_of, is_alive};
 
-/// How long the tracer may take to reach all threads of a server.
+/// The timeout for the tracer to attach to all threads of a server.
 const SLOWEST_ATTACH: Duration = Duration::from_secs(10);
-/// How long it may take to let go. One whose server ended meanwhile may wait for ever.
+/// The timeout for the tracer to detach. A tracer whose server has exited may wait forever.
 const SLOWEST_END: Duration = Duration::from_secs(3);
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(1);
-/// Longer than any fault: the tracer is ended before.
+/// A delay that is longer than any fault. The tracer is ended before it elapses.
 const FOR_EVER: &str = "86400s";
-/// What the tracer adds to a call that it let fail.
+/// The marker that the tracer appends to a call whose failure it injected.
 const FAILED: &[u8] = b"(INJECTED)";
 
 /// The disks of one host's servers.
 #[derive(Default)]
 pub(crate) struct TracedDisks {
     tracers: Option<Arc<Processes>>,
-    /// The latest of each disk.
+    /// The latest fault of each disk.
     faults: BTreeMap<ReplicaId, Traced>,
 }
 
-/// A fault that was given.
+/// An injected fault.
 struct Traced {
     log: PathBuf,
-    /// Whether the tracer lets calls fail.
+    /// Whether the tracer makes calls fail.
     fails: bool,
-    /// What ends it after one failure.
+    /// The thread that ends the fault after one failure.
     watch: Option<JoinHandle<io::Result<()>>>,
 }
 
 impl TracedDisks {
-    /// Ends the fault that a disk has, and gives it this one, once every thread of the server is reached. `process` is the
-    /// server's own; logs lie beside its folder.
+    /// Replaces a disk's current fault with `fault`, and returns once the tracer has attached to every thread of the
+    /// server. `process` is the server's process id. The tracer's logs are written next to `folder`.
     pub(crate) fn give(
         &mut self,
         (id, fault): (ReplicaId, DiskFault),
@@ -73,7 +73,8 @@ impl TracedDisks {
         Ok(())
     }
 
-    /// Attaches a tracer with these options to the processes of a node that has none, and waits until it has reached every thread.
+    /// Attaches a tracer with these options to the processes of an untraced node, and waits until every thread is
+    /// traced.
     pub(crate) fn attach(
         &mut self,
         id: ReplicaId,
@@ -100,18 +101,19 @@ impl TracedDisks {
         wait_for_attachment(&tracers, id, (&errors, processes.len())).inspect_err(|_| drop(self.let_go(id)))
     }
 
-    /// What the latest fault of a disk did so far; all of it once the fault has ended.
+    /// Returns the effects of a disk's latest fault so far. The counts are final once the fault has ended.
     pub(crate) fn seen(&self, id: ReplicaId) -> DiskSeen {
         let text = self.faults.get(&id).and_then(|fault| fs::read(&fault.log).ok()).unwrap_or_default();
         let failed = text.split(|&byte| byte == b'\n').filter(|line| has(line, FAILED)).count() as u64;
         DiskSeen { held: calls_in(&text).saturating_sub(failed), failed }
     }
 
-    /// What was held goes on. An error where the server may have seen another fault than the one that was given.
+    /// Detaches the tracer, so that held calls continue. Fails if the server may have seen a fault other than the
+    /// injected one.
     pub(crate) fn let_go(&mut self, id: ReplicaId) -> io::Result<()> {
         let (Some(tracers), Some(fault)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
         let ended = end(tracers, id, fault.fails.then_some(&fault.log));
-        // It must not take the next tracer for its own.
+        // Join the watching thread, so that it does not mistake the next tracer for its own.
         let watched = fault.watch.take().and_then(|watch| watch.join().ok());
         ended.and(watched.unwrap_or(Ok(())))
     }
@@ -124,7 +126,7 @@ impl Drop for TracedDisks {
     }
 }
 
-/// Has a tracer let go. Of one that lets calls fail the log is needed.
+/// Ends a node's tracer. `failing` is the tracer's log, which is needed if the tracer makes calls fail.
 fn end(tracers: &Processes, id: ReplicaId, failing: Option<&Path>) -> io::Result<()> {
     // One thread must not continue a tracer that another has stopped in order to end it.
     static ENDING: Mutex<()> = Mutex::new(());
@@ -158,7 +160,7 @@ fn has(line: &[u8], what: &[u8]) -> bool {
     line.windows(what.len()).any(|part| part == what)
 }
 
-/// Why the disks of servers can't have a fault; none where they can.
+/// Returns the reason why a disk fault cannot be injected into servers, or `None` if it can.
 pub fn out_of_reach(fault: DiskFault) -> Option<&'static str> {
     match fault {
         DiskFault::Full => {
@@ -171,8 +173,8 @@ pub fn out_of_reach(fault: DiskFault) -> Option<&'static str> {
     }
 }
 
-/// What the tracer is to do with every flush: nothing but to write it down where each is to be no slower than before. None
-/// when the disk is to work again.
+/// Returns the tracer's injection for every flush, or `None` if the disk should work normally. The string is empty for
+/// a delay of zero, where flushes are only logged.
 fn injected(fault: DiskFault) -> Option<String> {
     match fault {
         DiskFault::Slow(Duration::ZERO) => Some(String::new()),
@@ -215,14 +217,15 @@ fn wait_for_attachment(
     }
 }
 
-/// Whether a line of the tracer says that it may not trace. The system answers the same for a process that has ended and
-/// that its parent has not yet waited for.
+/// Returns whether a line from the tracer reports missing permission to trace. The system gives the same error for a
+/// zombie process, which does not count.
 fn is_refusal(line: &str) -> bool {
     let process = || line.split_once(", ")?.1.split_once(')')?.0.parse().ok();
     line.contains("attach: ") && line.contains("not permitted") && process().is_none_or(is_alive)
 }
 
-/// The tracer counts failures by thread, so that each would fail once.
+/// Ends the tracer after the first failed call. The tracer counts failures per thread, so on its own it would fail one
+/// call in every thread.
 fn end_after_a_failure(tracers: &Weak<Processes>, id: ReplicaId, log: &Path) -> io::Result<()> {
     while let Some(tracers) = tracers.upgrade()
         && runs(&tracers, id)
@@ -240,11 +243,11 @@ fn end_after_a_failure(tracers: &Weak<Processes>, id: ReplicaId, log: &Path) -> 
 mod tests {
     use super::*;
 
-    /// Appends a line to `done` after each flush, or to `failed`.
+    /// A script that appends a line to `done` after each successful flush, and to `failed` after each failed one.
     const WRITER: &str = "while :; do if dd if=/dev/zero of=data bs=1 count=1 conv=fsync status=none 2>why; \
                           then echo >>done; else echo >>failed; fi; done";
 
-    /// Spends most of its time in flushes, and keeps every complaint in `why`.
+    /// A script that spends most of its time in flushes, and collects all error messages in `why`.
     const EAGER_WRITER: &str = "export LC_ALL=C; echo >data; files=$(yes data | head -n 200); \
                                 while :; do sync -d $files 2>>why; echo >>done; done";
 
@@ -255,7 +258,7 @@ mod tests {
     }
 
     impl Writer {
-        /// None, which is said, where the tracer is missing.
+        /// Starts a writer. Prints a note and returns `None` if the tracer is not installed.
         fn start() -> Option<Writer> {
             Writer::of(WRITER)
         }
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn flushes_stand_still_until_the_disk_heals() {
+    fn flushes_stall_until_the_disk_heals() {
         let Some(mut writer) = Writer::start() else { return };
         writer.give(DiskFault::Stall).unwrap();
         let before = writer.count("done");
@@ -317,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_fault_gives_no_other_error_than_the_fault_does() {
+    fn ending_a_fault_does_not_cause_enosys() {
         let Some(mut writer) = Writer::of(EAGER_WRITER) else { return };
         let (why, mut clean_ends) = (writer.folder.path().join("why"), 0);
         for fault in [DiskFault::Fail, DiskFault::FailOnce, DiskFault::Stall].into_iter().cycle().take(90) {
@@ -351,7 +354,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_living_process_that_may_not_be_traced_is_a_refusal() {
+    fn permission_error_is_a_refusal_only_for_live_processes() {
         let line =
             |whom: &str| format!("strace: attach: ptrace(PTRACE_SEIZE, {whom}): Operation not permitted");
         assert!(is_refusal(&line(&std::process::id().to_string())) && is_refusal(&line("...")));
@@ -365,18 +368,18 @@ mod tests {
         writer.wait_for("done", 5);
         writer.give(DiskFault::Heal).unwrap();
         let seen = writer.disks.seen(ReplicaId(0));
-        // What began before it was attached, or was listed and then gone, is not counted.
+        // The count omits processes that began before the tracer attached, or that exited after being listed.
         assert!(seen.held >= 3 && seen.failed == 0, "{seen:?}");
     }
 
     #[test]
-    fn what_can_not_be_done_is_said_and_leaves_nothing_attached() {
+    fn impossible_faults_fail_and_leave_no_tracer_attached() {
         let Some(mut writer) = Writer::start() else { return };
         assert!(
             writer.give(DiskFault::Full).unwrap_err().to_string().contains("fsync calls can be intercepted")
         );
         assert!(writer.give(DiskFault::PowerFailure).is_err());
-        // One that has ended before the tracer comes.
+        // This process id stands for a process that exited before the tracer attached.
         let gone = writer.disks.give((ReplicaId(0), DiskFault::Stall), 0x3FFF_FFFF, writer.folder.path());
         assert!(gone.unwrap_err().to_string().contains("its fsync calls can't be intercepted"));
         writer.wait_for("done", 5);

@@ -1,7 +1,7 @@
-//! How the nodes of a cluster find each other, with the proxy of each host between them.
+//! Assigns the addresses at which the nodes of a cluster reach each other through the proxy of each host.
 //!
-//! A node is told ports of its own machine instead of its peers' addresses. Behind them the proxy of its host connects it
-//! with the node that listens there, here or on another host.
+//! A node is given ports on its own machine instead of its peers' addresses. The host's proxy forwards each of these
+//! ports to the corresponding peer, on the same host or on another.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -10,31 +10,31 @@ use protocol_data_plane::node::Peer;
 use protocol_data_plane::service::Wiring;
 use serde::{Deserialize, Serialize};
 
-/// Where a node listens for its peers.
+/// The address and ports on which a node listens for its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Listens {
     pub(crate) address: IpAddr,
     pub(crate) ports: Vec<u16>,
 }
 
-/// One door of a proxy.
+/// A forwarding rule of a proxy, from a local port to a port of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Door {
     /// The port on the proxy's own machine.
     pub(crate) at: u16,
-    /// Who uses it; none when all do, and the proxy finds out who connects.
+    /// The node that uses this door, or `None` if all nodes do and the proxy has to identify the one that connects.
     pub(crate) from: Option<ReplicaId>,
-    /// Who listens behind it …
+    /// The node to which connections are forwarded.
     pub(crate) to: ReplicaId,
-    /// … and where.
+    /// The address of that node.
     pub(crate) address: IpAddr,
     pub(crate) port: u16,
-    /// Text that becomes another one of the same length in the first bytes that come through, for products that tell
-    /// their own address in a greeting.
+    /// A text to find in the first bytes of a connection, and its replacement of the same length. This is for products
+    /// that announce their own address in a handshake.
     pub(crate) greeting: Option<(String, String)>,
 }
 
-/// Doors that a cluster needs.
+/// Returns the number of doors that a cluster needs, with `lanes` peer ports per node.
 pub(crate) fn doors_of(wiring: Wiring, nodes: usize, lanes: usize) -> usize {
     match wiring {
         Wiring::Direct => 0,
@@ -43,7 +43,7 @@ pub(crate) fn doors_of(wiring: Wiring, nodes: usize, lanes: usize) -> usize {
     }
 }
 
-/// Without a proxy everybody knows where everybody listens.
+/// Returns the peers' real addresses, for a cluster without a proxy.
 pub(crate) fn directly(nodes: &[Listens]) -> Vec<Peer> {
     let peer = |(id, node): (ReplicaId, &Listens)| Peer {
         id,
@@ -53,7 +53,7 @@ pub(crate) fn directly(nodes: &[Listens]) -> Vec<Peer> {
     ReplicaId::all(nodes.len()).zip(nodes).map(peer).collect()
 }
 
-/// Where each node finds each, and the doors in between, at ports that are free on all hosts.
+/// Returns each node's list of peers, and the doors between the nodes. The ports in `free` must be free on all hosts.
 pub(crate) fn by_doors(wiring: Wiring, nodes: &[Listens], free: &[u16]) -> (Vec<Vec<Peer>>, Vec<Door>) {
     let ids = || ReplicaId::all(nodes.len());
     let mut free = free.iter().copied();
@@ -77,7 +77,7 @@ pub(crate) fn by_doors(wiring: Wiring, nodes: &[Listens], free: &[u16]) -> (Vec<
     };
     for door in &mut doors {
         if let Some(from) = door.from {
-            // A greeting names the port at which the greeted one finds the greeter.
+            // The greeting must name the port at which the receiver reaches the sender.
             let (greeter, greeted) = (from.index(), door.to.index());
             let lane = nodes[greeted].ports.iter().position(|&port| port == door.port).unwrap_or(0);
             let finds_at = known[greeted][greeter][lane];
@@ -92,7 +92,7 @@ pub(crate) fn by_doors(wiring: Wiring, nodes: &[Listens], free: &[u16]) -> (Vec<
 mod tests {
     use super::*;
 
-    /// Two nodes on hosts of their own, with two ports each.
+    /// Returns two nodes on separate hosts, with two ports each.
     fn nodes() -> [Listens; 2] {
         let node = |last, ports: [u16; 2]| Listens { address: [10, 0, 0, last].into(), ports: ports.into() };
         [node(1, [11, 12]), node(2, [21, 22])]
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_with_one_address_share_their_doors() {
+    fn nodes_with_one_address_share_proxy_ports() {
         let free: Vec<u16> = (90..90 + doors_of(Wiring::OneAddress, 2, 2) as u16).collect();
         let (peers, doors) = by_doors(Wiring::OneAddress, &nodes(), &free);
         assert_eq!(peers[0], peers[1]);
@@ -114,19 +114,19 @@ mod tests {
     }
 
     #[test]
-    fn nodes_with_own_addresses_greet_with_what_the_other_one_knows() {
+    fn greeting_is_rewritten_to_the_port_the_receiver_knows() {
         let free: Vec<u16> = (90..90 + doors_of(Wiring::OwnAddresses, 2, 2) as u16).collect();
         let (peers, doors) = by_doors(Wiring::OwnAddresses, &nodes(), &free);
         assert_eq!(ports(&peers[0]), [&[11, 12][..], &[90, 91]]);
         assert_eq!(ports(&peers[1]), [&[92, 93][..], &[21, 22]]);
-        // Node 0 calls itself by its own second port, and node 1 knows that as 93.
+        // Node 0 announces its own second port, which node 1 knows as 93.
         let second = &doors[1];
         assert_eq!((second.from, second.to, second.port), (Some(ReplicaId(0)), ReplicaId(1), 22));
         assert_eq!(second.greeting, Some((":12".into(), ":93".into())));
     }
 
     #[test]
-    fn without_a_proxy_the_address_is_the_host_s() {
+    fn without_a_proxy_peers_use_host_addresses() {
         assert_eq!(directly(&nodes())[1].host, "10.0.0.2");
         assert_eq!(directly(&nodes())[1].ports, [21, 22]);
     }

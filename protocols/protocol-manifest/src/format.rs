@@ -11,7 +11,7 @@ const FORMAT: u32 = 1;
 const LONGEST_NAME: usize = 40;
 const MOST_TUNABLES: usize = 64;
 const LARGEST_CLUSTER: usize = 1_000;
-/// A range with at least this ratio between its ends is searched in equal ratios.
+/// A range whose ends differ by at least this factor is searched on a logarithmic scale.
 const WIDE_RANGE: f64 = 16.0;
 
 /// A replica program or a server.
@@ -148,27 +148,27 @@ impl<T: Copy> TryFrom<Vec<T>> for Ends<T> {
     }
 }
 
-/// What is wrong with a manifest, and where.
+/// An error in a manifest, with its location.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Slip {
-    /// The keys that lead to the place, such as `tunable` and `range`.
+    /// The keys that lead to the error, such as `tunable` and `range`.
     pub path: Vec<String>,
-    /// Which of several tables with that name it is, from 0.
+    /// The index of the table, counted from 0, if several tables have that name.
     pub index: usize,
-    /// One line.
+    /// The message, on one line.
     pub why: String,
 }
 
 impl Slip {
-    /// `key` may have a table and a point in front.
+    /// Creates an error at `key`, which may be a dotted path such as `server.peer`.
     pub(crate) fn at(key: &str, why: impl Into<String>) -> Slip {
         Slip { path: key.splitn(3, '.').map(String::from).collect(), index: 0, why: why.into() }
     }
 }
 
 impl Manifest {
-    /// Checks what the types of the keys leave open. An error is one line.
+    /// Checks the constraints that the types of the keys do not enforce. An error is one line.
     pub fn check(&self) -> Result<(), String> {
         self.check_keys().map_err(|slip| slip.why)
     }
@@ -214,12 +214,13 @@ impl Manifest {
             .try_for_each(|(index, one)| one.check().map_err(|slip| Slip { index, ..slip }))
     }
 
-    /// The tunables whose effect the conformance checks do not expect to see.
+    /// Returns the tunables for which the conformance checks expect no visible effect.
     pub fn quiet_tunables(&self) -> Vec<&str> {
         self.tunable.iter().filter(|one| one.quiet).map(|one| one.name.as_str()).collect()
     }
 
-    /// What starts a replica or a node; none unless the manifest describes exactly one of them.
+    /// Returns the command that starts a replica or a node, or `None` unless the manifest describes exactly one of
+    /// them.
     pub(crate) fn command(&self) -> Option<&Vec<String>> {
         self.replica
             .as_ref()
@@ -316,7 +317,7 @@ impl From<Acknowledged> for Worth {
     }
 }
 
-/// Descriptors live as long as the process, and a process reads few manifests.
+/// Leaks a string. Descriptors live as long as the process, and a process reads few manifests.
 pub(crate) fn kept(text: &str) -> &'static str {
     text.to_string().leak()
 }

@@ -1,4 +1,4 @@
-//! A manifest in its folder: the commands that it runs there, and the protocol that it becomes.
+//! A manifest together with its folder. It runs the manifest's commands there, and builds the protocol.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use protocol_program::{Abilities, Description, Invocation, Program};
 use crate::format::{Ability, Ends, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, kept};
 use crate::server::ManifestService;
 
-/// Lines of a failed build that an error repeats.
+/// The number of lines of a failed build that an error quotes.
 const SHOWN_LINES: usize = 12;
-/// Names that BOOT has besides the tunables.
+/// The names that the BOOT item contains besides the tunables.
 const IN_BOOT: [&str; 2] = ["seed", "durable"];
 
 /// A manifest that has passed [`Manifest::check`], with the folder in which its commands run.
 #[derive(Clone, Debug)]
 pub struct Located {
-    /// What the file says.
+    /// The content of the file.
     pub manifest: Manifest,
     /// The absolute path of the file's folder.
     pub folder: PathBuf,
 }
 
 impl Located {
-    /// Runs the build command, if there is one, and checks that the program of `command` exists then.
+    /// Runs the build command, if there is one, and then checks that the program of `command` exists.
     pub fn build(&self) -> Result<(), String> {
         self.manifest.build.iter().try_for_each(|words| self.run_build(words))?;
         let Some(words) = self.manifest.command() else { return Ok(()) };
@@ -58,7 +58,7 @@ impl Located {
         Err(self.with_remedy(format!("its build failed ({status})")) + &String::from_iter(shown))
     }
 
-    /// Adds what to do about a program that can't be started.
+    /// Adds a remedy to the error for a program that cannot be started.
     fn not_started(&self, program: &str, failure: String) -> String {
         let words = Vec::from_iter(program.split_whitespace());
         match words.len() {
@@ -72,7 +72,7 @@ impl Located {
         }
     }
 
-    /// The protocol. `clients` are the servers whose clients a manifest can name.
+    /// Builds the protocol. `clients` are the servers whose clients a manifest can name.
     pub fn protocol(&self, clients: &[Arc<dyn Service>]) -> Result<Arc<dyn Protocol>, String> {
         let Manifest { name, library, replica, server, .. } = &self.manifest;
         let library = library.as_ref().unwrap_or(name);
@@ -127,7 +127,7 @@ impl Located {
         protocol_live::version(self.invocation(words).command()).map(Some).ok_or_else(missing)
     }
 
-    /// A program with a `/` is relative to the manifest. Other programs are found on `PATH`.
+    /// Builds an invocation. A program with a `/` is relative to the manifest, and other programs are found on `PATH`.
     fn invocation(&self, words: &[String]) -> Invocation {
         let program = Path::new(&words[0]);
         let program = if words[0].contains('/') {
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_manifests_report_their_error() {
         let cases = [
             (TOP.to_string(), "either a `[replica]` or a `[server]`"),
             ([TOP, REPLICA, SERVER].concat(), "either a `[replica]` or a `[server]`"),

@@ -1,4 +1,4 @@
-//! A server whose nodes start as its manifest says.
+//! A server whose nodes are started as its manifest describes.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -41,7 +41,7 @@ pub(crate) struct ManifestService {
     edition: Edition,
     /// The heartbeat interval and the election time-out.
     times: [Tunable; 2],
-    /// The server whose client speaks to this one; none for the line protocol.
+    /// The server whose client is used for this server, or `None` for the line protocol.
     client: Option<Arc<dyn Service>>,
 }
 
@@ -70,7 +70,7 @@ impl ManifestService {
                 Worth::OneNode => |nodes, _| Ok(Quorums::from([("commit", 1), ("election", nodes / 2 + 1)])),
                 _ => majorities,
             },
-            // A time that the command does not pass on can't be set.
+            // A timing tunable can be set only if a template uses it.
             tunables: Vec::from_iter(own.into_iter().chain(times).filter(|one| used.contains(one.name)))
                 .leak(),
             constraints: &[],
@@ -164,7 +164,8 @@ impl Service for ManifestService {
 }
 
 impl Manifest {
-    /// What [`Manifest::check`] finds with its place, or what is wrong with a server's placeholders.
+    /// Returns the first error that [`Manifest::check`] finds, or else the first error in the server's table, with its
+    /// location.
     #[doc(hidden)]
     pub fn slip(&self) -> Option<Slip> {
         self.check_keys().err().or_else(|| check(self, self.server.as_ref()?).err())
@@ -205,7 +206,7 @@ fn times_of(table: &ServerTable) -> Result<[Tunable; 2], String> {
     ])
 }
 
-/// The placeholders that the templates use; an error if one of them is unknown.
+/// Returns the placeholders that the templates use. Fails if one of them is unknown.
 fn placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<String>, Slip> {
     if let Some(name) = table.files.keys().find(|name| Path::new(name).file_name() != Some(name.as_ref())) {
         let why =

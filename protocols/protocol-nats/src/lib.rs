@@ -1,4 +1,4 @@
-//! NATS JetStream: every command is a message of one stream with a copy on every node.
+//! The adapter for NATS JetStream. Every command is a message in one stream, which is replicated to every node.
 
 mod overhear;
 
@@ -19,19 +19,19 @@ use protocol_live::{
 };
 use serde_json::Value;
 
-/// What nodes are called that are started here, before their number.
+/// The name prefix of the nodes that the benchmark starts. The node's number follows it.
 const OWN_NAMES: &str = "consensus-bench-node-";
 
-/// Bytes of a message, at most (`max_payload`).
+/// The maximum size of a message (`max_payload`).
 const LARGEST_MESSAGE: usize = 1 << 20;
-/// Copies of a stream, at most.
+/// The maximum number of replicas of a stream.
 const MOST_COPIES: usize = 5;
 
 const SYNC_INTERVAL: Tunable = Tunable::logarithmic("sync_interval_ms", (0.0, 3_600_000.0), 120_000.0)
     .about("time between two flushes to disk; 0: every message is flushed. From version 2.10 on")
     .trades("messages lost in a power failure");
 
-/// What is set of JetStream, as it stands in the server's file.
+/// Returns the `sync_interval` entry for the server's configuration file, or an empty string if it is not set.
 fn sync_interval(settings: &Settings) -> String {
     let mut set = set_by_name(settings, &[(SYNC_INTERVAL, "sync_interval")]);
     set.next().map_or_else(String::new, |(name, value)| match value {
@@ -80,7 +80,7 @@ impl Service for Nats {
     }
 
     fn on_disk_stall(&self) -> Option<DiskStall> {
-        // It flushes later.
+        // The server acknowledges a message before it flushes.
         Some(DiskStall::OthersServe)
     }
 
@@ -143,9 +143,9 @@ struct Connection {
     context: jetstream::Context,
     node: ReplicaId,
     copies: usize,
-    /// What the stream may hold, where others need the room too.
+    /// The size limit of the stream, if the cluster is shared with other users.
     most_bytes: Option<u64>,
-    /// The stream, and the subject of all its messages.
+    /// The name of the stream, which is also the subject of all its messages.
     stream: String,
 }
 
@@ -153,7 +153,7 @@ fn refused(error: impl std::fmt::Display) -> Failure {
     Failure::Refused(error.to_string())
 }
 
-/// What is left of an account's limit. Both its numbers count every copy.
+/// Returns an account's storage usage, if the account has a limit. Both usage and limit count every replica.
 fn room_in(account: &Value) -> Option<Room> {
     let most = account["limits"]["max_storage"].as_u64().filter(|&most| most > 0)?;
     Some(Room { used: account["storage"].as_u64()?, most: Some(most), closed: None })
@@ -162,7 +162,7 @@ fn room_in(account: &Value) -> Option<Room> {
 #[async_trait]
 impl Client for Connection {
     async fn prepare(&self) -> Result<(), Failure> {
-        // Where an account has a limit of its own, that holds.
+        // If the account has its own limit, that limit applies instead.
         let is_limited = self.most_bytes.is_some() && self.room().await.is_ok_and(|room| room.is_some());
         let most_bytes = self.most_bytes.filter(|_| !is_limited);
         let config = Config {
@@ -170,7 +170,7 @@ impl Client for Connection {
             subjects: vec![self.stream.clone()],
             num_replicas: self.copies,
             storage: StorageType::File,
-            // The server sets this much aside, or refuses at once.
+            // The server reserves this much space, or refuses at once.
             max_bytes: most_bytes.map_or(-1, |most| i64::try_from(most).unwrap_or(i64::MAX)),
             discard: DiscardPolicy::New,
             ..Config::default()
@@ -191,7 +191,7 @@ impl Client for Connection {
         let sent =
             self.context.publish(self.stream.clone(), command.into_encoded()).await.map_err(refused)?;
         sent.await.map(|_| 0).map_err(|error| match error.kind() {
-            // Nobody listened.
+            // No stream received the message.
             PublishErrorKind::StreamNotFound => refused(error),
             _ => Failure::Unknown(error.to_string()),
         })
@@ -207,13 +207,14 @@ impl Client for Connection {
         let answer = self.client.request(question, "".into()).await.map_err(refused)?;
         let info: Value = serde_json::from_slice(&answer.payload).map_err(refused)?;
         if let Some(error) = info.get("error") {
-            // Before the stream is created the node only has to answer.
+            // Before the stream is created, any response shows that the node is up.
             let is_missing = error["code"] == 404;
             return if is_missing { Ok(Status::default()) } else { Err(refused(error)) };
         }
         let server = self.client.server_info().server_name;
         let is_own = |name: &Value| name.as_str() == Some(&server);
-        // Only names that were given here tell which node is meant; in other clusters each speaks of itself alone.
+        // Only the names that the benchmark assigned identify a node. In other clusters each node can report only
+        // whether it is the leader itself.
         let leader = info["cluster"]["leader"].as_str().and_then(|name| match name.strip_prefix(OWN_NAMES) {
             Some(number) => number.parse().ok().map(ReplicaId),
             None => (name == server).then_some(self.node),
@@ -224,9 +225,9 @@ impl Client for Connection {
         Ok(Status { leader, term: 0, held: messages.saturating_sub(lag.unwrap_or(0)) })
     }
 
-    /// Only accounts with a limit tell.
+    /// Returns the storage usage, which is known only for accounts with a limit.
     async fn room(&self) -> Result<Option<Room>, Failure> {
-        // The client's own type of the answer lacks versions before 2.10.
+        // The client library's response type does not support versions before 2.10.
         let answer = self.client.request("$JS.API.INFO", "".into()).await.map_err(refused)?;
         Ok(room_in(&serde_json::from_slice(&answer.payload).map_err(refused)?))
     }
@@ -258,14 +259,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_accounts_with_a_limit_tell_their_room() {
+    fn only_accounts_with_a_limit_report_storage_usage() {
         let account = |most: i64| serde_json::json!({ "storage": 7, "limits": { "max_storage": most } });
         assert_eq!(room_in(&account(-1)), None);
         assert_eq!(room_in(&account(9)), Some(Room { used: 7, most: Some(9), closed: None }));
     }
 
     #[test]
-    fn only_versions_that_know_the_interval_are_told_it() {
+    fn sync_interval_is_written_only_when_set() {
         let set = |value| sync_interval(&Settings::default().or(&SYNC_INTERVAL, value));
         assert_eq!(sync_interval(&Settings::default()), "");
         assert_eq!(set(0.0), ", sync_interval: always");

@@ -1,16 +1,16 @@
-//! What clients of NATS say: lines, and payloads behind those that publish.
+//! Parses the requests of NATS clients: lines, of which those that publish are followed by a payload.
 
 use protocol_live::{Heard, Listener, Unknown};
 
-/// A longer line is not NATS's.
+/// The maximum size of a message. Longer messages are not NATS traffic.
 const LONGEST: usize = 64 << 20;
-/// Subjects that no data goes to.
+/// The prefixes of subjects that carry no data and are ignored.
 const ASIDE: [&str; 2] = ["$JS.", "_INBOX."];
 
-/// Consumers ask for messages at subjects that begin so.
+/// The prefixes of the subjects at which consumers fetch messages.
 const FETCHES: [&str; 3] = ["$JS.API.CONSUMER.MSG.NEXT", "$JS.API.STREAM.MSG.GET", "$JS.API.DIRECT.GET"];
 
-/// One connection.
+/// The parser for one connection.
 #[derive(Default)]
 pub(crate) struct Lines {
     waiting: Vec<u8>,
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_published_is_heard_and_payloads_are_not_lines() {
+    fn publishes_are_recorded_and_payloads_are_skipped() {
         let said = b"CONNECT {}\r\nSUB _INBOX.1 1\r\nPUB orders _INBOX.1 7\r\nPUB a 1\r\nPUB $JS.API.INFO 0\r\n\r\nPUB $JS.API.CONSUMER.MSG.NEXT.s.c _INBOX.2 1\r\n1\r\nHPUB logs 12 14\r\nNATS/1.0\r\n\r\nhi\r\n";
         for piece in [1, 9, said.len()] {
             let (mut lines, mut all) = (Lines::default(), Vec::new());

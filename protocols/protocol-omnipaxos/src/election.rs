@@ -1,5 +1,5 @@
-//! What elections need beyond what the library does: promises that are kept while others are gathered,
-//! and a leader that stands again for those who can't follow it.
+//! Two additions to the library's elections: promises stay valid while a candidate gathers them, and a leader runs for
+//! election again when a replica cannot follow it.
 
 use std::collections::BTreeSet;
 
@@ -11,37 +11,37 @@ use omnipaxos::util::NodeId;
 
 use crate::messages::Proposal;
 
-/// Rounds of heartbeats in a row that a replica is stranded before its leader stands again. One may pass
-/// while a new leader makes itself known.
+/// The number of consecutive heartbeat rounds for which a replica must be stranded before its leader runs again. One
+/// round may pass while a new leader announces itself.
 const PATIENCE_ROUNDS: u32 = 2;
 
-/// The promises made to a replica in the ballot it last stood in.
+/// The promises that a replica has received in the last ballot in which it was a candidate.
 ///
-/// The library keeps the longest log that came with any promise, but takes as decided what those say that
-/// promise now. A promise may be taken back in between, by a follower that lost its connection or promised
-/// more to another, or made again by one that restarted and knows less to be decided. The leader then holds
-/// a snapshot of more than it takes to be decided, and has followers give up entries for nothing
-/// (`LeaderState::reset_promise` and `handle_majority_promises` in 0.2.4). But a promise is durable and
-/// holds, whatever its maker says next. So while they are gathered, the first of each counts.
+/// The library keeps the longest log that came with any promise, but takes the decided index only from the current
+/// promises. A promise may change in between. A follower withdraws it after losing its connection or promising a higher
+/// ballot, and a restarted follower may repeat it with a lower decided index. The leader then holds a snapshot that
+/// extends beyond its decided index, and makes followers discard entries needlessly (`LeaderState::reset_promise` and
+/// `handle_majority_promises` in 0.2.4). However, a promise is durable and stays valid whatever its sender says later.
+/// So while promises are gathered, only the first from each replica counts.
 #[derive(Debug, Default)]
 pub struct Promises {
     ballot: Ballot,
     from: BTreeSet<NodeId>,
 }
 
-/// What becomes of a message while promises are gathered.
+/// The handling of a message that arrives while promises are gathered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The library handles it.
+    /// The message is passed to the library.
     Pass,
-    /// It would take back or replace a promise that is made. Its sender says it again where it matters.
+    /// The message is dropped, because it would withdraw or replace a promise. Its sender repeats it if necessary.
     Keep,
-    /// So would this one, but its sender waits to be asked for its promise.
+    /// The message is dropped for the same reason, but its sender waits for a new `Prepare`, which must be sent.
     AskAgain(NodeId),
 }
 
 impl Promises {
-    /// Takes note of a message that leaves.
+    /// Records an outgoing message. A `Prepare` in a new ballot resets the promises.
     pub fn sent(&mut self, message: &Message<Proposal>) {
         let Message::SequencePaxos(PaxosMessage { msg: PaxosMsg::Prepare(prepare), .. }) = message else {
             return;
@@ -51,7 +51,7 @@ impl Promises {
         }
     }
 
-    /// Judges a message that arrives while promises are gathered in a ballot.
+    /// Decides how to handle a message that arrives while promises are gathered in `ballot`.
     pub fn judge(&mut self, ballot: Ballot, message: &Message<Proposal>) -> Verdict {
         let Message::SequencePaxos(PaxosMessage { from, msg, .. }) = message else { return Verdict::Pass };
         if ballot != self.ballot {
@@ -68,21 +68,21 @@ impl Promises {
     }
 }
 
-/// Replicas that can't follow their leader.
+/// A detector for replicas that cannot follow their leader.
 ///
-/// One that promised a higher ballot, which has no leader, takes nothing from a leader in a lower one. That
-/// leader does not learn of it: its `Prepare` goes without an answer, and requests for one from a higher
-/// ballot are ignored (`handle_prepare` and `handle_preparereq` in 0.2.4). Nor does the stranded replica
-/// stand itself, since its neighbours are content. Heartbeats show it, and a leader that stands again,
-/// higher, has it back.
+/// A replica that has promised a higher ballot, which has no leader, accepts nothing from a leader with a lower ballot.
+/// That leader does not find out: its `Prepare` gets no response, and it ignores requests for a `Prepare` from a higher
+/// ballot (`handle_prepare` and `handle_preparereq` in 0.2.4). The stranded replica does not become a candidate either,
+/// because its neighbours have a working leader. Heartbeats reveal the situation, and the leader regains the replica by
+/// running again with a higher ballot.
 #[derive(Debug, Default)]
 pub struct Stranded {
     rounds: u32,
 }
 
 impl Stranded {
-    /// Takes note of a round's heartbeats at a leader in `mine`; returns the ballot it has to exceed once
-    /// a replica has been stranded for long enough.
+    /// Records the heartbeat replies of one round at a leader with the ballot `mine`. Once a replica has been stranded
+    /// for long enough, returns the ballot that the leader has to exceed.
     pub fn after_round(
         &mut self,
         mine: Ballot,
@@ -98,15 +98,16 @@ impl Stranded {
         promised
     }
 
-    /// There was no round at a leader.
+    /// Resets the count, after a round in which this replica was not the leader.
     pub fn clear(&mut self) {
         self.rounds = 0;
     }
 }
 
-/// The highest ballot that a replica without a leader has promised above that of a leader which can commit.
+/// Returns the highest ballot above `mine` that a leaderless replica has promised, provided that this leader can
+/// commit.
 fn promised_above(mine: Ballot, write_quorum: usize, heartbeats: &[HeartbeatReply]) -> Option<Ballot> {
-    // One that stands in a higher ballot leads soon, and too few followers are the library's to miss.
+    // A candidate with a higher ballot will soon lead, and the library itself detects a lack of followers.
     let rival = heartbeats.iter().any(|reply| reply.ballot > mine);
     let followers = heartbeats.iter().filter(|reply| reply.leader <= mine).count();
     if rival || 1 + followers < write_quorum {
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_promise_of_each_counts_until_the_next_ballot() {
+    fn first_promise_per_replica_counts_until_the_next_ballot() {
         let (mine, next) = (ballot(2, 3), ballot(3, 3));
         let mut promises = Promises::default();
         assert_eq!(
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_stands_again_above_a_replica_that_is_stranded_for_two_rounds() {
+    fn leader_outbids_a_replica_stranded_for_two_rounds() {
         let (mine, higher) = (ballot(2, 1), ballot(2, 3));
         let content = reply(ballot(0, 2), mine, true);
         let lost = reply(ballot(0, 3), higher, false);

@@ -45,7 +45,7 @@ const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
     .about("1: a follower passes commands on to the leader; 0: it sends the client there")
     .trades("the latency of clients that ask a follower");
 
-/// A leader has to see every commit of those before it.
+/// Requires intersecting quorums, because a new leader must see every commit of earlier leaders.
 const MEETING_QUORUMS: Constraint = Constraint {
     says: "read_quorum_replicas + write_quorum_replicas > n, both ≥ 2, the first no smaller",
     broken: |Situation { replicas, settings, .. }| match flexible_quorum(settings, *replicas) {
@@ -87,7 +87,7 @@ impl Protocol for Omnipaxos {
                 StorageSpec::MESSAGES_WAIT,
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::KEYS,
-                // Varied schedules draw in this order, so new tunables come last.
+                // Randomised schedules draw values in this order, so new tunables must come last.
                 FORWARD_WRITES,
             ],
             constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
@@ -99,8 +99,8 @@ impl Protocol for Omnipaxos {
         &[(FORWARD_WRITES, &[1.0])]
     }
 
-    /// The round in which the leader fell silent still counts, in the next it is missed, and in the one after that
-    /// all know that all miss it.
+    /// Returns two to three heartbeat rounds. The leader still counts as alive in the round in which it fails. The next
+    /// round detects the failure, and in the third every replica learns that the others have detected it too.
     fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
         let round = timing.election_min / settings.get(&ELECTION_ROUNDS) as u32;
         (round * 2, round * 3)
@@ -119,13 +119,14 @@ fn driver_options(settings: &Settings) -> DriverOptions {
     DriverOptions { largest_proposal, ..DriverOptions::of(&Omnipaxos.descriptor()) }
 }
 
-/// Replicas of a read quorum and of a write quorum.
+/// Returns the sizes of the read quorum and the write quorum.
 fn quorum_sizes(quorum: Option<FlexibleQuorum>, replicas: usize) -> (usize, usize) {
     let majority = replicas / 2 + 1;
     quorum.map_or((majority, majority), |quorum| (quorum.read_quorum_size, quorum.write_quorum_size))
 }
 
-/// A leader needs its read quorum, which is no smaller than the write quorum.
+/// Returns the number of tolerated crashes. An election needs the read quorum, which is no smaller than the write
+/// quorum.
 fn tolerates(replicas: usize, settings: &Settings) -> usize {
     match settings.get(&READ_QUORUM) as usize {
         0 => replicas.saturating_sub(1) / 2,
@@ -133,7 +134,7 @@ fn tolerates(replicas: usize, settings: &Settings) -> usize {
     }
 }
 
-/// The quorums that the settings ask for; none when both are majorities. The rules are the library's.
+/// Returns the configured quorums, or `None` if both are majorities. They are validated by the library's rules.
 fn flexible_quorum(settings: &Settings, replicas: usize) -> Result<Option<FlexibleQuorum>, LaunchError> {
     let (read, write) = (settings.get(&READ_QUORUM) as usize, settings.get(&WRITE_QUORUM) as usize);
     if (read, write) == (0, 0) {
@@ -141,7 +142,7 @@ fn flexible_quorum(settings: &Settings, replicas: usize) -> Result<Option<Flexib
     }
     let or_majority = |size| if size == 0 { replicas / 2 + 1 } else { size };
     let (read, write) = (or_majority(read), or_majority(write));
-    // The write quorum is kept if it can be: it is what a commit waits for.
+    // The suggestion keeps the write quorum if possible, because commits wait for that quorum.
     let nearest_write = write.clamp(2, replicas);
     let nearest_read = read.clamp(nearest_write.max(replicas + 1 - nearest_write), replicas);
     if (read, write) != (nearest_read, nearest_write) {
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn quorums_that_the_library_refuses_are_refused_with_the_nearest_it_takes() {
+    fn invalid_quorums_are_refused_with_the_nearest_valid_sizes() {
         for replicas in 2..=9 {
             for (read, write) in (0..12).flat_map(|read| (0..12).map(move |write| (read, write))) {
                 let Err(error) = quorum(replicas, read, write) else { continue };

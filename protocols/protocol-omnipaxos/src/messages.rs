@@ -1,8 +1,8 @@
-//! The library's messages and a replica's log records on the wire: the library's own serde types in
-//! postcard's encoding.
+//! The wire format of the library's messages and a replica's log records: the library's own serde types in postcard's
+//! encoding.
 //!
-//! The size of a message is asked for with every one, also on the channel network, so the commands in it
-//! are added up and not walked through serde.
+//! The size of every message is needed, even on the channel network, so the sizes of its commands are summed directly
+//! instead of through serde.
 
 use bytes::Bytes;
 use omnipaxos::ballot_leader_election::Ballot;
@@ -13,7 +13,7 @@ use protocol_core::{Command, MessageKind, Wire, WireError};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Bytes of an enum's tag; no enum here has as many as 128 variants.
+/// The encoded size of an enum's tag. Every enum here has fewer than 128 variants.
 const TAG: usize = 1;
 
 /// A command as an entry of the library's log.
@@ -21,12 +21,12 @@ const TAG: usize = 1;
 pub struct Proposal {
     /// The command.
     pub command: Command,
-    /// Where it stands in the log that it was read from. It does not travel.
+    /// The entry's index in the log that it was read from. It is not serialized.
     pub index: usize,
 }
 
 impl Proposal {
-    /// A command that stands nowhere yet.
+    /// Wraps a command that is not in a log yet.
     pub fn new(command: Command) -> Self {
         Proposal { command, index: 0 }
     }
@@ -49,21 +49,21 @@ impl omnipaxos::storage::Entry for Proposal {
     type Snapshot = State;
 }
 
-/// Everything decided up to some point: the application's state, and the commands after it.
+/// A snapshot of everything decided up to some index: the application's state, and the commands after it.
 ///
-/// The library makes snapshots from entries, by a function without a context, and merges them. So a
-/// snapshot of its making is a list of commands; when the log is compacted, the
-/// [store](crate::LogStore) puts the application's state in their place.
+/// The library builds snapshots from entries with a function that has no context, and merges them. A snapshot that the
+/// library builds is therefore a list of commands. When the log is compacted, the [store](crate::LogStore) replaces
+/// those commands with the application's state.
 ///
-/// A replica that is brought up to date merges what its own log holds up to the *new* decided index
-/// with what it was sent from its old one on (`InternalStorage::sync_log` in 0.2.4). The first part may
-/// hold entries that were never decided. Here snapshots know where they begin, and the later one wins.
+/// A replica that catches up merges its own log up to the *new* decided index with the data that it was sent from its
+/// old decided index on (`InternalStorage::sync_log` in 0.2.4). The first part may contain entries that were never
+/// decided. These snapshots therefore record where they begin, and the later one overrides the earlier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Commands before the first of `after`, which `application` covers. A difference covers none of
-    /// them: it goes on top of another snapshot.
+    /// The number of commands before the first of `after`, which `application` covers. A delta covers none of them, and
+    /// is applied on top of another snapshot.
     pub from: usize,
-    /// From [`Application::snapshot`](protocol_core::Application::snapshot); empty in a difference, and when
+    /// The result of [`Application::snapshot`](protocol_core::Application::snapshot). It is empty in a delta, and when
     /// `from` is 0.
     pub application: Bytes,
     /// The commands that follow, in order.
@@ -153,22 +153,22 @@ impl protocol_core::Message for OmniMessage {
     }
 }
 
-/// One change of a replica's log. Each says what holds after it, so a change made twice is made once.
+/// One change to a replica's log. Each change states the resulting values, so applying it twice is harmless.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Change {
     /// The ballot promised.
     Promise(Ballot),
     /// The ballot in which entries were last accepted.
     AcceptedRound(Ballot),
-    /// Entries decided, from the first on.
+    /// The number of decided entries.
     Decided(usize),
-    /// Entries that follow, or replace from this index on, those before.
+    /// Entries that start at this index, and replace any existing entries from there on.
     Entries(usize, Vec<Proposal>),
-    /// Replacement for all entries up to this index.
+    /// A snapshot that replaces all entries up to this index.
     Snapshot(usize, State),
 }
 
-/// What a replica writes to its log: changes that are made together or not at all.
+/// A record in a replica's log: a group of changes that are applied atomically.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record(pub Vec<Change>);
 
@@ -201,7 +201,7 @@ fn read<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, Wire
     if rest.is_empty() { Ok(value) } else { Err(malformed(format!("{} bytes too many", rest.len()))) }
 }
 
-/// Bytes of a value's encoding, by a walk through serde.
+/// Returns the encoded size of a value, computed through serde.
 fn serde_len<T: Serialize>(value: &T) -> usize {
     let counted = postcard::experimental::serialized_size(value);
     assert!(counted.is_ok(), "every message has an encoding");
@@ -216,7 +216,7 @@ fn proposals_len(proposals: &[Proposal]) -> usize {
     varint_len(proposals.len()) + proposals.iter().map(each).sum::<usize>()
 }
 
-/// Bytes of an integer: seven bits each, at least one.
+/// Returns the encoded size of an integer: seven bits per byte, and at least one byte.
 fn varint_len(value: usize) -> usize {
     (usize::BITS - (value | 1).leading_zeros()).div_ceil(7) as usize
 }
@@ -254,7 +254,7 @@ mod tests {
         paxos(1, PaxosMsg::AcceptSync(accept))
     }
 
-    /// The encoding comes back as the same message, and has the length that was promised.
+    /// Asserts that a message survives a round trip, and that `encoded_len` is correct.
     fn travels(message: &OmniMessage) {
         let mut buffer = Vec::new();
         message.encode(&mut buffer);
@@ -302,14 +302,14 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_takes_the_place_of_what_was_never_decided() {
+    fn delta_snapshot_overwrites_undecided_entries() {
         let read = |ids: std::ops::Range<u64>, first: usize| -> Vec<Proposal> {
             let stamped = |(index, id)| Proposal { command: Command::new(CommandId(id), b""), index };
             (first..).zip(ids).map(stamped).collect()
         };
         let mut state = State { from: 10, application: Bytes::from_static(b"ten"), after: read(10..12, 10) };
         state.merge(State::create(&[]));
-        // Up to 14 decided, and three more that another leader did not keep.
+        // The entries before index 14 are decided. Three more follow, which another leader overwrites.
         state.merge(State::create(&read(12..17, 12)));
         state.merge(State::create(&read(90..95, 14)));
         assert_eq!((state.from, &state.application[..]), (10, &b"ten"[..]));

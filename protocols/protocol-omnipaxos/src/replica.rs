@@ -1,8 +1,8 @@
 //! One node of the library, driven as a state machine.
 //!
-//! The library takes its storage to be synchronous: it counts what it has written. So what it sends in a
-//! round leaves once the records of that round are durable. That is also what keeps the leader's own
-//! vote honest, since followers answer only what was sent.
+//! The library assumes synchronous storage, so it treats every write as durable. The messages of a round are therefore
+//! sent only once that round's records are durable. This also makes the leader's own vote valid, because followers
+//! respond only to messages that were sent.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -23,25 +23,25 @@ use crate::storage::LogStore;
 use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, FORWARD_WRITES, RESEND};
 
 const TICK: TimerId = TimerId(0);
-/// Ticks of the library per heartbeat interval.
+/// The number of library ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: u32 = 5;
-/// Rounds of heartbeats without a write quorum after which a leader gives way.
+/// The number of heartbeat rounds without a write quorum after which a leader gives way.
 const DEAF_ROUNDS: u32 = 2;
-/// Messages that the library has room for from the start.
+/// The initial capacity of the library's message buffer.
 const BUFFERED_MESSAGES: usize = 1_024;
-/// Entries applied between two compactions of the log in memory.
+/// The number of entries that are applied between two compactions of the in-memory log.
 const COMPACT_EVERY: usize = 20_000;
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Failure detection.
+    /// The timing of failure detection.
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
     /// Whether records survive a crash.
     pub durable: bool,
-    /// Quorums other than majorities.
+    /// The quorum sizes, or `None` for majorities.
     pub quorum: Option<FlexibleQuorum>,
 }
 
@@ -52,14 +52,14 @@ pub struct OmniReplica {
     node: OmniPaxos<Proposal, LogStore>,
     store: LogStore,
     tick: Duration,
-    /// Ticks of a round of heartbeats, and those of this round so far.
+    /// The number of ticks per heartbeat round, and the number so far in the current round.
     round: (u64, u64),
-    /// Rounds in a row in which too few answered for a commit.
+    /// The number of consecutive rounds in which too few replicas responded for a commit.
     deaf_rounds: u32,
     write_quorum: usize,
     promises: Promises,
     stranded: Stranded,
-    /// Messages on their way out; empty between rounds, and kept for its memory.
+    /// The buffer for outgoing messages. It is empty between rounds, and kept to reuse its allocation.
     outgoing: Vec<Message<Proposal>>,
     last_sync: SyncToken,
     durable_up_to: SyncToken,
@@ -69,15 +69,16 @@ pub struct OmniReplica {
     compaction_bytes: usize,
     /// Whether heartbeats wait for the log, as all other messages do.
     heartbeats_wait: bool,
-    /// How long a follower waits for commands that it passes on to the leader; none if it sends their clients there.
+    /// The timeout for commands that a follower forwards to the leader, or `None` if followers redirect clients
+    /// instead.
     patience: Option<Duration>,
-    /// Those commands with the time at which they are overdue, the oldest first.
+    /// The forwarded commands with their deadlines, the oldest first.
     forwarded: VecDeque<(Time, CommandId)>,
     application: Application,
 }
 
-/// Replicas count up from 0, the library down to 1: between ballots of one number it prefers the larger
-/// node, and replica 0 leads at the first start.
+/// Maps a replica to a node id. Replica ids count up from 0 while node ids count down to 1, because the library prefers
+/// the larger node among ballots with equal numbers, and replica 0 should lead at the first start.
 fn node_id(replica: ReplicaId, replicas: usize) -> NodeId {
     replicas as NodeId - NodeId::from(replica.0)
 }
@@ -87,8 +88,8 @@ fn replica_of(node: NodeId, replicas: usize) -> Option<ReplicaId> {
 }
 
 impl OmniReplica {
-    /// A node that continues where its records end. Replica 0 of a fresh cluster stands for election at
-    /// once; after that only the timing decides.
+    /// Creates a node that recovers from its records. Replica 0 of a new cluster runs for election at once. Later
+    /// elections depend only on the timing.
     pub fn new(boot: Boot<Record>, setup: &Setup) -> Result<Self, LaunchError> {
         let Setup { timing, ref settings, durable, quorum } = *setup;
         let (id, replicas, fresh) = (boot.id, boot.replicas, boot.records.is_empty());
@@ -143,8 +144,8 @@ impl OmniReplica {
         })
     }
 
-    /// The leader in whose ballot entries are accepted here. One that can't commit anything is none,
-    /// though the library calls it so until it hears of another.
+    /// Returns the leader whose entries this replica accepts. A leader that cannot commit is not reported, although the
+    /// library considers it the leader until it learns of another.
     fn leader(&self) -> Option<ReplicaId> {
         let (leader, accepting) = self.node.get_current_leader()?;
         let leader = replica_of(leader, self.replicas).filter(|_| accepting)?;
@@ -169,7 +170,7 @@ impl OmniReplica {
         }
         let mine = self.node.get_promise();
         if let Some(ballot) = self.stranded.after_round(mine, self.write_quorum, &heartbeats) {
-            // Each try is in the ballot of the next number.
+            // Each attempt increases the ballot number by one.
             while self.node.get_promise() <= ballot {
                 self.node.try_become_leader();
             }
@@ -199,12 +200,12 @@ impl OmniReplica {
         }
     }
 
-    /// Whether a leader's log arrives that is older than what this replica has accepted from it since.
+    /// Returns whether a message carries a leader's log that is older than the entries accepted from that leader since.
     ///
-    /// A promise that is sent twice is answered twice, and the library takes either answer for that to
-    /// its latest promise. The older one would take back entries that the leader counts as accepted. A
-    /// leader's log only grows within a ballot, so one that is shorter than ours is old; the answer to the
-    /// latest promise is still to come, and that promise is repeated until it does.
+    /// A promise that is sent twice is answered twice, and the library treats either response as the response to its
+    /// latest promise. The older response would remove entries that the leader counts as accepted. A leader's log only
+    /// grows within a ballot, so a log that is shorter than this replica's is outdated. The response to the latest
+    /// promise is then still to come, and that promise is repeated until it arrives.
     fn is_outdated(&self, message: &Message<Proposal>) -> bool {
         let Message::SequencePaxos(PaxosMessage { msg: PaxosMsg::AcceptSync(accept), .. }) = message else {
             return false;
@@ -221,15 +222,16 @@ impl OmniReplica {
             Some((_, patience)) => self.forwarded.extend(ids.map(|id| (now + patience, id))),
             None => return ids.for_each(|command| effects.reject(Rejection { command, leader })),
         }
-        // The library's own call takes one entry at a time; a forwarded proposal holds many, and is
-        // appended as one.
+        // The library's API appends one entry at a time, whereas a forwarded proposal holds many and is appended as one
+        // batch.
         let me = node_id(self.id, self.replicas);
         let proposals = commands.into_iter().map(Proposal::new).collect();
         let msg = PaxosMsg::ProposalForward(proposals);
         self.node.handle_incoming(Message::SequencePaxos(PaxosMessage { from: me, to: me, msg }));
     }
 
-    /// The library neither repeats nor refuses what it passes on. Refusing a command that was answered does nothing.
+    /// Rejects forwarded commands whose deadline has passed, because the library neither retries nor rejects them.
+    /// Rejecting a command that was already answered has no effect.
     fn redirect_overdue(&mut self, now: Time, effects: &mut Effects<Self>) {
         while let Some(&(_, command)) = self.forwarded.front().filter(|(due, _)| *due <= now) {
             self.forwarded.pop_front();
@@ -258,7 +260,7 @@ impl OmniReplica {
             let Some(to) = replica_of(message.get_receiver(), self.replicas) else { continue };
             self.promises.sent(&message);
             match (hold, &message) {
-                // Heartbeats promise nothing.
+                // Heartbeats do not depend on durable state.
                 (_, Message::BLE(_)) if !self.heartbeats_wait => effects.send(to, OmniMessage(message)),
                 (None, _) => effects.send(to, OmniMessage(message)),
                 (Some(token), _) => effects.send_after_sync(token, to, OmniMessage(message)),
@@ -293,7 +295,7 @@ impl OmniReplica {
         }
     }
 
-    /// Ballots are ordered by number, then by node, and so are views.
+    /// Maps a ballot to a view, preserving the order of ballots: by number, then by node.
     fn view_of(&self, ballot: Ballot) -> View {
         View(u64::from(ballot.n) * self.replicas as u64 + ballot.pid.saturating_sub(1))
     }
@@ -306,8 +308,8 @@ impl OmniReplica {
         }
     }
 
-    /// Puts the application's state in the place of the entries that it has applied, and rewrites a log on
-    /// disk that grew long.
+    /// Replaces the applied entries with the application's state, and rewrites the on-disk log if it has grown too
+    /// long.
     fn compact(&mut self, effects: &mut Effects<Self>) {
         let compacted = self.node.get_compacted_idx();
         let checkpoint = self.bytes_since_checkpoint >= self.compaction_bytes;
@@ -319,7 +321,7 @@ impl OmniReplica {
         if covers > compacted {
             let OmniReplica { store, node, .. } = self;
             store.compact_to(covers, application, || {
-                // It refuses only what is not decided, and all that is applied is.
+                // The library refuses only undecided indices, and every applied entry is decided.
                 let compacted = node.snapshot(Some(covers), true);
                 debug_assert!(compacted.is_ok(), "{compacted:?}");
             });
@@ -335,7 +337,7 @@ impl Replica for OmniReplica {
     type Message = OmniMessage;
     type Record = Record;
 
-    /// The library numbers its messages by session, as over TCP, and takes a gap for a broken one.
+    /// The library numbers its messages per session, as over TCP, and treats a gap as a broken session.
     const FIFO: bool = true;
 
     fn step(&mut self, now: Time, input: Input<OmniMessage>, effects: &mut Effects<Self>) {
@@ -349,8 +351,8 @@ impl Replica for OmniReplica {
             Input::Message { message, .. } => self.receive(message.0),
             Input::Requests(commands) => self.propose(now, commands, effects),
             Input::Link { peer, up: true } => self.node.reconnected(node_id(peer, self.replicas)),
-            // Whoever is not heard from is missed at the end of a round of heartbeats.
-            // All that changes live is the driver's.
+            // The end of a heartbeat round detects unreachable peers, and only the driver's tunables can change during
+            // a run.
             Input::Tune { .. } | Input::Link { up: false, .. } | Input::Corrupt(_) => {}
             Input::Synced(token) => self.durable_up_to = token,
         }
@@ -364,7 +366,7 @@ impl Replica for OmniReplica {
         self.compact(effects);
     }
 
-    /// Entries have no ballots of their own, and the members are fixed.
+    /// Fills in the inner state. Entries have no ballots of their own, and the membership is fixed.
     fn show_state(&self, state: &mut InnerState) {
         state.term = self.view_of(self.node.get_promise()).0;
         state.is_leader = self.node.get_current_leader() == Some((node_id(self.id, self.replicas), true));

@@ -1,7 +1,8 @@
-//! A replica's log as the library wants it: in memory, behind a snapshot. Every change is kept as a record
-//! until the adapter takes it to the disk.
+//! The library's storage for one replica: a snapshot followed by in-memory entries. Every change is also kept as a
+//! record until the adapter writes it to the disk.
 //!
-//! The library owns its storage and does not hand it back, so it shares it with the adapter.
+//! The library takes ownership of its storage and gives no access to it, so the store is a handle that the adapter
+//! shares.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,50 +23,50 @@ struct Log {
     promise: Option<Ballot>,
     accepted_round: Option<Ballot>,
     decided: usize,
-    /// Entries that the snapshot covers.
+    /// The number of entries that the snapshot covers.
     compacted: usize,
     snapshot: Option<State>,
     entries: VecDeque<Proposal>,
-    /// Whether changes become records.
+    /// Whether changes are kept as records.
     recording: bool,
     records: Vec<Record>,
-    /// What the snapshot that the library is about to make becomes.
+    /// The state that replaces the snapshot that the library is about to create.
     compacting: Option<State>,
 }
 
 impl LogStore {
-    /// A log that continues where its records end. Changes become records only when they are to outlive
-    /// a crash.
+    /// Recovers a log from its records. Later changes are kept as records only if the log is `durable`.
     pub fn recover(records: Vec<Record>, durable: bool) -> Self {
         let mut log = Log::default();
         for change in records.into_iter().flat_map(|record| record.0) {
             log.apply(change);
         }
-        // Decided indices are written without a sync of their own, so one may outlive its entries.
+        // Decided indices are written without their own sync, so after a crash the index may exceed the surviving
+        // entries.
         log.decided = log.decided.min(log.end());
         log.recording = durable;
         LogStore(Arc::new(Mutex::new(log)))
     }
 
-    /// The changes since the last call.
+    /// Returns the changes since the last call.
     pub(crate) fn take_records(&self) -> Vec<Record> {
         std::mem::take(&mut self.log().records)
     }
 
-    /// The ballot in which entries were last accepted.
+    /// Returns the ballot in which entries were last accepted.
     pub(crate) fn accepted_round(&self) -> Option<Ballot> {
         self.log().accepted_round
     }
 
-    /// Has the snapshot that the library takes in `snapshot` be this state of the application, which covers this many
-    /// entries. A log on disk keeps those entries until it is rewritten, so nothing is recorded.
+    /// Calls `snapshot`, and replaces the snapshot that the library takes there with `application`, which covers `from`
+    /// entries. Nothing is recorded, because an on-disk log keeps those entries until it is rewritten.
     pub(crate) fn compact_to(&self, from: usize, application: Bytes, snapshot: impl FnOnce()) {
         self.log().compacting = Some(State { from, application, after: Vec::new() });
         snapshot();
         self.log().compacting = None;
     }
 
-    /// What a restart needs.
+    /// Returns the records that a restart needs.
     pub(crate) fn checkpoint(&self) -> Vec<Record> {
         let log = self.log();
         let snapshot = log.snapshot.clone().map(|state| Change::Snapshot(log.compacted, state));
@@ -83,7 +84,7 @@ impl LogStore {
         locked(&self.0)
     }
 
-    /// Makes changes that belong together.
+    /// Applies a group of changes atomically.
     fn change(&self, changes: Vec<Change>) -> StorageResult<()> {
         let mut log = self.log();
         if log.recording && !changes.is_empty() {
@@ -102,7 +103,7 @@ impl Log {
             Change::Decided(decided) => self.decided = decided,
             Change::Entries(from, entries) => {
                 assert!(from <= self.end(), "a gap between {} and {from}", self.end());
-                // Entries that the snapshot covers may come again when a log is replayed.
+                // Entries that the snapshot covers may reappear when a log is replayed.
                 let known = self.compacted.saturating_sub(from).min(entries.len());
                 self.entries.truncate(from.saturating_sub(self.compacted));
                 self.entries.extend(entries.into_iter().skip(known));
@@ -120,9 +121,9 @@ impl Log {
         self.compacted + self.entries.len()
     }
 
-    /// The entries from one index to another, each with its own. Where the log ends before, the library
-    /// wants none at all; but then it would merge a snapshot from what it has not, so it gets those that
-    /// are here (see [`State`]).
+    /// Returns the entries in `from..to`, each with its index set. If the log ends before `to`, the library expects no
+    /// entries at all. It would then merge a snapshot that lacks entries, so the existing ones are returned instead
+    /// (see [`State`]).
     fn between(&self, from: usize, to: usize) -> Vec<Proposal> {
         let to = to.min(self.end());
         if from < self.compacted || from > to {
@@ -133,7 +134,7 @@ impl Log {
     }
 }
 
-/// The adapter never reconfigures.
+/// Returns the error for a reconfiguration, which the adapter never requests.
 fn fixed_membership<T>() -> StorageResult<T> {
     Err("the membership of a cluster is fixed".into())
 }
@@ -196,7 +197,7 @@ impl Storage<Proposal> for LogStore {
     }
 
     fn set_promise(&mut self, ballot: Ballot) -> StorageResult<()> {
-        // The library says again at its start what it has just read.
+        // At start-up the library writes back the promise that it has just read.
         if self.log().promise.unwrap_or_default() == ballot {
             return Ok(());
         }
@@ -221,7 +222,8 @@ impl Storage<Proposal> for LogStore {
 
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Proposal>> {
         let log = self.log();
-        // What the library makes of them is thrown away when the application's state takes its place.
+        // During a compaction the entries are not needed, because the application's state replaces the library's
+        // snapshot.
         if log.compacting.is_some() { Ok(Vec::new()) } else { Ok(log.between(from, to)) }
     }
 

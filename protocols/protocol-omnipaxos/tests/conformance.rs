@@ -1,4 +1,4 @@
-//! The library keeps the contract.
+//! Runs the conformance tests on the adapter.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use protocol_conformance::conformance::{self, bench::Bench, recovery, spec, virt
 use protocol_core::{Fault, LaunchError, LaunchSpec, LinkSpec, Protocol, ReplicaId, Settings};
 use protocol_omnipaxos::Omnipaxos;
 
-// Its syncs queue up only under a longer load than the suite's: `benches/tests/trial.rs` has one.
+// Syncs queue up only under a longer load than the suite's. `benches/tests/it/trial.rs` has such a load.
 protocol_conformance::crash_tolerant_log!(
     Omnipaxos, quiet_settings: ["group_commit_flag"], values_tried: conformance::tunables::TRIED,
     busy_leader_gives_way: true
@@ -38,16 +38,17 @@ async fn a_small_write_quorum_commits_where_a_majority_is_gone() {
     bench.stop().await;
 }
 
-/// Any two of five may fail, and of four that a read quorum needs only one: a leader could not be replaced.
+/// With majorities two of five replicas may fail. With a read quorum of four only one may, or no leader could be
+/// elected.
 #[test]
 fn larger_quorums_tolerate_less() {
     let tolerates = |settings| (Omnipaxos.descriptor().tolerates)(5, &settings);
     assert_eq!((tolerates(Settings::default()), tolerates(quorums(2, 4))), (2, 1));
 }
 
-/// A lost message costs a retransmission, and not the session.
+/// A lost message causes a retransmission, and does not end the session.
 #[tokio::test]
-async fn links_that_lose_repeat_and_reorder_are_a_connection_all_the_same() {
+async fn commits_survive_lossy_duplicating_and_reordering_links() {
     let mut spec = spec(&Omnipaxos);
     let jitter = Duration::from_millis(1);
     spec.network.link = LinkSpec { jitter, loss: 0.002, duplication: 0.2, ..LinkSpec::default() };
@@ -58,7 +59,7 @@ async fn links_that_lose_repeat_and_reorder_are_a_connection_all_the_same() {
 }
 
 #[tokio::test]
-async fn quorums_that_need_not_meet_are_refused() {
+async fn quorums_that_may_not_intersect_are_refused() {
     let spec = LaunchSpec { settings: quorums(2, 3), ..LaunchSpec::in_memory(5) };
     let refused = Omnipaxos.launch(spec).await.err().unwrap();
     assert!(matches!(refused, LaunchError::Settings(_)), "{refused}");

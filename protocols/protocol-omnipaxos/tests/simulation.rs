@@ -1,4 +1,4 @@
-//! The library in virtual time: the same seed gives the same bytes, and costs what it must.
+//! Tests the library in virtual time: a seed gives the same bytes every time, and the costs are as expected.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -20,13 +20,13 @@ fn a_commit_costs_one_round_trip_and_three_messages_per_follower() {
     assert!(latencies.iter().all(|&latency| latency == 20 * MILLISECOND), "{latencies:?}");
     run_for(&mut *simulation, Duration::from_secs(1));
     let traffic = simulation.observe().total() - before;
-    // The entry, its acceptance, and the decision.
+    // Three messages per follower: the entry, its acceptance, and the decision.
     assert_eq!(traffic.of(MessageKind::Protocol).messages, 100 * 3 * 4);
     assert_eq!(traffic.of(MessageKind::Heartbeat).messages, 0);
 }
 
 #[test]
-fn a_follower_can_pass_a_command_on_and_sends_its_client_on_if_the_leader_is_gone() {
+fn follower_forwards_commands_and_redirects_if_the_leader_fails() {
     let sent_on = |flag: f64, loses_leader: bool| {
         let usual = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
         let spec =
@@ -43,19 +43,19 @@ fn a_follower_can_pass_a_command_on_and_sends_its_client_on_if_the_leader_is_gon
 }
 
 #[test]
-fn heartbeats_go_from_each_to_each_once_a_round() {
+fn all_pairs_exchange_heartbeats_once_per_round() {
     let spec = SimulationSpec::uniform(5, Duration::from_millis(1), 1);
     let mut simulation = Omnipaxos.simulate(&spec).unwrap();
     run_for(&mut *simulation, Duration::from_secs(1));
     let before = simulation.observe().total();
     run_for(&mut *simulation, 10 * spec.timing.election_min / 2);
     let traffic = simulation.observe().total() - before;
-    // A request and its answer for each of the ordered pairs.
+    // Each ordered pair of replicas exchanges a request and a response.
     assert_eq!(traffic.of(MessageKind::Heartbeat).messages, 10 * 2 * 5 * 4);
     assert_eq!(traffic.of(MessageKind::Protocol).messages, 0);
 }
 
-/// Whenever in a round it crashes.
+/// This holds wherever in a round the crash occurs.
 #[test]
 fn a_leader_is_replaced_two_to_three_rounds_after_its_crash() {
     let spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
@@ -76,7 +76,7 @@ fn a_leader_is_replaced_two_to_three_rounds_after_its_crash() {
     assert!(near(earliest, shortest) && near(latest, longest), "{outages:?}");
 }
 
-/// The leader's write comes before its followers': the library counts what it has written.
+/// The leader flushes before its followers do, because the library treats every write as durable.
 #[test]
 fn a_durable_commit_waits_for_two_flushes_in_a_row() {
     let mut spec = quiet(SimulationSpec::uniform(3, Duration::from_millis(10), 1));
@@ -111,7 +111,7 @@ fn a_batch_of_the_library_waits_until_it_is_full_or_flushed() {
     spec.settings = settings(&Omnipaxos, &[("batch_commands", 4.0), ("flush_batch_ticks", 1.0)]);
     let mut simulation = Omnipaxos.simulate(&spec).unwrap();
     let alone = closed_loop(&mut *simulation, 0..10);
-    // The leader keeps it back until its tick, and the followers until theirs, ten milliseconds later.
+    // The leader holds a single command until its next tick, and the followers until theirs, ten milliseconds later.
     assert!(alone.iter().all(|latency| (20..=21).contains(&(latency / MILLISECOND))), "{alone:?}");
     let now = simulation.now();
     for id in 10..14 {
@@ -123,16 +123,16 @@ fn a_batch_of_the_library_waits_until_it_is_full_or_flushed() {
     assert_agree(&*simulation, 3, 14);
 }
 
-/// Without a message after the lost one, nothing tells the library but the new connection.
+/// If no message follows the lost one, only the reconnection tells the library about the loss.
 #[test]
-fn what_a_healed_link_had_lost_is_asked_for_at_both_ends() {
+fn lost_messages_are_recovered_when_a_link_heals() {
     let spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
     for loss in [None, Some(1.0)] {
         let mut simulation = Omnipaxos.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..10);
         let leader = simulation.observe().leader.unwrap();
         for peer in ReplicaId::all(3).filter(|&peer| peer != leader) {
-            // Only the followers' answers are lost, so only they have something to say again.
+            // Only the followers' responses are lost, so only the followers have something to resend.
             let (from, to) = (peer, leader);
             simulation
                 .inject(match loss {
@@ -143,7 +143,7 @@ fn what_a_healed_link_had_lost_is_asked_for_at_both_ends() {
         }
         let now = simulation.now();
         simulation.submit(now, Command::new(CommandId(10), b""), NEVER);
-        // Shorter than any election.
+        // This is shorter than any election timeout.
         run_for(&mut *simulation, Duration::from_millis(50));
         assert_eq!(simulation.take_answers(), []);
         simulation.inject(Fault::Heal).unwrap();
@@ -154,7 +154,7 @@ fn what_a_healed_link_had_lost_is_asked_for_at_both_ends() {
 }
 
 #[test]
-fn a_replica_beyond_the_kept_log_gets_the_application_s_state() {
+fn replica_behind_the_retained_log_gets_a_snapshot() {
     let mut spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
     spec.durable = true;
     let mut simulation = Omnipaxos.simulate(&spec).unwrap();
@@ -175,14 +175,14 @@ fn a_replica_beyond_the_kept_log_gets_the_application_s_state() {
     assert!(transfer.messages > 0);
     // Less than half of the entries are left to be sent one by one.
     assert!(transfer.bytes < 25_000 * 17, "{transfer:?}");
-    // What it was given it finds again in its own log.
+    // The replica recovers the received state from its own log.
     simulation.inject(Fault::Crash(ReplicaId(2))).unwrap();
     simulation.inject(Fault::Restart(ReplicaId(2))).unwrap();
     run_for(&mut *simulation, Duration::from_secs(2));
     assert_agree(&*simulation, 3, 50_010);
 }
 
-/// Enough bytes for the logs to be rewritten.
+/// The test writes enough bytes for the logs to be rewritten.
 #[test]
 fn a_rewritten_log_brings_the_whole_cluster_back() {
     let mut spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);

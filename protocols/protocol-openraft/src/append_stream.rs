@@ -1,9 +1,8 @@
-//! Replication streams: many requests under way at once, answered in order.
+//! Replication streams, which have many requests in flight and answer them in order.
 //!
-//! The network may lose, double and reorder messages. Requests are numbered and put back in order
-//! before the library sees them; a success holds for all requests before it, so a lost answer is
-//! made up for by the next. For a lost request the stream is given up, and the library starts
-//! another from what the follower is known to have.
+//! The network may lose, duplicate and reorder messages. Requests are numbered and put back in order before the library
+//! sees them. A success also acknowledges all earlier requests, so the next response makes up for a lost one. If a
+//! request is lost, the stream is abandoned, and the library starts another from the follower's last known entry.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -30,18 +29,18 @@ type AppendResult = StreamAppendResult<TypeConfig>;
 type Moment = InstantOf<TypeConfig>;
 type Sleep = SleepOf<TypeConfig>;
 
-/// Requests that may overtake a missing one before it counts as lost.
+/// The number of later requests that may overtake a missing one before it counts as lost.
 const HELD_BACK: usize = 16;
 
-/// What comes back to the sender of a stream.
+/// A reply to the sender of a stream.
 pub(crate) enum Reply {
     /// The result of one request.
     Result(u64, AppendResult),
-    /// The receiver misses a request.
+    /// The receiver has detected a lost request.
     Broken,
 }
 
-/// The sender's end.
+/// The sender's end of a stream.
 pub(crate) struct Outgoing<S> {
     endpoint: Arc<Endpoint>,
     to: ReplicaId,
@@ -49,10 +48,10 @@ pub(crate) struct Outgoing<S> {
     input: S,
     input_ended: bool,
     replies: mpsc::UnboundedReceiver<Reply>,
-    /// Requests sent, and how many of them are answered.
+    /// The numbers of sent and of answered requests.
     sent: u64,
     answered: u64,
-    /// When the oldest unanswered request was sent, or the latest answer came.
+    /// The time when the oldest unanswered request was sent, or when the latest response arrived.
     progress: Moment,
     alarm: Pin<Box<Sleep>>,
 }
@@ -61,7 +60,7 @@ impl<S> Outgoing<S>
 where
     S: Stream<Item = Request> + OptionalSend + Unpin + 'static,
 {
-    /// Sends the requests as they come, and yields their results.
+    /// Sends the requests as they arrive, and yields their results.
     pub(crate) fn start(
         endpoint: Arc<Endpoint>,
         to: ReplicaId,
@@ -83,7 +82,7 @@ where
         Box::pin(stream::unfold(Some(outgoing), async |outgoing| {
             let mut outgoing = outgoing?;
             let result = outgoing.next_result().await?;
-            // The library starts another stream after anything but a success.
+            // The library starts another stream after any result other than a success.
             let rest = matches!(result, Ok(Ok(_))).then_some(outgoing);
             Some((result, rest))
         }))
@@ -95,8 +94,8 @@ where
             if waiting == 0 && self.input_ended {
                 return None;
             }
-            // Requests are taken before any error is given: the library waits out its backoff
-            // inside `input`, and a stream that failed without taking one would fail again at once.
+            // Take requests before returning any error. The library waits out its backoff inside `input`, so a stream
+            // that failed without taking a request would fail again at once.
             tokio::select! {
                 biased;
                 Some(reply) = self.replies.recv() => match reply {
@@ -123,8 +122,9 @@ where
                         let timeout = timed_out(self.endpoint.id, self.to, RPCTypes::AppendEntries, patience);
                         return Some(Err(timeout.into()));
                     }
-                    // Moved only when it rings, because tokio's timers are costly to move. `GatedRuntime` would skip
-                    // a very short sleep in virtual time, and this loop would never end.
+                    // The timer is reset only when it fires, because resetting tokio's timers is costly. `GatedRuntime`
+                    // is not used, because it would skip a very short sleep in virtual time and this loop would never
+                    // end.
                     self.alarm.set(TokioRuntime::sleep_until(self.progress + patience));
                 }
             }
@@ -148,7 +148,7 @@ impl<S> Drop for Outgoing<S> {
     }
 }
 
-/// The receiver's end. A later stream of the same sender takes its place.
+/// The receiver's end of a stream. A later stream from the same sender replaces it.
 pub(crate) struct Incoming {
     pub(crate) stream: u64,
     next: u64,
@@ -167,7 +167,7 @@ impl Incoming {
         let (sender_of_results, raft) = (endpoint.clone(), raft.clone());
         endpoint.spawn(async move {
             let mut results = std::pin::pin!(raft.stream_append(requests).enumerate());
-            // An error means that the replica stopped, and says nothing any more.
+            // An error means that the replica has stopped, so it sends no more responses.
             while let Some((sequence, Ok(result))) = results.next().await {
                 sender_of_results.send(from, Rpc::Appended { stream, sequence: sequence as u64, result });
             }
@@ -175,7 +175,7 @@ impl Incoming {
         Incoming { stream, next: 0, ahead: BTreeMap::new(), requests: sender }
     }
 
-    /// Takes a request that arrived; false when one before it must be lost.
+    /// Accepts a request. Returns `false` if an earlier request must have been lost.
     pub(crate) fn take(&mut self, sequence: u64, request: Request) -> bool {
         if sequence != self.next {
             if sequence > self.next {
@@ -192,7 +192,7 @@ impl Incoming {
 
     fn feed(&mut self, request: Request) {
         self.next += 1;
-        // The library gives up a stream after anything but a success, and so will the sender.
+        // Sending fails if the library has abandoned the stream after an error. The sender then abandons it too.
         self.requests.send(request).ok();
     }
 }
@@ -239,7 +239,7 @@ mod tests {
 
     type Sent = mpsc::UnboundedReceiver<Rpc>;
 
-    /// A leader's endpoint, and what it sends to a peer that answers only when the test does.
+    /// Returns a leader's endpoint, and the messages that it sends to a peer. The test supplies the peer's responses.
     async fn endpoint(patience: Duration) -> (Arc<Endpoint>, Sent) {
         let (sender, sent) = mpsc::unbounded_channel();
         let nobody: Inbox<Rpc> = Box::new(|_, _| {});
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_window_of_requests_goes_out_before_any_answer_and_answers_open_it() {
+    async fn window_limits_unanswered_requests_and_answers_advance_it() {
         let (endpoint, mut sent) = endpoint(Duration::from_secs(60)).await;
         let mut results = Outgoing::start(endpoint.clone(), PEER, endless());
         let answer = |stream, sequence: u64| {
@@ -288,7 +288,7 @@ mod tests {
                 assert_eq!(next_sent(&mut sent).await.1, expected);
             }
             assert!(sent.try_recv().is_err(), "the window is full");
-            // The answers to 0 and 1 are lost; the one to 2 stands for them, and comes twice.
+            // The responses to 0 and 1 are lost. The response to 2 covers them, and arrives twice.
             let stream = 1;
             answer(stream, 2);
             answer(stream, 2);
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_silent_peer_is_given_up_after_something_was_sent() {
+    async fn stream_times_out_only_with_unanswered_requests() {
         let (endpoint, mut sent) = endpoint(Duration::from_millis(10)).await;
         let mut results = Outgoing::start(endpoint.clone(), PEER, endless());
         assert!(matches!(results.next().await, Some(Err(RPCError::Timeout(_)))));

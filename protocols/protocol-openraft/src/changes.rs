@@ -1,4 +1,4 @@
-//! What an operator asks of a replica, by the library's own calls: joint consensus, transfer of the lead, snapshots.
+//! Executes an operator's changes through the library's API: joint consensus, leadership transfer and snapshots.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,20 +12,20 @@ use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
 use crate::types::Raft;
 
-/// A learner that lacks no more entries than these has caught up.
+/// A learner that lags by at most this many entries has caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
-/// After so long a wait for a learner is given up, as the operator may want other members by now.
+/// The timeout for a learner to catch up. It is short, because the operator may have asked for other members meanwhile.
 const LEARNING: Duration = Duration::from_millis(500);
-/// For a snapshot to be taken, and for the log before it to be dropped.
+/// The timeout for taking a snapshot, and for purging the log that it covers.
 const COMPACTING: Duration = Duration::from_secs(120);
 
-/// Carries out the changes of one life of a replica.
+/// The executor of changes for one replica, from its start to its crash.
 #[derive(Clone)]
 pub(crate) struct Changes {
     raft: Raft,
     application: Application,
     log: LogStore,
-    /// One change of members at a time, and one compaction, however often they are asked for.
+    /// The permits that allow one membership change and one compaction at a time, however often they are requested.
     turns: Arc<[Semaphore; 2]>,
     keeps_learners: bool,
 }
@@ -42,7 +42,8 @@ impl Changes {
         }
     }
 
-    /// Asks for a snapshot whenever a log on disk has grown by this many bytes: the library's own policy counts entries.
+    /// Triggers a snapshot whenever an on-disk log has grown by this many bytes. The library's own policy counts
+    /// entries.
     pub(crate) fn compact_every(&self, bytes: usize, tasks: &GatedTasks) {
         let Some(watcher) = self.log.compact_every(bytes) else { return };
         let (raft, log) = (self.raft.clone(), self.log.clone());
@@ -56,7 +57,7 @@ impl Changes {
         });
     }
 
-    /// Begins a change. The operator sees that one has failed, and asks again.
+    /// Starts a change in the background. If it fails, the operator notices and asks again.
     pub(crate) fn begin(&self, change: Change, tasks: &GatedTasks) {
         let this = self.clone();
         tasks.spawn(async move {
@@ -78,7 +79,8 @@ impl Changes {
         if members.get_joint_config()[..] == [wanted.clone()] {
             return Some(());
         }
-        // A leader whose removal is committed still takes a change, but one of the library's debug assertions forbids that.
+        // A leader whose removal is committed would still accept a change, but a debug assertion in the library forbids
+        // that.
         if !now.committed_membership_config.voter_ids().any(|voter| voter == now.id) {
             members.get_node(&now.id)?;
         }
@@ -86,7 +88,7 @@ impl Changes {
             if members.get_node(&new).is_none() {
                 self.raft.add_learner(new, (), false).await.ok()?;
             }
-            // The library's own wait takes a learner without any entry for caught up while the log is short.
+            // While the log is short, the library's own wait would consider a learner without any entries caught up.
             let waiting = self.raft.wait(Some(LEARNING));
             let caught_up = waiting.metrics(
                 |now| {

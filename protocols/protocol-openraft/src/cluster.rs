@@ -18,14 +18,14 @@ use crate::reads::Reads;
 use crate::replica::{Life, Node, Origin, offer_to};
 use crate::types::Rpc;
 
-/// Replicas on the current runtime.
+/// A cluster whose replicas run on the current runtime.
 pub(crate) struct OpenraftCluster {
     nodes: Arc<Vec<Arc<Node>>>,
     origin: Origin,
     storage: StorageSpec,
     client: Arc<SharedClient>,
     client_task: JoinHandle<()>,
-    /// Whether the other replicas are in other processes, whose coordinator knows which of them run.
+    /// Whether the other replicas run in other processes. Only their coordinator then knows which of them are up.
     is_apart: bool,
     lives: Mutex<Vec<Option<Life>>>,
 }
@@ -71,8 +71,8 @@ impl OpenraftCluster {
             let life = if Seat::is_here(id) { Some(self.start(id).await?) } else { None };
             lives.push(life);
         }
-        // Only a new cluster is given its members; one that is launched on old logs knows them. The
-        // replica that gets them leads first.
+        // Only a new cluster is initialised with its members, because existing logs already contain them. The replica
+        // that is initialised becomes the first leader.
         match lives.first() {
             Some(Some(first)) if lives.iter().flatten().all(|life| life.new) => {
                 let members: BTreeMap<u64, ()> = (0..self.nodes.len() as u64).map(|id| (id, ())).collect();
@@ -106,7 +106,7 @@ impl OpenraftCluster {
         if self.nodes[id.index()].live.load(Relaxed) {
             return Err(FaultError::is_running(fault, id));
         }
-        // One that stopped by itself still has to be cleared away.
+        // A replica that stopped on a failure still has to be cleaned up.
         if let Some(life) = lives[id.index()].take() {
             life.crash().await;
         }
@@ -116,7 +116,7 @@ impl OpenraftCluster {
         Ok(())
     }
 
-    /// An action on a live replica.
+    /// Applies a fault to a replica, or fails if the replica is down.
     async fn with_life(
         &self,
         fault: Fault,

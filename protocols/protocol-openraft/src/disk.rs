@@ -1,4 +1,4 @@
-//! The storage behind a replica's log, which also counts what is written to it.
+//! The storage behind a replica's log. It also counts the writes.
 
 use std::io;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::log_store::Record;
 
 #[derive(Default)]
 pub(crate) enum Disk {
-    /// Nothing is written, and a sync ends at once.
+    /// No storage. Nothing is written, and a sync completes at once.
     Memory(Arc<CounterCell>),
     Wal(Wal, Arc<CounterCell>),
     /// The log of the tokio host, which does the counting.
@@ -18,7 +18,7 @@ pub(crate) enum Disk {
         port: Port,
         is_durable: bool,
     },
-    /// The replica has crashed. What the library still writes is lost.
+    /// The replica has crashed. Any further writes by the library are lost.
     #[default]
     Closed,
 }

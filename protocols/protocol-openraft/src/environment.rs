@@ -24,7 +24,7 @@ pub trait Environment: Copy + Debug + Default + Ord + Send + Sync + 'static {
     type Tasks: Send + Sync + 'static;
     #[doc(hidden)]
     type Journal: Send + 'static;
-    /// The right to answer one request.
+    /// The handle for answering one request.
     type Ticket: Ticket<Self>;
     /// A point in time in the state machine's answers.
     type Moment: Copy + Debug + Send + Sync + 'static;
@@ -42,18 +42,19 @@ pub trait Environment: Copy + Debug + Default + Ord + Send + Sync + 'static {
     fn show(_step: impl FnOnce() -> Step) {}
 }
 
-/// The right to answer one request. If it is dropped unused, as when the library stops, the request goes back to its client.
+/// The handle for answering one request. If it is dropped unused, for example when the library stops, the request goes
+/// back to its client.
 pub trait Ticket<E: Environment>: Send + 'static {
-    /// Notes that the library has committed the request.
+    /// Records that the library has committed the request.
     fn committed(&mut self);
 
     /// Answers the request with the library's result.
     fn complete(self, result: ClientWriteResult<TypeConfig<E>>);
 
-    /// Answers a read, once the application holds all that the read has to see.
+    /// Answers a read. Call this once the application has applied all entries that the read must see.
     fn read(self);
 
-    /// Sends the client to another replica.
+    /// Redirects the client to another replica.
     fn refuse(self, leader: Option<ReplicaId>);
 }
 

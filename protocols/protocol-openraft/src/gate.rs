@@ -1,9 +1,8 @@
-//! Lets one replica stand still while the others on the same runtime go on.
+//! Pauses one replica while the other replicas on the same runtime continue.
 //!
-//! The library spawns tasks of its own, and those spawn more. Whatever is spawned through its runtime
-//! stands behind the gate of the task that spawned it, so that all tasks of a replica stand behind one
-//! gate. A closed gate does not poll them: they handle nothing and their timers, though they run out,
-//! wake nothing.
+//! The library spawns its own tasks, and those spawn more. Every task that is spawned through the library's runtime
+//! inherits the gate of its parent, so all tasks of a replica share one gate. While the gate is closed its tasks are
+//! not polled: they handle no messages, and their timers expire without effect.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -20,28 +19,28 @@ use rand_gossip::SeedableRng;
 use rand_gossip::rngs::{StdRng, SysRng};
 use tokio::runtime::Handle;
 
-/// The time within which the library batches the reports of its log.
+/// The interval within which the library batches its log's progress reports.
 const SHORTEST_SLEEP: Duration = Duration::from_micros(1);
 
 tokio::task_local! {
     static GATE: Arc<Gate>;
 }
 
-/// The gate of one life of one replica.
+/// The gate that pauses all tasks of one replica. A restarted replica gets a new one.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
     closed: AtomicBool,
-    /// Tasks that wanted to go on meanwhile.
+    /// The tasks that were woken while the gate was closed.
     waiting: Mutex<Vec<Waker>>,
 }
 
 impl Gate {
-    /// From now on no task behind the gate is polled; a poll that is under way on another thread ends.
+    /// Stops polling the gate's tasks. A poll that is in progress on another thread still completes.
     pub(crate) fn close(&self) {
         self.closed.store(true, Relaxed);
     }
 
-    /// Lets all tasks go on.
+    /// Resumes all tasks.
     pub(crate) fn open(&self) {
         let waiting = {
             let mut waiting = locked(&self.waiting);
@@ -55,8 +54,8 @@ impl Gate {
         self.closed.load(Relaxed)
     }
 
-    /// Puts a future behind this gate, with all that it spawns through the library's runtime.
-    /// It is boxed so that tokio's tasks are compiled once for each type of output, not of future.
+    /// Puts a future behind this gate, together with all tasks that it spawns through the library's runtime. The future
+    /// is boxed, so that tokio's task code is compiled once per output type instead of once per future type.
     pub(crate) fn guard<'a, T>(
         self: &Arc<Self>,
         mut future: BoxFuture<'a, T>,
@@ -74,7 +73,7 @@ impl Gate {
             return Poll::Ready(());
         }
         let mut waiting = locked(&self.waiting);
-        // It may have been opened in between, and nothing would wake this task.
+        // Check again under the lock. If the gate was opened in between, nothing would wake this task.
         if !self.is_closed() {
             return Poll::Ready(());
         }
@@ -85,16 +84,16 @@ impl Gate {
     }
 }
 
-/// Where the tasks of one life of a replica run.
+/// The spawner for the tasks of one replica, from its start to its crash.
 #[derive(Debug)]
 pub struct GatedTasks {
     runtime: Handle,
-    /// They stand behind it.
+    /// The gate that pauses the tasks.
     pub(crate) gate: Arc<Gate>,
 }
 
 impl GatedTasks {
-    /// Tasks on the current runtime, behind a gate that is open.
+    /// Creates a spawner on the current runtime, with an open gate.
     pub(crate) fn on_current_runtime() -> Self {
         GatedTasks { runtime: Handle::current(), gate: Arc::default() }
     }
@@ -129,7 +128,7 @@ impl AsyncRuntime for GatedRuntime {
         let future: BoxFuture<'static, _> = Box::pin(future);
         match GATE.try_with(Arc::clone) {
             Ok(gate) => TokioRuntime::spawn(gate.guard(future)),
-            // The bare library is not paused, and the host pauses a replica by itself.
+            // No gate is needed: the bare library is never paused, and the tokio host pauses a replica itself.
             Err(_) => TokioRuntime::spawn(future),
         }
     }
@@ -139,8 +138,9 @@ impl AsyncRuntime for GatedRuntime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        // Tokio rounds a sleep up to the next millisecond. Real work takes longer than a microsecond, so the library rarely asks
-        // for such a sleep; simulated work takes no time, and would pay for it at every other flush.
+        // Tokio rounds a sleep up to the next millisecond. Real work takes longer than a microsecond, so the library
+        // rarely asks for such a short sleep. Simulated work takes no time, so every other flush would be delayed by
+        // the rounding.
         if is_virtual_time() && deadline <= Self::Instant::now() + SHORTEST_SLEEP {
             return TokioRuntime::sleep_until(deadline - Duration::from_millis(2));
         }
@@ -166,7 +166,8 @@ impl AsyncRuntime for GatedRuntime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        // The thread's generator would carry state from one simulation to the next, whereas the host derives the system's from the seed.
+        // The thread-local generator would carry state from one simulation to the next, whereas the host derives the
+        // system's generator from the seed.
         let seeded = is_virtual_time().then(|| StdRng::try_from_rng(&mut SysRng).ok()).flatten();
         seeded.unwrap_or_else(|| StdRng::from_rng(&mut TokioRuntime::thread_rng()))
     }
@@ -189,9 +190,9 @@ mod tests {
 
     use super::*;
 
-    /// Counts what a task, and one that it spawned, handle.
+    /// Checks which messages a task and its child task handle.
     #[tokio::test]
-    async fn a_closed_gate_stops_a_task_and_what_it_spawned_and_no_one_else() {
+    async fn closed_gate_pauses_only_a_task_and_its_children() {
         let gate = Arc::new(Gate::default());
         let (post, mut inbox) = mpsc::unbounded_channel::<u32>();
         let (pass_on, mut passed_on) = mpsc::unbounded_channel();

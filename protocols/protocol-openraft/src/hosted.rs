@@ -65,7 +65,8 @@ impl Hosted {
         let Boot { id, replicas, application, records } = boot;
         let log = LogStore::on_host(id, port.clone(), setup.is_durable, records)
             .map_err(|error| LaunchError::Library(error.to_string()))?;
-        // A first replica that crashed before its members were durable has not asked for a vote, and begins again.
+        // If the first replica crashed before the membership was durable, it has not requested votes yet and can start
+        // over.
         let founds_cluster = id == ReplicaId(0) && log.is_pristine();
         let machine = StateMachine::new(application.clone(), log.clone()).slowed(&setup.settings);
         let (carrier, tasks) = (Carrier::Host(port.clone()), GatedTasks::on_current_runtime());
@@ -85,7 +86,7 @@ impl Hosted {
         if founds_cluster {
             let (raft, members) =
                 (raft.clone(), BTreeMap::from_iter((0..replicas as u64).map(|id| (id, ()))));
-            // It is refused only if another leader has been faster.
+            // This is refused only if another leader was elected first.
             endpoint.spawn(async move { drop(raft.initialize(members).await) });
         }
         let (server, data, reads) = (raft.server_metrics(), raft.data_metrics(), Reads::of(&setup.settings));
@@ -97,7 +98,7 @@ impl Library for Hosted {
     type Message = Rpc;
     type Record = Record;
 
-    // The endpoint matches answers itself, because the real-time cluster needs that too.
+    // The endpoint matches responses to calls itself, because the real-time cluster needs that too.
     const MAKES_CALLS: bool = false;
 
     fn propose(&mut self, commands: Vec<Command>) {
@@ -121,7 +122,8 @@ impl Library for Hosted {
         self.changes.begin(change, &self.endpoint.tasks);
     }
 
-    /// The library's metrics are out of date while it waits for its log, and then only the log is shown.
+    /// Fills in the inner state. The library's metrics are stale while it waits for its log, so only the log is shown
+    /// then.
     fn show_state(&self, state: &mut InnerState) {
         let last = self.log.show(state);
         let (server, data) = (self.server.borrow_watched(), self.data.borrow_watched());
@@ -167,8 +169,8 @@ async fn write_all(raft: Raft, port: Port, mut queue: mpsc::UnboundedReceiver<Ve
     }
 }
 
-/// Reports terms and leaders. A leader that has lost its quorum reports no leader, so that its pending commands go back to their
-/// clients.
+/// Reports terms and leaders. A leader that has lost its quorum reports no leader, so that its pending commands go back
+/// to their clients.
 async fn report_views(raft: Raft, port: Port, log: LogStore, lease: Duration) {
     let (mut metrics, mut reported) = (raft.server_metrics(), None);
     loop {

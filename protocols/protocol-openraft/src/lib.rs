@@ -1,10 +1,10 @@
 //! `openraft` as a protocol of consensus-bench.
 //!
 //! The library owns its tasks and timers, so in real time this crate implements [`Cluster`] itself, from the same
-//! pieces that drive every other protocol: the shared [`Network`](protocol_core::Network) carries its
-//! calls, the shared [`SharedClient`](protocol_core::SharedClient) its commands, a
-//! [`Wal`](protocol_core::Wal) its log. In virtual time it runs on the tokio host instead. See
-//! the README for upstream version, settings and limits.
+//! pieces that drive every other protocol: the shared [`Network`](protocol_core::Network) carries the library's RPCs,
+//! the shared [`SharedClient`](protocol_core::SharedClient) submits commands, and a [`Wal`](protocol_core::Wal) stores
+//! the log. In virtual time the library runs on the tokio host instead. See the README for the upstream version,
+//! settings and limits.
 //!
 //! [`TypeConfig`], [`LogStore`] and [`StateMachine`] are public so that the bare library can be
 //! measured with the same log and the same application, but without this crate's network and client.
@@ -75,7 +75,7 @@ const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
     .about("1: a leader that hears no majority stops its heartbeats, so that the others can elect a new one")
     .trades("whether a leader that has lost its quorum gives way");
 
-/// Followers grant a leader half of the longest time-out as a lease, in which it has to be heard from again.
+/// Requires a heartbeat within every lease. Followers grant a leader a lease of half the longest election timeout.
 const LEASE: Constraint = Constraint {
     says: "heartbeat_ms < election_min_ms / 2",
     broken: |Situation { timing, .. }| lease_is_broken(*timing),
@@ -90,7 +90,7 @@ fn lease_is_broken(Timing { heartbeat, election_min, .. }: Timing) -> Option<Str
     })
 }
 
-/// openraft.
+/// The protocol `openraft`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Openraft;
 
@@ -101,8 +101,8 @@ impl Protocol for Openraft {
             implementation: "openraft 0.10.0-alpha.37",
             tolerates: |n, _| n.saturating_sub(1) / 2,
             commit_means: "in the log of a majority, durably when the storage is, and applied by the leader",
-            // The library keeps its quorum sets to itself, and only shows who votes: all replicas. Of those
-            // each step takes a majority.
+            // The library does not expose its quorum sets, only its voters, which are all replicas. Each step needs a
+            // majority of them.
             quorums: |n, _| Ok(Quorums::from([("commit", n / 2 + 1), ("election", n / 2 + 1)])),
             floors: |n| Floors::without_cryptography(2.0 * n.saturating_sub(1) as f64, 2.0),
             tunables: &[
@@ -122,14 +122,14 @@ impl Protocol for Openraft {
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
                 Operation::KEYS,
-                // Varied schedules draw in this order, so new tunables come last.
+                // Randomised schedules draw values in this order, so new tunables must come last.
                 Timing::PRE_VOTE,
                 Change::LASTING_LEARNERS,
                 Application::DELAY,
                 CHECK_QUORUM,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
-            // Its assertions allocate.
+            // The library's assertions allocate.
             particulars: Particulars { heap_varies: true, ..Particulars::default() },
             ..Descriptor::new("openraft", Family::Raft)
         }
@@ -163,7 +163,8 @@ impl Protocol for Openraft {
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         check_size(&self.descriptor(), spec.replicas)?;
         let links = || spec.links.iter().flatten();
-        // Jitter may make a heartbeat's answer late now and then, which is for the simulation to show.
+        // Jitter is ignored here. It may occasionally delay a heartbeat's response, and the simulation should show
+        // that.
         let slowest = links().map(|link| link.delay).max().unwrap_or_default();
         let config = configure(spec.timing, &spec.settings, slowest)?;
         let bandwidth = links().filter_map(|link| link.bandwidth).min_by(f64::total_cmp);
@@ -171,22 +172,22 @@ impl Protocol for Openraft {
         hosted::replicas(&spec.into(), config, carriage)?.simulate(spec)
     }
 
-    // `launch` and `simulate` also know the links, and check the times against them.
+    // Unlike this function, `launch` and `simulate` know the links and check the timing against them.
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let config = configure(spec.timing, &spec.settings, Duration::ZERO)?;
         hosted::replicas(&spec, config, carriage(spec.timing, &spec.settings, None))
     }
 }
 
-/// The library's configuration for a launch, or why the launch makes no sense.
+/// Returns the library's configuration for a launch, or an error if the timing or the settings are invalid.
 pub fn config(spec: &LaunchSpec) -> Result<Config, LaunchError> {
     configure(spec.timing, &spec.settings, spec.network.link.delay + spec.network.link.jitter)
 }
 
-/// How the library's calls are carried, over links whose slowest has this bandwidth in bytes per second.
+/// Returns the transport settings for the library's RPCs. `bandwidth` is that of the slowest link, in bytes per second.
 fn carriage(timing: Timing, settings: &Settings, bandwidth: Option<f64>) -> Carriage {
     Carriage {
-        // Long after any healthy answer, and before a follower could think of an election.
+        // This is much longer than a healthy response takes, and shorter than any follower's election timeout.
         patience: timing.election_min / 2,
         pause: timing.heartbeat,
         window: settings.get(&WINDOW_REQUESTS) as u64,
@@ -195,12 +196,12 @@ fn carriage(timing: Timing, settings: &Settings, bandwidth: Option<f64>) -> Carr
     }
 }
 
-/// The library's shortest and longest election time-out, in milliseconds.
+/// Returns the library's minimum and maximum election timeouts, in milliseconds.
 ///
-/// A follower waits for the end of the leader's lease, which is as long as the longest, and then for a random
-/// time between the two. So the longest is half of the one asked for, and the shortest is what the lease leaves
-/// of the one asked for. But the library wants it to be longer than two heartbeats (its FAQ, "Frequent leader
-/// elections and timeouts"), and gives up votes that take longer.
+/// A follower first waits for the leader's lease to expire, which takes the maximum, and then for a random time between
+/// the minimum and the maximum. The library's maximum is therefore half the requested one, and its minimum is the
+/// requested minimum minus the lease. However, the library needs a minimum of more than two heartbeats (its FAQ,
+/// "Frequent leader elections and timeouts"), and abandons vote requests that take longer than the minimum.
 fn election_timeouts(Timing { heartbeat, election_min, election_max }: Timing) -> (u64, u64) {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let longest = millis(election_max) / 2;
@@ -209,7 +210,7 @@ fn election_timeouts(Timing { heartbeat, election_min, election_max }: Timing) -
     (shortest.min(longest.saturating_sub(1)), longest)
 }
 
-/// The library's configuration for links of which the slowest takes so long one way.
+/// Builds the library's configuration. `one_way` is the delay of the slowest link.
 fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<Config, LaunchError> {
     let whole = |tunable: &Tunable| settings.get(tunable) as u64;
     let Timing { heartbeat, election_min, election_max } = timing;
@@ -236,19 +237,19 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         heartbeat_interval: millis("heartbeat", heartbeat)?,
         election_timeout_min: shortest,
         election_timeout_max: longest,
-        // A snapshot is one message here; the time it takes on a slow link is added to this.
+        // A snapshot is sent as one message. Its transfer time on a slow link is added to this timeout.
         install_snapshot_timeout: millis("longest election time-out", election_max * 2)?,
         max_payload_entries: whole(&MAX_PAYLOAD_ENTRIES),
         max_append_entries: Some(whole(&MAX_APPEND_ENTRIES)),
         api_batch_capacity: whole(&API_BATCH_ENTRIES),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(whole(&SNAPSHOT_INTERVAL_ENTRIES)),
         max_in_snapshot_log_to_keep: whole(&KEPT_ENTRIES),
-        // A restarted leader would lead on without an election, on an application that lags: what
-        // was committed is not in our log.
+        // Otherwise a restarted leader would resume without an election and with a stale application, because this log
+        // does not store the commit index.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(settings.get(&Timing::PRE_VOTE) != 0.0),
-        // The library's leader does not step down. It falls silent for this long, the shortest time that the library
-        // allows, and then tries again.
+        // The library's leader does not step down. It stops sending for this long, which is the shortest time that the
+        // library allows, and then tries again.
         quorum_loss_probe_interval: (settings.get(&CHECK_QUORUM) != 0.0).then_some(2 * longest),
         ..Config::default()
     };

@@ -1,8 +1,7 @@
-//! The log of one replica: entries in memory, and a write-ahead log behind them when they have to
-//! survive a crash.
+//! The log of one replica: entries in memory, backed by a write-ahead log if they have to survive a crash.
 //!
-//! Appends return at once and report when they are durable, so that one flush serves all appends
-//! that queue up behind it. Votes wait: the library answers a candidate once the vote is durable.
+//! Appends return at once and report later that they are durable, so that one flush serves all appends that queue up
+//! behind it. Saving a vote waits for the flush, because the library answers a candidate only once the vote is durable.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -27,14 +26,14 @@ use crate::hosted::Port;
 use crate::marks::Marks;
 use crate::types::{Entry, LogId, SnapshotMeta, TypeConfig, Vote, decode, encode, entries_len, serde_len};
 
-/// A snapshot as it is kept and sent.
+/// A snapshot in the form in which it is stored and sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SavedSnapshot {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: Bytes,
 }
 
-/// What a replica writes to its write-ahead log.
+/// A record in a replica's write-ahead log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Record {
     Entries(Vec<Entry>),
@@ -66,7 +65,7 @@ impl Wire for Record {
 pub struct LogStore<E: Environment = RealTime> {
     id: u64,
     log: Arc<Mutex<Log>>,
-    /// Entries that this replica appended as leader and that are durable.
+    /// The times at which the entries that this replica appended as leader became durable.
     flushed: Arc<Marks>,
     environment: PhantomData<E>,
 }
@@ -74,32 +73,32 @@ pub struct LogStore<E: Environment = RealTime> {
 #[derive(Default)]
 struct Log {
     entries: VecDeque<Entry>,
-    /// How many entries at the front are purged already. They are freed a few with each append:
-    /// thousands at once would show as a pause of the replica, and one of ours.
+    /// The number of entries at the front that are purged but not yet freed. Each append frees a few, because freeing
+    /// thousands at once would make the adapter stall the replica.
     doomed: usize,
     purged: Option<LogId>,
     vote: Option<Vote>,
     snapshot: Option<SavedSnapshot>,
     disk: Disk,
-    /// Bytes of entries written since the log on disk was last rewritten, and how many make it due again.
+    /// The bytes of entries written since the on-disk log was last rewritten, and the threshold for the next rewrite.
     appended_bytes: usize,
     compaction_bytes: usize,
-    /// Told when a rewrite is due, and when the log is closed.
+    /// A signal that is notified when a rewrite is due, and when the log is closed.
     watcher: Option<Arc<Notify>>,
 }
 
 impl LogStore {
-    /// A log that forgets everything in a crash. `counters` count what would have been written.
+    /// Creates a log that loses everything in a crash. `counters` count the writes that a durable log would have made.
     pub fn in_memory(id: ReplicaId, counters: Arc<CounterCell>) -> Self {
         LogStore::of(id, Log { disk: Disk::Memory(counters), ..Log::default() })
     }
 
-    /// Opens or creates the write-ahead log at `path`, and recovers what it holds.
+    /// Opens or creates the write-ahead log at `path`, and recovers its content.
     pub fn open(id: ReplicaId, counters: Arc<CounterCell>, path: &Path) -> io::Result<Self> {
         LogStore::open_on(&FaultyDisk::default(), id, counters, path)
     }
 
-    /// The same on a disk that can be given faults.
+    /// Opens or creates the write-ahead log on a disk that supports fault injection.
     pub(crate) fn open_on(
         disk: &FaultyDisk,
         id: ReplicaId,
@@ -131,7 +130,7 @@ impl LogStore {
         LogStore { id: id.0.into(), log, flushed: Arc::default(), environment: PhantomData }
     }
 
-    /// Whether appends that queue up behind a flush share the next one; nothing in memory.
+    /// Sets whether appends that queue up behind a flush share the next flush. This has no effect on an in-memory log.
     pub fn commit_in_groups(&self, group: bool) {
         if let Disk::Wal(wal, _) = &self.log().disk {
             wal.commit_in_groups(group);
@@ -140,21 +139,21 @@ impl LogStore {
 }
 
 impl<E: Environment> LogStore<E> {
-    /// Whether the log holds nothing, as before a cluster's first launch.
+    /// Returns whether the log is empty, as it is before a cluster's first launch.
     pub(crate) fn is_pristine(&self) -> bool {
         let log = self.log();
         log.next_index() == 0 && log.vote.is_none()
     }
 
-    /// When entries were durable, if the log is on disk.
+    /// Returns the times at which entries became durable, or `None` if the log is not on disk.
     pub(crate) fn flushed(&self) -> Option<Arc<Marks>> {
         self.log().disk.is_durable().then(|| self.flushed.clone())
     }
 
-    /// Closes the write-ahead log once it wrote what it was given; later writes are lost.
+    /// Closes the write-ahead log after its pending writes have finished. Later writes are lost.
     pub(crate) fn close(&self) {
         let open = std::mem::replace(&mut self.log().disk, Disk::Closed);
-        // Dropped here, without the lock: this waits for the log's thread.
+        // Drop it without holding the lock, because dropping waits for the log's thread.
         drop(open);
         self.log().wake_watcher();
     }
@@ -163,8 +162,8 @@ impl<E: Environment> LogStore<E> {
         matches!(self.log().disk, Disk::Closed)
     }
 
-    /// Has a log on disk rewritten only after this many bytes, and not whenever it can be shortened. Returns what is told when
-    /// that [is due](LogStore::needs_snapshot); none in memory.
+    /// Makes an on-disk log wait for this many bytes between rewrites, instead of rewriting at every purge. Returns the
+    /// signal that is notified when a rewrite [is due](LogStore::needs_snapshot), or `None` for an in-memory log.
     pub(crate) fn compact_every(&self, bytes: usize) -> Option<Arc<Notify>> {
         let mut log = self.log();
         log.compaction_bytes = bytes;
@@ -172,13 +171,13 @@ impl<E: Environment> LogStore<E> {
         log.watcher.clone()
     }
 
-    /// Has the log on disk rewritten with the next snapshot, however short it is.
+    /// Makes the next snapshot rewrite the on-disk log, however short the log is.
     pub(crate) fn compact_soon(&self) {
         let mut log = self.log();
         log.appended_bytes = log.appended_bytes.max(log.compaction_bytes);
     }
 
-    /// Whether the log on disk waits for a snapshot to be rewritten with; none once it is closed.
+    /// Returns whether the on-disk log needs a snapshot for a rewrite, or `None` once the log is closed.
     pub(crate) fn needs_snapshot(&self) -> Option<bool> {
         let log = self.log();
         log.disk.is_durable().then(|| log.is_due())
@@ -208,12 +207,12 @@ impl<E: Environment> LogStore<E> {
         last
     }
 
-    /// Keeps a snapshot, durably, replacing an older one. One that was `built_here` covers the beginning of this very log,
-    /// and takes its place on disk if a rewrite is due.
+    /// Stores a snapshot durably, replacing an older one. A snapshot that was `built_here` covers a prefix of this log,
+    /// and replaces that prefix on disk if a rewrite is due.
     pub(crate) async fn save_snapshot(&self, snapshot: SavedSnapshot, built_here: bool) -> io::Result<()> {
         {
             let mut log = self.log();
-            // One that was being built may come after one from the leader that covers more.
+            // A locally built snapshot may finish after a newer one has arrived from the leader.
             if log.snapshot.as_ref().is_some_and(|kept| kept.meta.last_log_id >= snapshot.meta.last_log_id) {
                 return Ok(());
             }
@@ -233,8 +232,7 @@ impl<E: Environment> LogStore<E> {
         durable.await.unwrap_or_else(|_| Err(Disk::closed()))
     }
 
-    /// Counts the commands of an append that this replica makes as leader. Returns the last entry of
-    /// such an append.
+    /// If this replica is the leader, counts the commands of an append and returns its last entry.
     fn count_proposal<'a>(
         &self,
         log: &Log,
@@ -261,7 +259,7 @@ impl<E: Environment> Debug for LogStore<E> {
 }
 
 impl Log {
-    /// Index of the first entry that is kept, or would be.
+    /// Returns the index of the first retained entry, or of the next entry if there is none.
     fn first_index(&self) -> u64 {
         match self.entries.get(self.doomed) {
             Some(first) => first.log_id.index,
@@ -273,7 +271,7 @@ impl Log {
         self.first_index() + (self.entries.len() - self.doomed) as u64
     }
 
-    /// Positions in `entries` of those whose index is in the range.
+    /// Returns the positions in `entries` of the entries whose index is in the range.
     fn positions(&self, range: &impl RangeBounds<u64>) -> Range<usize> {
         let start = match range.start_bound() {
             Bound::Included(&index) => index,
@@ -301,8 +299,8 @@ impl Log {
         self.purged = self.purged.max(Some(upto));
     }
 
-    /// Appends, and frees what was purged at twice the pace. Returns the positions of the new
-    /// entries, or the two indices between which they leave a gap.
+    /// Appends entries, and frees up to twice as many purged ones. Returns the positions of the new entries, or as the
+    /// error the indices on both sides of a gap.
     fn append(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<Range<usize>, (u64, u64)> {
         let (known, next) = (self.entries.len(), self.next_index());
         self.entries.extend(entries);
@@ -351,13 +349,13 @@ impl Log {
         }
     }
 
-    /// Writes the log on disk anew, without the entries up to `covered`. Only that gives their space back.
+    /// Rewrites the on-disk log without the entries up to `covered`. This is the only way to reclaim their space.
     fn rewrite(&mut self, covered: Option<LogId>) {
         self.disk.replace(|| self.records(covered));
         self.appended_bytes = 0;
     }
 
-    /// The records that a restart needs, if the snapshot covers the entries up to this one.
+    /// Returns the records that a restart needs, given that the snapshot covers the entries up to `covered`.
     fn records(&self, covered: Option<LogId>) -> Vec<Record> {
         let vote = self.vote.map(Record::Vote);
         let snapshot = self.snapshot.clone().map(Record::Snapshot);
@@ -430,7 +428,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let mut log = self.log();
         log.truncate_after(last);
-        // Not flushed: should this be lost in a crash, the entries come back and are truncated again.
+        // No flush is needed. If this record is lost in a crash, the entries reappear and are truncated again.
         log.disk.append(|| Record::TruncateAfter(last));
         Ok(())
     }
@@ -438,7 +436,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let mut log = self.log();
         log.purge(upto);
-        // A log that is watched is rewritten with a snapshot, which covers more than a purge does.
+        // A log with a watcher is rewritten at a snapshot instead, which covers more entries than a purge does.
         if log.watcher.is_none() {
             log.rewrite(None);
         } else {

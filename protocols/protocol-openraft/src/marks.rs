@@ -1,8 +1,8 @@
-//! When a replica's entries passed a point on their way, such as the network or the disk.
+//! Records when a replica's entries passed a stage, such as being sent or being flushed.
 //!
-//! The library reports when an entry is committed and when it is applied, but not when it was sent or
-//! flushed. Both pass through this adapter many entries at a time, so the time is noted once for the
-//! last of them and looked up by each.
+//! The library reports when an entry is committed and when it is applied, but not when it was sent or flushed. Both
+//! steps handle entries in batches, so the time is recorded once for the last entry of a batch and looked up for each
+//! entry.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -12,17 +12,17 @@ use protocol_core::locked;
 
 use crate::types::LogId;
 
-/// Marks kept when nothing looks them up, as while nothing is committed. The oldest go first; their
-/// entries count with the next mark, which is later.
+/// The maximum number of marks. It is reached when nothing looks them up, for example while nothing is committed. The
+/// oldest mark is dropped first, and its entries then get the time of the next mark.
 const KEPT_MARKS: usize = 16_384;
 
-/// Points in time by the last entry that had passed. Entries of one leader pass in the order of their
+/// Timestamps, each with the last entry that had passed by then. The entries of one leader pass in the order of their
 /// ids.
 #[derive(Debug, Default)]
 pub(crate) struct Marks(Mutex<VecDeque<(LogId, Instant)>>);
 
 impl Marks {
-    /// Everything up to this entry has passed now. Nothing is noted when it had before.
+    /// Records that all entries up to `last` have passed now. Does nothing if they had passed before.
     pub(crate) fn passed(&self, last: LogId) {
         let mut marks = locked(&self.0);
         if marks.back().is_some_and(|&(known, _)| known >= last) {
@@ -35,12 +35,12 @@ impl Marks {
         marks.push_back((last, Instant::now()));
     }
 
-    /// When this entry had passed, if it has. Entries are looked up in order: what is known of
-    /// earlier ones is forgotten.
+    /// Returns the time at which an entry passed, if it has. Entries must be looked up in order, because the marks of
+    /// earlier entries are discarded.
     pub(crate) fn time_of(&self, entry: LogId) -> Option<Instant> {
         let mut marks = locked(&self.0);
         while marks.front().is_some_and(|&(last, _)| last < entry) {
-            // The latest one stays: it shows what was noted before.
+            // Keep the latest mark, so that `passed` can tell which entries were already recorded.
             if marks.len() == 1 {
                 return None;
             }
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_passes_with_the_first_mark_at_or_behind_it() {
+    fn entry_gets_the_time_of_the_first_covering_mark() {
         let marks = Marks::default();
         assert_eq!(marks.time_of(log_id(1, 1)), None);
         marks.passed(log_id(1, 3));
@@ -77,13 +77,13 @@ mod tests {
         assert_eq!(marks.time_of(log_id(1, 8)), None);
         marks.passed(log_id(1, 7));
         assert_eq!(marks.time_of(log_id(1, 8)), None, "entries that passed before are not noted anew");
-        // A leader of a later term starts behind the entries it found in its log.
+        // A leader of a later term continues after the entries that it found in its log.
         marks.passed(log_id(3, 6));
         assert!(marks.time_of(log_id(3, 6)).is_some());
     }
 
     #[test]
-    fn marks_that_no_one_looks_up_are_few() {
+    fn number_of_marks_is_bounded() {
         let marks = Marks::default();
         (0..2 * KEPT_MARKS as u64).for_each(|index| marks.passed(log_id(1, index)));
         assert_eq!(locked(&marks.0).len(), KEPT_MARKS);

@@ -1,8 +1,8 @@
-//! Carries the library's calls over our network, which loses messages silently.
+//! Carries the library's RPCs over the benchmark's network, which loses messages silently.
 //!
-//! The library calls (request and answer), the network sends (one way). An [`Endpoint`] is one life
-//! of one replica on the network: it numbers calls, matches answers, gives up on answers that do not
-//! come, and serves the calls of others. A replica that crashes takes its endpoint with it.
+//! The library expects request-response calls, whereas the network sends one-way messages. An [`Endpoint`] connects one
+//! replica to the network: it numbers calls, matches responses to them, times out calls without a response, and serves
+//! the calls of other replicas. A crash destroys the replica's endpoint.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -29,44 +29,44 @@ use crate::hosted::Port;
 use crate::marks::Marks;
 use crate::types::{Answer, Question, Raft, Rpc, Snapshot, TypeConfig};
 
-/// A follower answers a snapshot when it has saved it, at least as fast as this.
+/// The lowest assumed rate at which a follower saves a snapshot. The follower responds only after saving it.
 const SLOW_DISK_BYTES_PER_S: u64 = 10_000_000;
 
 pub(crate) type CallError = RPCError<TypeConfig>;
 
-/// How the library's calls are carried; the same for all replicas.
+/// The transport settings for the library's RPCs, which all replicas share.
 #[derive(Clone, Debug)]
 pub(crate) struct Carriage {
-    /// The library gets an error for a replication stream when an answer takes longer than this.
+    /// The timeout for a response in a replication stream.
     pub(crate) patience: Duration,
-    /// The library waits so long before it tries an unreachable replica again.
+    /// The delay before the library retries an unreachable replica.
     pub(crate) pause: Duration,
-    /// Requests of a replication stream that may wait for their answers.
+    /// The maximum number of unanswered requests in a replication stream.
     pub(crate) window: u64,
-    /// Bytes per second of the slowest link, if it has a limit: to compute how long a snapshot takes.
+    /// The bytes per second of the slowest link, if it has a limit. It determines the timeout for a snapshot.
     pub(crate) bandwidth: Option<f64>,
-    /// Numbers calls and streams, across all lives of all replicas, so that a late answer never
-    /// matches the call of a later life.
+    /// The counter for the numbers of calls and streams. All replicas share it across restarts, so that a late response
+    /// never matches a call made after a restart.
     pub(crate) numbers: Arc<AtomicU64>,
 }
 
-/// Carries messages one way; they may be lost.
+/// The transport for one-way messages, which may be lost.
 pub(crate) enum Carrier {
     Network(Network<Rpc>),
     Host(Port),
 }
 
-/// One life of one replica on the network.
+/// The network endpoint of one replica, from its start to its crash.
 pub(crate) struct Endpoint {
     pub(crate) id: ReplicaId,
     carrier: Carrier,
     pub(crate) carriage: Carriage,
     pub(crate) tasks: GatedTasks,
-    /// Whether messages wait, because the replica stands still or has yet to handle those before.
+    /// Whether incoming messages are queued, because the replica is paused or has yet to handle its backlog.
     waits: AtomicBool,
     backlog: Mutex<VecDeque<(ReplicaId, Rpc)>>,
     raft: OnceLock<Raft>,
-    /// Entries that were sent to a first peer.
+    /// The times at which entries were first sent to any peer.
     pub(crate) sent: Arc<Marks>,
     open: AtomicBool,
     asked: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
@@ -75,7 +75,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// An endpoint for a replica that has yet to be built on it.
+    /// Creates an endpoint. The replica is attached later with `serve_with`.
     pub(crate) fn new(id: ReplicaId, carrier: Carrier, tasks: GatedTasks, carriage: Carriage) -> Self {
         Endpoint {
             id,
@@ -93,12 +93,12 @@ impl Endpoint {
         }
     }
 
-    /// Serves calls by this replica from now on.
+    /// Starts passing incoming calls to this replica.
     pub(crate) fn serve_with(&self, raft: Raft) {
         self.raft.set(raft).ok();
     }
 
-    /// Sends and takes nothing any more.
+    /// Stops sending, and discards all pending calls, streams and queued messages.
     pub(crate) fn close(&self) {
         self.open.store(false, Relaxed);
         locked(&self.asked).clear();
@@ -120,7 +120,7 @@ impl Endpoint {
         }
     }
 
-    /// To be called before a request to append is sent, so that no answer to it is earlier.
+    /// Records the send time of an append request. Call this before sending, so that no response precedes that time.
     pub(crate) fn note_sent(&self, request: &AppendEntriesRequest<TypeConfig>) {
         if let (Carrier::Network(_), Some(last)) = (&self.carrier, request.entries.last()) {
             self.sent.passed(last.log_id);
@@ -131,7 +131,7 @@ impl Endpoint {
         self.carriage.numbers.fetch_add(1, Relaxed)
     }
 
-    /// Takes a message. Called on the network's tasks and threads.
+    /// Accepts an incoming message. Called on the network's tasks and threads.
     pub(crate) fn receive(self: &Arc<Self>, from: ReplicaId, message: Rpc) {
         if self.waits.load(Relaxed) {
             let mut backlog = locked(&self.backlog);
@@ -144,8 +144,8 @@ impl Endpoint {
     }
 
     fn handle(self: &Arc<Self>, from: ReplicaId, message: Rpc) {
-        // Locks are released before anything is sent: on the channel network that runs the
-        // receiver's `receive` within ours.
+        // Release all locks before sending, because the channel network calls the receiver's `receive` from within this
+        // call.
         match message {
             Rpc::Append { stream, sequence, request } => {
                 self.take_append(from, stream, sequence, request);
@@ -157,7 +157,7 @@ impl Endpoint {
             Rpc::Ask { number, question } => {
                 let endpoint = self.clone();
                 self.spawn(async move {
-                    // A replica that stopped does not answer, as if it were gone already.
+                    // A replica that has stopped sends no response, as if it had already crashed.
                     if let Some(answer) = endpoint.answer(question).await {
                         endpoint.send(from, Rpc::Answer { number, answer });
                     }
@@ -187,7 +187,7 @@ impl Endpoint {
             }
             match incoming.get_mut(&from) {
                 Some(current) if current.stream == stream => current.take(sequence, request),
-                // A late message of a stream that was given up.
+                // This is a late message of an abandoned stream.
                 _ => true,
             }
         };
@@ -220,7 +220,7 @@ impl Endpoint {
         })
     }
 
-    /// Registers a replication stream; its replies come through the channel.
+    /// Registers a replication stream, and returns its number and the channel for its replies.
     pub(crate) fn open_stream(&self) -> (u64, mpsc::UnboundedReceiver<Reply>) {
         let (sender, replies) = mpsc::unbounded_channel();
         let stream = self.next_number();
@@ -234,7 +234,7 @@ impl Endpoint {
         locked(&self.outgoing).remove(&stream);
     }
 
-    /// The replica stands still; false when it does already.
+    /// Pauses the replica. Returns `false` if it was already paused.
     pub(crate) fn pause(&self) -> bool {
         let pauses = !self.tasks.gate.is_closed();
         self.waits.store(true, Relaxed);
@@ -242,7 +242,7 @@ impl Endpoint {
         pauses
     }
 
-    /// The replica goes on, with the messages that came meanwhile; false when it does not stand still.
+    /// Resumes the replica, and handles the messages that arrived meanwhile. Returns `false` if it was not paused.
     pub(crate) fn resume(self: &Arc<Self>) -> bool {
         if !self.tasks.gate.is_closed() {
             return false;
@@ -264,7 +264,7 @@ impl Endpoint {
     }
 }
 
-/// Makes the links of one replica to its peers.
+/// The factory for the links from one replica to its peers.
 #[derive(Clone)]
 pub(crate) struct Links(pub(crate) Arc<Endpoint>);
 
@@ -276,14 +276,14 @@ impl RaftNetworkFactory<TypeConfig> for Links {
     }
 }
 
-/// The way from one replica to another.
+/// The link from one replica to another.
 pub(crate) struct Link {
     endpoint: Arc<Endpoint>,
     to: ReplicaId,
 }
 
 impl Link {
-    /// Asks and waits for the answer, at most `patience`.
+    /// Sends a request, and waits at most `patience` for the response.
     async fn ask<T>(
         &self,
         question: Question,
@@ -295,7 +295,7 @@ impl Link {
         let number = endpoint.next_number();
         let (asker, answer) = oneshot::channel();
         locked(&endpoint.asked).insert(number, asker);
-        // The library drops calls that it lost interest in.
+        // The library may drop this future, so a guard removes the pending call.
         let _forget = Forget { endpoint, number };
         endpoint.send(self.to, Rpc::Ask { number, question });
         match GatedRuntime::timeout(patience, answer).await {
@@ -356,7 +356,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         self.ask(Question::Append(request), RPCTypes::AppendEntries, option.soft_ttl(), expected).await
     }
 
-    /// Without this the library sends one request at a time, and a commit takes two round trips.
+    /// Pipelines append requests. Otherwise the library sends one request at a time, and a commit takes two round
+    /// trips.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -366,10 +367,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let link: &'s Link = self;
-        // The library's heartbeats are streams that say they hold one request; its replication
-        // streams can't know how many they will hold.
+        // The library's heartbeats are streams whose size hint is exactly one. Replication streams have no known size.
         let results: BoxStream<'s, _> = if input.size_hint() == (1, Some(1)) {
-            // Its own limit is the whole interval, which is short enough.
+            // The library's hard timeout is one heartbeat interval, which is short enough.
             Box::pin(input.then(move |request| link.heartbeat(request, option.hard_ttl())))
         } else {
             Outgoing::start(link.endpoint.clone(), link.to, input)
@@ -382,7 +382,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, CallError> {
-        // Its own limit is the shortest election time-out, in which the voter's disk has to have the vote too.
+        // The library's hard timeout is the shortest election timeout, within which the voter must also flush its vote.
         self.ask(Question::Vote(request), RPCTypes::Vote, option.hard_ttl(), vote_in).await
     }
 
@@ -402,7 +402,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let Snapshot { meta, snapshot: state } = snapshot;
-        // Twice, because replication uses the same link.
+        // Allow twice the transfer time, because replication uses the same link.
         let transfer = match self.endpoint.carriage.bandwidth {
             Some(rate) => Duration::from_secs_f64(2.0 * state.len() as f64 / rate),
             None => Duration::ZERO,
@@ -415,7 +415,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let question = Question::Snapshot { vote, meta, state };
         let patience = option.soft_ttl() + transfer + saving;
         let sending = async {
-            // The library sends snapshots to a follower that is down, and leaves it to its transport to fail at once.
+            // Probe first, because the library sends snapshots even to a follower that is down, and expects the
+            // transport to fail quickly.
             self.ask(Question::Connect, RPCTypes::InstallSnapshot, self.endpoint.carriage.patience, Some)
                 .await?;
             self.ask(question, RPCTypes::InstallSnapshot, patience, expected).await

@@ -1,4 +1,4 @@
-//! Reads that the leader answers without an entry in the log: after a round of heartbeats, or by its lease.
+//! Reads that the leader answers without a log entry, either after a round of heartbeats or under its lease.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use crate::environment::Ticket;
 use crate::responder::RequestTicket;
 use crate::types::Raft;
 
-/// How long a read waits for a slow state machine beyond two of its delays. The library wakes every waiting read at each of its
-/// steps, so reads that their clients have long sent again must not pile up.
+/// The timeout for a read that waits for a slow state machine, in addition to twice the state machine's delay. The
+/// library wakes every waiting read at each step, so reads that their clients have already retried must not pile up.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How commands that read are answered.
+/// The configuration for answering reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Reads {
-    /// None when no command reads.
+    /// The mix of reads and writes, or `None` if no command reads.
     pub(crate) mix: Option<Mix>,
-    /// None when reads are entries of the log.
+    /// The library's read policy, or `None` if reads go through the log.
     policy: Option<ReadPolicy>,
-    /// None when the state machine is not slowed down.
+    /// The timeout of a read, or `None` if the state machine is not slowed down.
     patience: Option<Duration>,
 }
 
@@ -38,18 +38,18 @@ impl Reads {
         }
     }
 
-    /// An empty application that can be read.
+    /// Returns an empty application that supports reads.
     pub(crate) fn application(&self) -> Application {
         Application::default().with_registers(self.mix, ClientRule::Leader)
     }
 
-    /// Whether a command needs no entry in the log.
+    /// Returns whether a command is a read that needs no log entry.
     pub(crate) fn is_apart(&self, id: CommandId) -> bool {
         self.policy.is_some() && self.mix.is_some_and(|mix| mix.is_read(id))
     }
 
-    /// Answers reads that came at once. They share one question to the library, and go back to the client where it does not
-    /// lead.
+    /// Answers a batch of reads with a single call to the library. If this replica is not the leader, the reads go back
+    /// to the client.
     pub(crate) fn answer(
         &self,
         raft: Raft,
@@ -70,7 +70,7 @@ impl Reads {
                     return reads.into_iter().for_each(|read| read.refuse(leader));
                 }
             };
-            // When the library stopped or the time is over, tickets are dropped unused, and that hands the reads back.
+            // If the library has stopped or the wait times out, dropping the tickets returns the reads to the client.
             if let Ok(Ok(_)) = linearizer.try_await_ready(&raft, patience).await {
                 reads.into_iter().for_each(Ticket::read);
             }

@@ -1,4 +1,4 @@
-//! One replica of the real-time cluster: what outsiders know of it, and its life from boot to crash.
+//! One replica of the real-time cluster: its externally visible state, and its lifecycle from start to crash.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -25,12 +25,12 @@ use crate::responder::Waiting;
 use crate::state_machine::StateMachine;
 use crate::types::{Raft, Rpc, TypeConfig};
 
-/// Requests taken up at once, at most.
+/// The maximum number of requests that are accepted at once.
 const TAKE_UP: usize = 1024;
-/// How often waiting requests are searched for passed deadlines, and the leader asked for its quorum.
+/// The interval between checks for expired requests, and for a leader's loss of its quorum.
 pub(crate) const LOOK_AFTER: Duration = Duration::from_millis(50);
 
-/// What outsiders know of one replica.
+/// The externally visible state of one replica, which persists across restarts.
 #[derive(Default)]
 pub(crate) struct Node {
     pub(crate) counters: Arc<CounterCell>,
@@ -46,7 +46,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Takes messages for this replica. One that is down loses them, as on a real network.
+    /// Returns the inbox for this replica's messages. A replica that is down loses them, as on a real network.
     pub(crate) fn inbox(self: &Arc<Self>) -> Inbox<Rpc> {
         let node = self.clone();
         Box::new(move |from, message| {
@@ -57,7 +57,7 @@ impl Node {
         })
     }
 
-    /// Begins a change; none when the replica is down.
+    /// Starts a change, or returns `None` if the replica is down.
     pub(crate) fn change(&self, change: Change) -> Option<()> {
         let endpoint = locked(&self.endpoint).clone()?;
         self.application().prepare(&change);
@@ -69,7 +69,7 @@ impl Node {
         locked(&self.application).clone()
     }
 
-    /// The term and the leader that this replica knows, while it lives.
+    /// Returns the term and the leader that this replica knows of, if it is up.
     pub(crate) fn leader(&self) -> Option<(u64, ReplicaId)> {
         let raft = locked(&self.raft).clone()?;
         let metrics = raft.server_metrics();
@@ -100,7 +100,7 @@ impl Node {
         }
     }
 
-    /// From here on nothing reaches the replica, and it is known to be down.
+    /// Marks the replica as down, and disconnects it from clients and peers.
     fn shut(&self) {
         self.live.store(false, Relaxed);
         *locked(&self.requests) = None;
@@ -112,27 +112,27 @@ impl Node {
     }
 }
 
-/// Hands requests to replicas.
+/// Returns the function by which the client submits requests to replicas.
 pub(crate) fn offer_to(nodes: Arc<Vec<Arc<Node>>>) -> Box<Offer> {
     Box::new(move |to, request| nodes[to.index()].post(request))
 }
 
-/// What every life of every replica starts from.
+/// The shared configuration and resources with which every replica is started.
 pub(crate) struct Origin {
     pub(crate) config: Arc<Config>,
     pub(crate) carriage: Carriage,
     pub(crate) network: Network<Rpc>,
     pub(crate) client: Arc<SharedClient>,
-    /// Whether logs are flushed in groups.
+    /// Whether logs use group commit.
     pub(crate) group_commit: bool,
     pub(crate) settings: Settings,
     pub(crate) reads: Reads,
 }
 
-/// One life of one replica.
+/// A running replica, from its start to its crash.
 pub(crate) struct Life {
     pub(crate) raft: Raft,
-    /// Whether its log was empty, as before a cluster's first launch.
+    /// Whether the log was empty at the start, as it is before a cluster's first launch.
     pub(crate) new: bool,
     log: LogStore,
     node: Arc<Node>,
@@ -143,7 +143,7 @@ pub(crate) struct Life {
 }
 
 impl Life {
-    /// Starts a replica from its log, or without one in memory.
+    /// Starts a replica from its log at `path`, or with an in-memory log if there is no path.
     pub(crate) async fn start(
         id: ReplicaId,
         node: &Arc<Node>,
@@ -221,7 +221,7 @@ impl Life {
         })
     }
 
-    /// Lets the replica stand still, while it lives.
+    /// Pauses the replica. Fails if it is down or already paused.
     pub(crate) fn pause(&self, fault: Fault) -> Result<(), FaultError> {
         let id = self.endpoint.id;
         if !self.node.live.load(Relaxed) {
@@ -230,28 +230,28 @@ impl Life {
         if self.endpoint.pause() { Ok(()) } else { Err(FaultError::is_paused(fault, id)) }
     }
 
-    /// Lets a replica that stands still go on.
+    /// Resumes a paused replica.
     pub(crate) fn resume(&self, fault: Fault) -> Result<(), FaultError> {
         if self.endpoint.resume() { Ok(()) } else { Err(FaultError::is_running(fault, self.endpoint.id)) }
     }
 
-    /// Ends the life as a crash does: memory is lost, the log keeps what it was given.
+    /// Stops the replica as a crash does: its memory is lost, and its log keeps all writes that it was given.
     pub(crate) async fn crash(self) {
         self.look_after.abort();
         self.look_after.await.ok();
         self.node.shut();
-        // The log closes first, so that nothing is acknowledged on the way out.
+        // Close the log first, so that nothing is acknowledged during the shutdown.
         self.log.close();
-        // A replica that stands still has to move to be stopped; nothing that it does counts any more.
+        // A paused replica must run in order to shut down. Nothing that it does has an effect any more.
         self.endpoint.tasks.gate.open();
         self.raft.shutdown().await.ok();
-        // Ends once it has passed on what was queued, which the stopped library hands back.
+        // This task ends once it has submitted the queued requests, which the stopped library returns to the client.
         self.take_up.await.ok();
         self.waiting.hand_back_all(None);
     }
 }
 
-/// Passes requests on to the library, as many at once as there are.
+/// Passes requests on to the library, in batches of all that are queued.
 async fn take_up(
     raft: Raft,
     waiting: Arc<Waiting>,
@@ -273,7 +273,7 @@ async fn take_up(
         // Tokio would make the task yield after 128 writes, and so limit the library's batches.
         tokio::task::unconstrained(async {
             for (proposal, responder) in proposals.drain(..) {
-                // It fails only when the library stopped; then the responder hands the request back.
+                // This fails only if the library has stopped. The responder then returns the request to the client.
                 raft.client_write_ff(proposal, Some(responder)).await.ok();
             }
         })
@@ -281,14 +281,14 @@ async fn take_up(
     }
 }
 
-/// Watches one life of a replica for what the library leaves to the application.
+/// The monitor of one running replica, which handles the tasks that the library leaves to the application.
 struct LookAfter {
     id: ReplicaId,
     node: Arc<Node>,
     raft: Raft,
     waiting: Arc<Waiting>,
     client: Arc<SharedClient>,
-    /// A leader that no quorum acknowledged for so long can't commit.
+    /// The time without a quorum's acknowledgement after which a leader cannot commit.
     lease: Duration,
 }
 
@@ -324,7 +324,7 @@ impl LookAfter {
         if leads {
             self.client.leader_is(self.id);
         } else {
-            // This replica may never learn the outcome of what it proposed; the next leader decides it.
+            // This replica may never learn the outcome of its proposals, which the next leader decides.
             self.waiting.hand_back_all(leader.map(|leader| ReplicaId(leader as u32)));
         }
     }
@@ -336,15 +336,15 @@ impl LookAfter {
     }
 }
 
-/// Returns whether no quorum has acknowledged this leader for the length of a lease. The library then refuses new commands, but
-/// keeps those that it has until it hears of another leader, which a replica that is cut off never does.
+/// Returns whether no quorum has acknowledged this leader for the length of a lease. The library then refuses new
+/// commands, but keeps the pending ones until it learns of another leader, which an isolated replica never does.
 pub(crate) fn has_lost_its_quorum(raft: &Raft, lease: Duration) -> bool {
     let acknowledged = raft.data_metrics().borrow_watched().last_quorum_acked;
-    // A replica alone needs no acknowledgement, and has none.
+    // A single replica needs no acknowledgement, and never has one.
     acknowledged.is_some_and(|acknowledged| acknowledged.elapsed() > lease)
 }
 
-/// Returns why the library has stopped. It stops by itself when its log or the application fails.
+/// Returns the reason why the library has stopped. It stops by itself when its log or the application fails.
 pub(crate) fn failure_of(raft: &Raft) -> String {
     match &raft.metrics().borrow_watched().running_state {
         Err(Fatal::Stopped) | Ok(()) => "the library stopped".to_string(),

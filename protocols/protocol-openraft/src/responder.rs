@@ -1,9 +1,9 @@
-//! Requests that wait inside the library, and the way their results come back.
+//! Tracks the requests that are pending inside the library, and delivers their results.
 //!
-//! The library keeps one responder per entry of a leader and calls it when the entry is committed
-//! and when it is applied. Ours is a key into a table of the replica, so neither a task nor a
-//! channel is needed per request, and requests can be taken back: when their deadline passes, when
-//! the replica crashes, or when it can no longer commit.
+//! The library keeps one responder for each entry of a leader, and calls it when the entry is committed and when it is
+//! applied. This adapter's responder is a key into a table of the replica, so a request needs neither a task nor a
+//! channel. Requests can also be withdrawn: when their deadline passes, when the replica crashes, or when it can no
+//! longer commit.
 #![expect(clippy::disallowed_methods, reason = "the adapter measures real time")]
 
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,14 +22,14 @@ use crate::hosted::Port;
 use crate::marks::Marks;
 use crate::types::{LogId, Proposal, TypeConfig};
 
-/// The requests that one life of a replica has taken up.
+/// The pending requests of one running replica.
 pub(crate) struct Waiting {
     id: ReplicaId,
     client: Arc<SharedClient>,
     application: Application,
-    /// Entries that were sent to a first peer.
+    /// The times at which entries were first sent to any peer.
     sent: Arc<Marks>,
-    /// Entries that are durable in the replica's own log, when that is on disk.
+    /// The times at which entries became durable in the replica's own log, if that log is on disk.
     flushed: Option<Arc<Marks>>,
     table: Mutex<Table>,
 }
@@ -42,7 +42,7 @@ struct Table {
 
 #[derive(Default)]
 struct Place {
-    /// Counts the requests that were here, so that a late result finds out it is late.
+    /// The number of requests that have used this slot, by which a stale key is detected.
     generation: u32,
     waiter: Option<Waiter>,
 }
@@ -69,7 +69,7 @@ impl Waiting {
         Waiting { id, client, application, sent, flushed, table: Mutex::default() }
     }
 
-    /// Takes up requests, and gives what the library is asked to write for each.
+    /// Registers the requests, and appends a proposal with its responder to `proposals` for each.
     pub(crate) fn take_up<'a>(
         self: &'a Arc<Self>,
         requests: &'a mut Vec<Request>,
@@ -85,7 +85,7 @@ impl Waiting {
         }
     }
 
-    /// Takes up reads that need no entry.
+    /// Registers reads that need no log entry, and returns their tickets.
     pub(crate) fn take_up_reads(
         self: &Arc<Self>,
         reads: impl Iterator<Item = Request>,
@@ -100,14 +100,14 @@ impl Waiting {
         RequestTicket::Waiting(WaitingTicket { waiting: self.clone(), key: Some(key), committed: None })
     }
 
-    /// Gives all requests back to the client, which tries elsewhere.
+    /// Returns all pending requests to the client, which retries them on another replica.
     pub(crate) fn hand_back_all(&self, leader: Option<ReplicaId>) {
         for waiter in self.remove_where(|_| true) {
             self.client.refused(self.id, waiter.request, leader);
         }
     }
 
-    /// Answers requests whose deadline passed.
+    /// Fails the requests whose deadline has passed.
     pub(crate) fn expire(&self) {
         let now = Instant::now();
         for waiter in self.remove_where(|waiter| waiter.request.deadline <= now) {
@@ -171,8 +171,8 @@ impl Table {
 /// The responder of a client's write.
 pub(crate) type WriteResponder<E = RealTime> = Responder<ClientWriteResult<TypeConfig<E>>, E>;
 
-/// Takes a result of the library. The function makes one type serve all kinds of results, as the
-/// library demands.
+/// The receiver of one result from the library. The function pointer lets one type serve all result types, as the
+/// library requires.
 pub struct Responder<T, E: Environment = RealTime> {
     ticket: E::Ticket,
     complete: fn(E::Ticket, T),
@@ -204,12 +204,12 @@ impl<T, E: Environment> std::fmt::Debug for Responder<T, E> {
     }
 }
 
-/// The right to answer one request.
+/// The handle for answering one request.
 #[expect(private_interfaces, reason = "other crates can't name this type")]
 pub enum RequestTicket {
     /// A request of the real-time cluster.
     Waiting(WaitingTicket),
-    /// A command on the host, until it is answered.
+    /// A command on the tokio host. It becomes `None` once the command is answered.
     Hosted(Option<(Port, CommandId)>),
 }
 
@@ -223,7 +223,7 @@ impl Ticket<RealTime> for RequestTicket {
     fn complete(mut self, result: ClientWriteResult<TypeConfig>) {
         match (result, &mut self) {
             (Ok(written), RequestTicket::Waiting(ticket)) => ticket.answer(&written),
-            // The delivery has answered the client.
+            // Delivering the command has already answered the client.
             (Ok(_), RequestTicket::Hosted(command)) => *command = None,
             (Err(ClientWriteError::ForwardToLeader(to) | ClientWriteError::LogEntryDiscarded(to)), _) => {
                 self.refuse(to.leader_id.map(|leader| ReplicaId(leader as u32)));
@@ -265,7 +265,7 @@ impl Drop for RequestTicket {
     }
 }
 
-/// The place of a request among those that wait.
+/// The key of a request in the table of pending requests.
 pub(crate) struct WaitingTicket {
     waiting: Arc<Waiting>,
     key: Option<Key>,
@@ -368,12 +368,12 @@ mod tests {
     const LONG: Duration = Duration::from_secs(60);
 
     #[tokio::test]
-    async fn a_result_reaches_its_request_and_a_late_one_reaches_nobody() {
+    async fn results_reach_their_request_and_stale_ones_are_ignored() {
         let mut bench = Bench::new();
         let late = bench.take_up(7, Duration::ZERO);
         bench.waiting.expire();
         assert_eq!(bench.outcomes.recv().await, Some((CommandId(7), Err(SubmitError::TimedOut))));
-        // Takes the place that 7 had.
+        // This request reuses the slot of request 7.
         let mut current = bench.take_up(8, LONG);
         late.on_complete(written(1));
         assert!(bench.outcomes.try_recv().is_err());

@@ -1,4 +1,4 @@
-//! The application above one replica, as the library sees it.
+//! The library's state machine, which wraps the application of one replica.
 
 use std::io;
 use std::time::Duration;
@@ -14,33 +14,33 @@ use crate::hosted::Port;
 use crate::log_store::{LogStore, SavedSnapshot};
 use crate::types::{AppliedAt, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 
-/// Applies committed entries to an [`Application`]. It keeps nothing durable but snapshots, in the
-/// replica's log; after a restart the library delivers the entries behind the snapshot again.
+/// A state machine that applies committed entries to an [`Application`]. Only its snapshots are durable, in the
+/// replica's log. After a restart the library delivers the entries that follow the snapshot again.
 #[derive(Debug)]
 pub struct StateMachine<E: Environment = RealTime> {
     application: Application,
-    /// On the host, the application is changed through this port instead.
+    /// The port through which the application is changed on the tokio host.
     port: Option<Port>,
     log: LogStore<E>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    /// How long each call of `apply` waits first.
+    /// The delay at the start of each call of `apply`.
     delay: Duration,
 }
 
 impl<E: Environment> StateMachine<E> {
-    /// A state machine for an empty application, with snapshots kept in `log`.
+    /// Creates a state machine for an empty application, with snapshots kept in `log`.
     pub fn new(application: Application, log: LogStore<E>) -> Self {
         let membership = StoredMembership::default();
         StateMachine { application, port: None, log, last_applied: None, membership, delay: Duration::ZERO }
     }
 
-    /// The same, as slow as the settings ask.
+    /// Adds the delay that the settings specify.
     pub(crate) fn slowed(self, settings: &Settings) -> Self {
         StateMachine { delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3), ..self }
     }
 
-    /// Returns the same for a replica on the host.
+    /// Makes the state machine change the application through the tokio host's port.
     pub(crate) fn on_host(self, port: Port) -> Self {
         StateMachine { port: Some(port), ..self }
     }
@@ -51,7 +51,7 @@ impl<E: Environment> StateMachine<E> {
         }
     }
 
-    /// Applies `first` and all entries that are ready behind it, under one lock.
+    /// Applies `first` and all following entries that are ready, under one lock.
     fn apply_ready<S>(
         &mut self,
         first: EntryResponder<TypeConfig<E>>,
@@ -116,7 +116,7 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E> {
-        // The state is copied here, between two calls of `apply`, and so fits the log id.
+        // The state is copied here, between two calls of `apply`, so it matches the log id.
         let (_, state) = match &self.port {
             Some(port) => port.snapshot().await,
             None => self.application.snapshot(),
@@ -142,7 +142,7 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
     }
 }
 
-/// A snapshot on its way into the log.
+/// A captured snapshot that has yet to be saved to the log.
 #[derive(Debug)]
 pub struct SnapshotBuilder<E: Environment = RealTime> {
     log: LogStore<E>,

@@ -1,8 +1,7 @@
-//! The library's type parameters, and what its replicas send each other.
+//! The library's type parameters, and the messages between replicas.
 //!
-//! Messages are the library's own serde types in postcard's encoding. Their size is asked for with
-//! every message, also on the channel network, so the size of log entries is computed without
-//! walking them through serde.
+//! Messages are the library's own serde types in postcard's encoding. The size of every message is needed, even on the
+//! channel network, so the size of log entries is computed directly instead of through serde.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -23,8 +22,8 @@ use crate::environment::{Environment, RealTime};
 use crate::responder::Responder;
 use crate::state_machine::StateMachine;
 
-/// The library's type parameters: standard Raft (one leader per term) with our commands as data. `E` is
-/// where it runs.
+/// The library's type parameters: standard Raft (one leader per term) with the benchmark's commands as data. `E` is the
+/// environment in which the library runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypeConfig<E = RealTime>(PhantomData<E>);
 
@@ -54,15 +53,15 @@ impl<E: Environment> RaftTypeConfig for TypeConfig<E> {
 pub type Raft<E = RealTime> = openraft::Raft<TypeConfig<E>, StateMachine<E>>;
 /// An entry of the log.
 pub type Entry = EntryOf<TypeConfig>;
-/// Position of an entry, with the term of its leader.
+/// The position of an entry, with the term of its leader.
 pub type LogId = LogIdOf<TypeConfig>;
-/// What a replica promised: a candidate it voted for, or the leader it follows.
+/// A replica's vote: the candidate that it voted for, or the leader that it follows.
 pub type Vote = VoteOf<TypeConfig>;
-/// What a snapshot covers.
+/// The last entry and the membership that a snapshot covers.
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 /// A snapshot as the library passes it around.
 pub type Snapshot = SnapshotOf<TypeConfig, Bytes>;
-/// The members, and the entry that made them so.
+/// The membership, with the entry that established it.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 
 /// A command inside a log entry.
@@ -88,11 +87,11 @@ impl<'de> Deserialize<'de> for Proposal {
     }
 }
 
-/// What the state machine answers: when it applied the command. Never leaves the process.
+/// The state machine's response: the time at which it applied the command. It never leaves the process.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct AppliedAt<M = Instant> {
-    /// Nothing where it was decoded.
+    /// The time, or `None` after deserialization.
     #[serde(skip)]
     pub time: Option<M>,
 }
@@ -102,83 +101,83 @@ pub struct AppliedAt<M = Instant> {
 pub enum Rpc {
     /// The next request of a replication stream.
     Append {
-        /// Which stream of the sender; later streams have larger numbers.
+        /// The number of the sender's stream. Later streams have larger numbers.
         stream: u64,
-        /// Position in the stream, from 0.
+        /// The position in the stream, counted from 0.
         sequence: u64,
         /// The entries.
         request: AppendEntriesRequest<TypeConfig>,
     },
     /// The answer to one request of a stream.
     Appended {
-        /// Which stream.
+        /// The number of the stream.
         stream: u64,
-        /// Which request; a success also holds for all requests before it.
+        /// The position of the request. A success also acknowledges all earlier requests.
         sequence: u64,
-        /// What became of it.
+        /// The result of the request.
         result: StreamAppendResult<TypeConfig>,
     },
-    /// The receiver of a stream misses a request; the sender starts another stream.
+    /// The receiver of a stream has detected a lost request, so the sender must start another stream.
     Broken {
-        /// Which stream.
+        /// The number of the stream.
         stream: u64,
     },
-    /// A request that stands alone.
+    /// A request outside any stream.
     Ask {
-        /// Matches the answer to it.
+        /// The number that matches the answer to this request.
         number: u64,
         /// The request.
         question: Question,
     },
     /// The answer to [`Rpc::Ask`].
     Answer {
-        /// The number asked under.
+        /// The number of the request.
         number: u64,
         /// The answer.
         answer: Answer,
     },
 }
 
-/// Requests that stand alone.
+/// A request outside any stream.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Question {
-    /// A leader without news shows that it lives.
+    /// A heartbeat of a leader that has no new entries.
     Heartbeat(AppendEntriesRequest<TypeConfig>),
     /// Entries outside a stream.
     Append(AppendEntriesRequest<TypeConfig>),
     /// A candidate asks for a vote.
     Vote(VoteRequest<TypeConfig>),
-    /// A replica asks whether it would be voted for.
+    /// A replica asks whether it would get a vote.
     PreVote(VoteRequest<TypeConfig>),
-    /// The state of the leader's application, for a follower too far behind the log.
+    /// The state of the leader's application, for a follower that lags too far behind the log.
     Snapshot {
-        /// The leader.
+        /// The leader's vote.
         vote: Vote,
-        /// What the snapshot covers.
+        /// The last entry and the membership that the snapshot covers.
         meta: SnapshotMeta,
-        /// From [`Application::snapshot`](protocol_core::Application::snapshot).
+        /// The result of [`Application::snapshot`](protocol_core::Application::snapshot).
         state: Bytes,
     },
     /// A leader names its successor.
     TransferLeader(TransferLeaderRequest<TypeConfig>),
-    /// Whether the follower is there, before it is sent a snapshot.
+    /// A probe that checks whether the follower is reachable before it is sent a snapshot.
     Connect,
 }
 
 /// Answers to [`Question`]s.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Answer {
-    /// To [`Question::Heartbeat`].
+    /// The answer to [`Question::Heartbeat`].
     Heartbeat(AppendEntriesResponse<TypeConfig>),
-    /// To [`Question::Append`].
+    /// The answer to [`Question::Append`].
     Append(AppendEntriesResponse<TypeConfig>),
-    /// To [`Question::Vote`] and [`Question::PreVote`].
+    /// The answer to [`Question::Vote`] and [`Question::PreVote`].
     Vote(VoteResponse<TypeConfig>),
-    /// To [`Question::Snapshot`].
+    /// The answer to [`Question::Snapshot`].
     Snapshot(SnapshotResponse<TypeConfig>),
-    /// To [`Question::TransferLeader`].
+    /// The answer to [`Question::TransferLeader`].
     TransferLeader(TransferLeaderResponse<TypeConfig>),
-    /// To [`Question::Connect`].
+    /// The answer to [`Question::Connect`].
     Connected,
 }
 
@@ -256,7 +255,7 @@ impl Wire for Rpc {
     }
 }
 
-/// Bytes of an enum's tag, of a flag, and of the presence of an optional value.
+/// The encoded size of an enum's tag, of a flag, and of an `Option`'s tag.
 const TAG: usize = 1;
 
 /// Writes a value in postcard's encoding.
@@ -265,21 +264,21 @@ pub(crate) fn encode<T: Serialize>(value: &T, buffer: &mut Vec<u8>) {
     assert!(written.is_ok(), "memory takes every message, and every message has an encoding");
 }
 
-/// Reads a value that takes all of `bytes`.
+/// Decodes a value that must occupy all of `bytes`.
 pub(crate) fn decode<'de, T: Deserialize<'de>>(what: &'static str, bytes: &'de [u8]) -> Result<T, WireError> {
     let malformed = |reason| WireError::Malformed { what, reason };
     let (value, rest) = postcard::take_from_bytes(bytes).map_err(|error| malformed(error.to_string()))?;
     if rest.is_empty() { Ok(value) } else { Err(malformed(format!("{} bytes too many", rest.len()))) }
 }
 
-/// Bytes of a value's encoding, by a walk through serde.
+/// Returns the encoded size of a value, computed through serde.
 pub(crate) fn serde_len<T: Serialize>(value: &T) -> usize {
     let counted = postcard::experimental::serialized_size(value);
     assert!(counted.is_ok(), "every message has an encoding");
     counted.unwrap_or(0)
 }
 
-/// Bytes of a list of entries.
+/// Returns the encoded size of a list of entries.
 pub(crate) fn entries_len<'a>(count: usize, entries: impl IntoIterator<Item = &'a Entry>) -> usize {
     varint_len(count as u64) + entries.into_iter().map(entry_len).sum::<usize>()
 }
@@ -309,7 +308,7 @@ fn vote_len(vote: &Vote) -> usize {
     varint_len(vote.leader_id.term) + TAG + varint_len(vote.leader_id.voted_for) + TAG
 }
 
-/// Bytes of an integer: seven bits each, at least one.
+/// Returns the encoded size of an integer: seven bits per byte, and at least one byte.
 fn varint_len(value: u64) -> usize {
     (u64::BITS - (value | 1).leading_zeros()).div_ceil(7) as usize
 }
@@ -338,7 +337,7 @@ mod tests {
         payloads.zip(from..).map(|(payload, index)| Entry { log_id: log_id(from, index), payload }).collect()
     }
 
-    /// The encoding comes back as the same message, and has the length that was promised.
+    /// Asserts that a message survives a round trip, and that `encoded_len` is correct.
     fn travels(message: Rpc) {
         let mut buffer = Vec::new();
         message.encode(&mut buffer);

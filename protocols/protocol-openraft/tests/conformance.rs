@@ -1,4 +1,4 @@
-//! The library keeps the contract.
+//! Runs the conformance tests on the adapter.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use protocol_core::{
 };
 use protocol_openraft::Openraft;
 
-// Its leader goes on sending what waits for a quorum, which keeps the followers quiet until the fault ends. Its
-// virtual time is slow, and the ends of the tunables' ranges show what there is to see.
+// The leader keeps resending entries that wait for a quorum, so the followers start no election until the fault ends.
+// Virtual time is slow for this library, and the ends of the tunables' ranges suffice to show their effects.
 protocol_conformance::crash_tolerant_log!(
     Openraft, quiet_settings: ["max_append_entries"], values_tried: [], busy_leader_gives_way: false
 );
 
-/// No election but the first, however busy the machine is.
+/// A timing that allows no election after the first, however busy the machine is.
 const PATIENT: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_secs(10),
     election_max: Duration::from_secs(20),
 };
 
-/// A log that is shortened often, with nothing kept behind a snapshot.
+/// Returns settings that compact the log often, and keep no entries that a snapshot covers.
 fn short_log() -> Settings {
     settings(
         &Openraft,
@@ -41,12 +41,12 @@ async fn commands_commit_on_several_threads() {
 }
 
 #[tokio::test]
-async fn times_that_can_not_work_are_refused() {
+async fn invalid_timings_are_refused() {
     let changes: [fn(&mut LaunchSpec); 4] = [
         |spec| spec.timing.heartbeat = spec.timing.election_min,
         |spec| spec.timing.election_max = spec.timing.election_min,
         |spec| spec.timing.heartbeat = Duration::from_micros(900),
-        // The answer to a heartbeat would come after the next one.
+        // The response to a heartbeat would arrive after the next heartbeat is due.
         |spec| spec.network.link.delay = spec.timing.heartbeat / 2,
     ];
     for change in changes {
@@ -76,7 +76,7 @@ async fn an_idle_cluster_sends_heartbeats_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn links_that_lose_double_and_reorder_are_survived() {
+async fn commits_survive_lossy_duplicating_and_reordering_links() {
     let mut spec = spec(&Openraft);
     let link = &mut spec.network.link;
     (link.jitter, link.loss, link.duplication) = (Duration::from_millis(2), 0.02, 0.02);
@@ -95,7 +95,7 @@ async fn a_replica_whose_log_fails_stops_and_says_why() {
     let spec = LaunchSpec { settings: short_log(), storage, ..spec(&Openraft) };
     let bench = Bench::launch(&Openraft, spec).await;
     bench.commit(10).await;
-    // The open files go on, but none can be written anew when the logs are shortened.
+    // Open files keep working, but compaction can no longer create new ones.
     folder.close().unwrap();
     bench
         .until("a failure", |seen| {
@@ -108,7 +108,7 @@ async fn a_replica_whose_log_fails_stops_and_says_why() {
     bench.stop().await;
 }
 
-/// Such a one is down no time; the leader keeps what it lacks until it takes it for lost.
+/// The follower is partitioned but never down. The leader keeps the entries that it lacks until it considers it lost.
 #[tokio::test]
 async fn a_follower_behind_a_snapshot_catches_up() {
     for network in [NetworkSpec::channel(), NetworkSpec::tcp()] {
@@ -140,7 +140,7 @@ async fn behind_a_snapshot(bench: &Bench, on_disk: bool) {
     bench.commit(100).await;
     bench.agree(3).await;
     if on_disk {
-        // Its own log now starts with the snapshot.
+        // The follower's own log now starts with the snapshot.
         bench.inject(Fault::Crash(lost)).await;
         bench.inject(Fault::Restart(lost)).await;
         bench.commit(100).await;

@@ -1,4 +1,4 @@
-//! The library in virtual time: the same seed gives the same bytes, and costs what it must.
+//! Tests the library in virtual time: a seed gives the same bytes every time, and the costs are as expected.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn rest(simulation: &mut dyn Simulation, seconds: u64) {
     simulation.run_until(Time(now + seconds * SECOND));
 }
 
-/// A cluster that is past its election, and whose leader sends no heartbeats for long.
+/// Returns a cluster that has elected a leader, and has a very long heartbeat interval.
 fn quiet(replicas: usize) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(10), 1);
     spec.timing.heartbeat = Duration::from_secs(100);
@@ -43,7 +43,7 @@ fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
             })
             .collect();
         assert!(latencies.iter().all(|&latency| latency == 20_000_000), "{latencies:?}");
-        // The append and its answer; the commit index and the answer to that.
+        // Four messages per follower: the append, the commit index, and a response to each.
         let sent = (simulation.observe().total() - before).of(MessageKind::Protocol).messages;
         assert_eq!(sent, 100 * 4 * (replicas as u64 - 1));
     }
@@ -73,7 +73,7 @@ fn a_crashed_leader_is_replaced_within_its_time_and_catches_up() {
     let leader = simulation.observe().leader.unwrap();
     simulation.inject(Fault::Crash(leader)).unwrap();
     let outage = closed_loop(&mut *simulation, 100..101)[0];
-    // The silence before an election, and twice as much for votes that split.
+    // Allow one election timeout, and two more for split votes.
     let longest = u64::try_from(spec.timing.election_max.as_nanos()).unwrap();
     assert!((longest / 3..3 * longest).contains(&outage), "{outage} ns without a leader");
     simulation.inject(Fault::Restart(leader)).unwrap();
@@ -82,7 +82,7 @@ fn a_crashed_leader_is_replaced_within_its_time_and_catches_up() {
     assert_agree(&*simulation, 5, 150);
 }
 
-/// Over many seeds, the earliest and the latest elections after a crash are near to the ends of the times asked for.
+/// Over many seeds, the earliest and the latest elections after a crash are close to the ends of the configured window.
 #[test]
 fn elections_begin_within_the_times_that_were_asked_for() {
     let spec = |seed| SimulationSpec::uniform(3, Duration::from_millis(1), seed);
@@ -116,7 +116,7 @@ fn only_what_a_flush_made_durable_survives_a_crash_of_all() {
     assert!(latencies[10..].iter().all(|&latency| latency >= 6_000_000), "{latencies:?}");
     let now = simulation.now();
     simulation.submit(now, command(20), NEVER);
-    // The entry is written everywhere and durable nowhere.
+    // The entry is now written on all replicas, but durable on none.
     simulation.run_until(Time(now.0 + 3_000_000));
     for id in ReplicaId::all(3) {
         simulation.inject(Fault::Crash(id)).unwrap();
@@ -125,7 +125,7 @@ fn only_what_a_flush_made_durable_survives_a_crash_of_all() {
         simulation.inject(Fault::Restart(id)).unwrap();
     }
     rest(&mut *simulation, 10);
-    // The client sent the lost command again; all that was acknowledged before is there.
+    // The client has resent the lost command, and all previously acknowledged commands have survived.
     assert_eq!(simulation.take_answers().len(), 1);
     assert_agree(&*simulation, 3, 21);
 }
@@ -147,7 +147,7 @@ fn a_busy_leader_bounds_throughput_and_messages_are_charged() {
         ended += answers.len();
         last = answers.iter().map(|answer| answer.answered.0).max().unwrap();
     }
-    // 2000 commands, each taken up for 10 us and delivered for 10 us by the leader.
+    // The leader spends 10 us accepting and 10 us delivering each of the 2000 commands.
     let busy = 2000 * 20_000;
     let took = last - start.0;
     assert!((busy..busy + 20_000_000).contains(&took), "{took} ns for {busy} ns of work");
@@ -156,17 +156,17 @@ fn a_busy_leader_bounds_throughput_and_messages_are_charged() {
     let mut charged = Openraft.simulate(&spec).unwrap();
     closed_loop(&mut *charged, 0..10);
     let latencies = closed_loop(&mut *charged, 10..20);
-    // Sent, received, answered and received: four messages, behind which others may queue.
+    // The request and its response are each charged when sent and when received. Other messages may add queueing time.
     assert!(latencies.iter().all(|&latency| latency >= 2_000_000 + 4 * 100_000), "{latencies:?}");
 }
 
 #[test]
-fn lost_messages_cost_time_and_no_command() {
+fn lost_messages_delay_commands_but_lose_none() {
     let mut spec = SimulationSpec::uniform(3, Duration::from_millis(1), 9);
     spec.links.iter_mut().flatten().for_each(|link| link.loss = 0.2);
     let mut simulation = Openraft.simulate(&spec).unwrap();
     let latencies = closed_loop(&mut *simulation, 0..300);
-    // One lost on each way is made up for by the other follower; sometimes both are hit.
+    // The other follower makes up for a single loss, but sometimes the messages of both followers are lost.
     assert!(latencies.iter().any(|&latency| latency > 2_000_000));
     for row in 0..3 {
         for to in (0..3).filter(|&to| to != row) {
@@ -198,7 +198,7 @@ fn a_follower_far_behind_is_given_a_snapshot() {
     rest(&mut *simulation, 10);
     assert_agree(&*simulation, 3, 300);
     assert!(simulation.observe().total().of(MessageKind::StateTransfer).messages > 0);
-    // What is in a snapshot is not in the log of one that restarts.
+    // After this restart, the entries that the snapshot covers are not in the follower's log.
     simulation.inject(Fault::Crash(other)).unwrap();
     simulation.inject(Fault::Restart(other)).unwrap();
     rest(&mut *simulation, 10);
@@ -236,8 +236,8 @@ fn faults_and_settings_that_make_no_sense_are_refused() {
     assert!(matches!(Openraft.simulate(&spec), Err(LaunchError::Settings(_))));
 }
 
-/// `cargo test --release -p protocol-openraft simulation:: -- --ignored --nocapture` tells how fast
-/// virtual time is.
+/// Prints the speed of virtual time. Run it with
+/// `cargo test --release -p protocol-openraft simulation:: -- --ignored --nocapture`.
 #[test]
 #[ignore = "prints what wall-clock time a simulation takes"]
 #[expect(clippy::disallowed_methods, reason = "it measures real time")]

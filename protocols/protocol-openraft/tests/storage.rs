@@ -1,4 +1,4 @@
-//! The library's own test suite for logs and state machines, and what it leaves out: recovery.
+//! Runs the library's own test suite for logs and state machines, and tests recovery, which that suite omits.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;
@@ -31,7 +31,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for OnDisk {
     }
 }
 
-// The suite sleeps for seconds.
+// The clock is paused because the suite sleeps for seconds.
 #[tokio::test(start_paused = true)]
 async fn the_librarys_suite_passes_in_memory() {
     Suite::test_all(InMemory).await.unwrap();
@@ -54,7 +54,7 @@ fn log_id(index: u64) -> LogId {
     LogId { leader_id: CommittedLeaderId::new(1), index }
 }
 
-/// What a log shows of itself: its bounds, its vote and its entries.
+/// Returns the bounds, the vote and the entries of a log.
 async fn contents(log: &mut LogStore) -> (Option<LogId>, Option<LogId>, Option<Vote>, Vec<Entry>) {
     let state = log.get_log_state().await.unwrap();
     let vote = log.read_vote().await.unwrap();
@@ -63,7 +63,7 @@ async fn contents(log: &mut LogStore) -> (Option<LogId>, Option<LogId>, Option<V
 }
 
 #[tokio::test]
-async fn a_log_comes_back_as_it_was() {
+async fn reopened_log_has_the_same_content() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("replica-0.wal");
     let open = || LogStore::open(ReplicaId(0), Arc::new(CounterCell::default()), &path).unwrap();

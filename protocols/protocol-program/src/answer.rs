@@ -1,4 +1,5 @@
-//! Turns the answer to a round into effects. Everything is checked here, so that no driver sees an impossible effect.
+//! Converts the program's answer to a round into effects. All validation happens here, so that no driver sees an
+//! invalid effect.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use protocol_core::{
 use crate::frame::{self, Item, NoFrame, output};
 use crate::message::{MessageType, Packet, Record};
 
-/// What the answers of one replica are checked against.
+/// The parser for the answers of one replica, with the state needed to validate them.
 pub(crate) struct Reader {
     id: ReplicaId,
     replicas: usize,
@@ -28,7 +29,7 @@ impl Reader {
         Reader { id, replicas, types, token: 0, wants_snapshot: false }
     }
 
-    /// An error continues a sentence that begins with "the program".
+    /// Parses an answer into `effects`. An error continues a sentence that begins with "the program".
     pub(crate) fn read(
         &mut self,
         mut answer: Bytes,
@@ -109,7 +110,7 @@ impl Reader {
         }
     }
 
-    /// In frames, 0 is no leader and n + 1 is replica n.
+    /// Decodes a leader. In frames, 0 means no leader and n + 1 means replica n.
     fn leader(&self, number: u64) -> Result<Option<ReplicaId>, String> {
         match number.checked_sub(1) {
             Some(id) if id >= self.replicas as u64 => {
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_effects_are_named() {
+    fn invalid_effects_are_reported() {
         let cases: [(Written, &str); 10] = [
             ((output::SEND, 3, 0, b""), "to replica 3"),
             ((output::SEND, 0, 0, b""), "from replica 0 to replica 0"),
@@ -177,7 +178,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_damaged_answer_is_read_or_refused_in_one_line(
+        fn corrupted_answers_parse_or_give_a_one_line_error(
             items in vec((63..79_u8, prop_oneof![0..4_u64, any::<u64>()], 0..4_u64, vec(any::<u8>(), 0..12)), 0..6),
             damage in vec(any::<(prop::sample::Index, u8)>(), 0..3),
         ) {

@@ -1,5 +1,5 @@
-//! Keeps a simulation's thread and its child on one core. They never run at the same time, and waking a process on another,
-//! idle core takes several times as long as a round, above all in a virtual machine.
+//! Pins a simulation's thread and its child process to one core. They never run at the same time, and waking a process
+//! on another, idle core takes several times as long as a round, especially in a virtual machine.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -7,22 +7,23 @@ use std::sync::{Arc, Mutex, Weak};
 
 use protocol_core::locked;
 
-/// How many threads are bound to each core.
+/// The number of threads that are bound to each core.
 static BOUND: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
 
 thread_local! {
-    /// Simulations of one thread share a binding.
+    /// The binding that all simulations on this thread share.
     static OWN: RefCell<Weak<Binding>> = const { RefCell::new(Weak::new()) };
 }
 
-/// A thread that is bound to a core until this is dropped. Processes that it starts meanwhile stay on that core.
+/// A guard that binds a thread to a core until it is dropped. Processes that the thread starts meanwhile stay on that
+/// core.
 pub(crate) struct Binding {
     pub(crate) core: usize,
     release: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Binding {
-    /// Binds the calling thread; none where the system can't.
+    /// Binds the calling thread, or returns `None` if the system does not support that.
     pub(crate) fn of_this_thread() -> Option<Arc<Binding>> {
         OWN.with_borrow_mut(|own| {
             let binding = own.upgrade().or_else(|| Binding::new().map(Arc::new))?;
@@ -65,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_gets_its_cores_back_with_its_last_simulation() {
+    fn affinity_is_restored_when_the_last_binding_drops() {
         let cores = || rustix::thread::sched_getaffinity(None).unwrap().count();
         let before = cores();
         let (first, second) = (Binding::of_this_thread().unwrap(), Binding::of_this_thread().unwrap());

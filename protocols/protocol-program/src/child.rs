@@ -1,4 +1,4 @@
-//! The child process: its pipes, the end of its standard error, and the thread that kills it when it hangs.
+//! The child process: its pipes, the tail of its standard error, and the thread that kills it when it hangs.
 //!
 //! A failed child is an error and not a finding, because the harness cannot distinguish the adapter's bugs from the library's.
 
@@ -21,69 +21,71 @@ use protocol_live::{die_with_parent, end_group};
 use crate::frame::{self, NoFrame, input};
 use crate::message::MessageType;
 
-/// A child hangs if one answer takes this long on an idle machine.
+/// A child counts as hung if one answer takes this long on an idle machine.
 const PATIENCE: Duration = Duration::from_secs(8);
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A child that has closed its standard output gets this many milliseconds to exit, so that its status is known.
 const MS_TO_EXIT: u32 = 2_000;
 const KILLED: i32 = 9;
 const PIPE_BYTES: usize = 64 << 10;
-/// How much of standard error is kept, and how much of that an error shows.
+/// The number of bytes kept from standard error, and the number of characters that an error shows.
 const KEPT_BYTES: usize = 16 << 10;
 const SHOWN_CHARACTERS: usize = 400;
 
-/// How a program is started.
+/// The command line and working folder of a program.
 #[derive(Clone, Debug)]
 pub struct Invocation {
     /// A path, or a name on `PATH`.
     pub program: PathBuf,
-    /// Its arguments, which no shell sees.
+    /// The arguments, which no shell interprets.
     pub arguments: Vec<String>,
-    /// Its working folder.
+    /// The working folder.
     pub folder: PathBuf,
 }
 
 impl Invocation {
-    /// The command that starts it.
+    /// Returns the command that starts the program.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
-        // What Python prints before it aborts would otherwise stay in its buffer.
+        // Otherwise Python's last output would remain in its buffer when it aborts.
         command.args(&self.arguments).current_dir(&self.folder).env("PYTHONUNBUFFERED", "1");
         command
     }
 }
 
-/// Shared with the thread that watches the child.
+/// The state that is shared with the thread that watches the child.
 #[derive(Default)]
 struct Watch {
-    /// Odd while an answer is awaited.
+    /// A counter that is odd while an answer is awaited.
     exchanges: AtomicU64,
     hung: AtomicBool,
     /// Whether the child has closed its standard output, and so is probably exiting.
     closed: AtomicBool,
 }
 
-/// A running program that has answered HELLO. Dropping it kills it with all that it started.
+/// A running program that has answered HELLO. Dropping it kills the program and its descendants.
 pub(crate) struct Child {
     pub(crate) types: Vec<MessageType>,
     input: ChildStdin,
     output: Output,
 }
 
-/// All of a child but its standard input, so that one thread can read while another writes.
+/// All parts of a child except its standard input, so that one thread can read while another writes.
 struct Output {
     pid: u32,
     frames: BufReader<ChildStdout>,
     watch: Arc<Watch>,
-    /// The sender makes the watcher kill the child when it is dropped. The thread returns how the child ended by itself.
+    /// The watcher thread. Dropping the sender makes it kill the child. The thread returns the exit status if the child
+    /// exited by itself.
     watcher: Option<(Sender<()>, JoinHandle<Option<ExitStatus>>)>,
     errors: Arc<Mutex<Vec<u8>>>,
-    /// Disconnects at the end of standard error.
+    /// A channel that disconnects when standard error has been read to its end.
     errors_read: Receiver<()>,
 }
 
 impl Child {
-    /// Errors of a child continue a sentence that begins with "the program".
+    /// Starts the program and exchanges HELLO. All errors of a child continue a sentence that begins with "the
+    /// program".
     pub(crate) fn start(invocation: &Invocation) -> Result<Child, String> {
         let not_started = |error| format!("`{}` can't be started: {error}", invocation.program.display());
         let mut command = invocation.command();
@@ -145,7 +147,7 @@ impl Child {
         })
     }
 
-    /// The CPU time of all its threads so far.
+    /// Returns the CPU time that all of the child's threads have used so far.
     pub(crate) fn cpu_ns(&self) -> Option<u64> {
         let clock = clock_getcpuclockid(Pid::from_raw(self.output.pid as i32)).ok()?;
         u64::try_from(Duration::from(clock.now().ok()?).as_nanos()).ok()
@@ -172,7 +174,7 @@ impl Output {
         })
     }
 
-    /// Without a reason, the child has closed its standard output.
+    /// Kills the child and builds the error message. `why` is `None` if the child closed its standard output.
     fn kill(&mut self, why: Option<String>) -> String {
         let status = self.end();
         let why = why.unwrap_or_else(|| match status {
@@ -208,13 +210,13 @@ impl Drop for Output {
     }
 }
 
-/// Kills the process and its helpers when it has ended, when it hangs, or when `stop` disconnects. Until then a helper may hold its
-/// pipes open. Returns its status if it had ended by itself.
+/// Kills the process and its helpers when the process exits or hangs, or when `stop` disconnects. Until then a helper
+/// may hold the pipes open. Returns the exit status if the process exited by itself.
 fn watch_over(process: &mut process::Child, watch: &Watch, stop: &Receiver<()>) -> Option<ExitStatus> {
     let runs = |process: &mut process::Child| matches!(process.try_wait(), Ok(None));
-    // The time is counted in checks, so that a suspended machine is no hang.
+    // The time is counted in checks, so that a suspended machine is not mistaken for a hang.
     let (mut seen, mut waited) = (0, Duration::ZERO);
-    // The load is looked up late, because a child that is starting would count as load.
+    // The machine's load is read only after `PATIENCE`, because a child that is starting would count as load.
     let is_hung = |waited| waited >= PATIENCE && waited >= patient(PATIENCE);
     while !is_hung(waited)
         && runs(process)
@@ -245,7 +247,7 @@ fn keep_end(mut errors: ChildStderr, kept: &Mutex<Vec<u8>>, _reading: Sender<()>
     }
 }
 
-/// The message of a panic, an exception or a failed assertion. Most languages print it before a long stack.
+/// Finds the message of a panic, an exception or a failed assertion. Most languages print it before a long stack trace.
 fn cause_in(printed: &str) -> Option<String> {
     let is_cause = |line: &&str| {
         let first = line.split([' ', ':']).next().unwrap_or_default();
@@ -258,7 +260,7 @@ fn cause_in(printed: &str) -> Option<String> {
     last_output(&cause.replace(';', ","))
 }
 
-/// The end of what a program printed, on one line.
+/// Returns the end of a program's output, on one line.
 fn last_output(printed: &str) -> Option<String> {
     let words = Vec::from_iter(printed.split_whitespace()).join(" ");
     let skipped = words.chars().count().saturating_sub(SHOWN_CHARACTERS);

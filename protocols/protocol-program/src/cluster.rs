@@ -1,4 +1,4 @@
-//! A cluster in real time whose replicas are in a child process.
+//! A real-time cluster whose replicas run in a child process.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,7 +11,7 @@ use protocol_core::{
 
 use crate::link::Link;
 
-/// Adds the child's CPU time and its failure to the contract's cluster.
+/// A wrapper that adds the child's CPU time and failure to the contract's cluster.
 pub(crate) struct ProgramCluster {
     pub(crate) inner: Arc<dyn Cluster>,
     pub(crate) link: Arc<Link>,
@@ -19,7 +19,8 @@ pub(crate) struct ProgramCluster {
 
 #[async_trait]
 impl Cluster for ProgramCluster {
-    /// What the live child uses includes the pipe, and what this process uses is not the library's, so neither is reported.
+    /// Returns zero usage. The live child's usage includes the cost of the pipe, and this process's usage is not the
+    /// library's.
     fn processes(&self) -> Vec<ProcessUse> {
         vec![ProcessUse { replica: ReplicaId(0), process: 0, cpu_ns: 0, resident_bytes: 0, stored_bytes: 0 }]
     }

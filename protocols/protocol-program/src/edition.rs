@@ -1,4 +1,4 @@
-//! Notices that a program was rebuilt or edited while a command measures it.
+//! Detects that a program was rebuilt or edited while a command measures it.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -8,12 +8,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::child::Invocation;
 
-/// The file of a program as it was at its first start.
+/// The path, modification time and hash of a program's file at its first start.
 #[derive(Debug, Default)]
 pub struct Edition(OnceLock<Option<(PathBuf, SystemTime, u64)>>);
 
 impl Edition {
-    /// To be called before each start. An error continues a sentence that begins with "the program".
+    /// Checks that the file is unchanged. Call this before each start. An error continues a sentence that begins with
+    /// "the program".
     pub fn check(&self, invocation: &Invocation) -> Result<(), String> {
         let modified = |file: &PathBuf| file.metadata().and_then(|data| data.modified()).ok();
         let digest = |file: &PathBuf| std::fs::read(file).ok().map(|bytes| xxh3_64(&bytes));
@@ -36,7 +37,8 @@ impl Edition {
     }
 }
 
-/// The program, or the script of an interpreter on `PATH`. Other files among the arguments may be ones that the program writes.
+/// Returns the file to watch: the program, or the script of an interpreter on `PATH`. Other files among the arguments
+/// are ignored, because the program may write them.
 fn file_of(Invocation { program, arguments, folder }: &Invocation) -> Option<PathBuf> {
     let named =
         arguments.iter().find(|argument| !argument.starts_with('-')).map(|script| folder.join(script));

@@ -13,7 +13,7 @@ pub const MAGIC: [u8; 4] = *b"CBF1";
 /// The size limit for the items of a frame.
 pub const LARGEST_FRAME_BYTES: usize = 1 << 30;
 const HEADER_BYTES: usize = 8;
-/// A frame gets this much memory at most before its bytes have arrived.
+/// The maximum number of bytes that are allocated for a frame before its content has arrived.
 const FIRST_ALLOCATION: usize = 4 << 20;
 
 /// Tags of the items that the program receives.
@@ -101,12 +101,12 @@ pub(crate) fn build(frame: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) -> Res
     Ok(())
 }
 
-/// Why no frame was read.
+/// The reason why no frame was read.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NoFrame {
     /// The stream ended.
     Closed,
-    /// The stream holds something else. The text continues a sentence that begins with "the program".
+    /// The stream contains something other than a frame. The text continues a sentence that begins with "the program".
     Invalid(String),
 }
 
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_no_memory_is_left_for_is_not_blamed_on_the_program() {
+    fn out_of_memory_is_not_blamed_on_the_program() {
         struct Full;
         impl Read for Full {
             fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn text_other_versions_and_huge_frames_are_named() {
+    fn text_wrong_versions_and_huge_frames_are_reported() {
         assert!(invalid(b"a\n").starts_with("wrote \"a\\n…\""));
         assert!(invalid(b"CBF2\0\0\0\0").starts_with("uses version 2 "));
         assert!(invalid(b"CBF1\xff\xff\xff\xff").starts_with("announced a frame of 4294967295 bytes"));

@@ -15,14 +15,15 @@ use crate::message::MessageType;
 use crate::recording::{Recording, Replay};
 use crate::room::Room;
 
-/// What all clusters of a program share.
+/// The state that all clusters of a program share.
 pub(crate) struct Children {
     name: &'static str,
     invocation: Invocation,
     edition: Edition,
-    /// As the first child declared them.
+    /// The message types, as the first child declared them.
     types: OnceLock<&'static [MessageType]>,
-    /// Children of simulations that have ended. Starting a process can take longer than a whole simulation.
+    /// The children of finished simulations, kept for reuse. Starting a process can take longer than a whole
+    /// simulation.
     idle: Mutex<Vec<Connection>>,
     /// The first failure of any child.
     pub(crate) failure: OnceLock<String>,
@@ -45,7 +46,7 @@ impl Children {
         started.map_err(|why| LaunchError::Library(self.failed(&why)))
     }
 
-    /// Completes the error of a child to a sentence.
+    /// Completes a child's error to a sentence, and records it if it is the first failure.
     fn failed(&self, why: &str) -> String {
         let failure = format!("the program of {} {why}", self.name);
         self.failure.get_or_init(|| failure.clone());
@@ -53,27 +54,27 @@ impl Children {
     }
 }
 
-/// A child with the numbers by which it knows its replicas.
+/// A child, with the handles by which it identifies its replicas.
 struct Connection {
     child: Child,
     /// The core that the child is bound to, if any.
     core: Option<usize>,
     /// Whether each handle is in use.
     handles: Vec<bool>,
-    /// Replicas that are gone, which the child learns with the next frame.
+    /// The handles of dropped replicas, which are sent to the child with the next frame.
     dropped: Vec<usize>,
     frame: Vec<u8>,
     room: Room,
 }
 
-/// One cluster's child.
+/// The link from one cluster to its child.
 pub(crate) struct Link {
     children: Arc<Children>,
-    /// None after a failure.
+    /// The connection, or `None` after a failure.
     connection: Mutex<Option<Connection>>,
-    /// Present where CPU time is measured. A recorded child is always a new one.
+    /// The recorded frames, if CPU time is measured. A recorded child is never a reused one.
     recording: Option<Mutex<Recording>>,
-    /// Present with the recording, until the link is closed.
+    /// The second child, which replays the recording. It exists until the link is closed.
     replay: Mutex<Option<Replay>>,
     failure: OnceLock<String>,
     _binding: Option<Arc<Binding>>,
@@ -84,7 +85,7 @@ impl Link {
     pub(crate) fn open(children: &Arc<Children>, is_recorded: bool) -> Result<Arc<Link>, LaunchError> {
         let binding = if is_recorded { None } else { Binding::of_this_thread() };
         let core = binding.as_ref().map(|binding| binding.core);
-        // A finding is told by a new process, as it is when its file is replayed.
+        // A finding is traced in a new process, just as when its file is replayed.
         let may_reuse = !is_recorded && !Witness::is_tracing();
         let idle = locked(&children.idle).extract_if(.., |idle| may_reuse && idle.core == core).next();
         let mut connection = match idle {
@@ -112,7 +113,7 @@ impl Link {
         }))
     }
 
-    /// The smallest unused handle, for a new replica.
+    /// Allocates the smallest unused handle for a new replica.
     pub(crate) fn take_handle(&self) -> usize {
         let Some(Connection { handles, .. }) = &mut *locked(&self.connection) else { return 0 };
         let handle = handles.iter().position(|is_used| !is_used).unwrap_or(handles.len());
@@ -121,7 +122,7 @@ impl Link {
         handle
     }
 
-    /// Frees the handle of a replica. The child knows only replicas that had a round.
+    /// Frees the handle of a replica. `is_known` says whether the replica had a round, since the child knows no others.
     pub(crate) fn release(&self, handle: usize, is_known: bool) {
         if let Some(Connection { handles, dropped, .. }) = &mut *locked(&self.connection) {
             handles[handle] = false;
@@ -158,7 +159,7 @@ impl Link {
         self.failure()
     }
 
-    /// The CPU time for all frames up to a moment, by replay. Moments must not decrease from call to call.
+    /// Replays all frames up to `until`, and returns their total CPU time. `until` must not decrease between calls.
     pub(crate) fn replay_until(&self, until: Instant) -> Option<u64> {
         let mut replay = locked(&self.replay);
         let frames =

@@ -7,7 +7,7 @@ use protocol_core::{Message, MessageKind, Wire, WireError};
 
 use crate::frame::{Item, output};
 
-/// The number of a type takes one byte on the network.
+/// The maximum number of message types. A type's number takes one byte on the network.
 const MOST_TYPES: usize = 256;
 const LONGEST_NAME: usize = 40;
 
@@ -19,7 +19,7 @@ pub(crate) struct MessageType {
 }
 
 impl MessageType {
-    /// Reads the answer to HELLO.
+    /// Parses the answer to HELLO.
     pub(crate) fn all(mut answer: Bytes) -> Result<Vec<MessageType>, String> {
         let mut types = Vec::new();
         while !answer.is_empty() {
@@ -49,10 +49,10 @@ impl MessageType {
 #[derive(Clone)]
 pub(crate) struct Packet {
     pub(crate) number: u8,
-    /// None after decoding: only the sender counts messages by type.
+    /// The declared type, or `None` after decoding. Only the sender counts messages by type.
     pub(crate) declared: Option<&'static MessageType>,
     pub(crate) data: Bytes,
-    /// What the program said of it, in a traced run. It does not travel on the network.
+    /// The program's description of the message, in a traced run. It is not sent over the network.
     pub(crate) description: Option<Arc<str>>,
 }
 

@@ -1,4 +1,4 @@
-//! A program as a protocol.
+//! The implementation of `Protocol` for replica programs.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -17,20 +17,21 @@ use crate::cluster::ProgramCluster;
 use crate::link::{Children, Link};
 use crate::replica::{Remote, Setup};
 
-/// What a program can do or needs, beyond ordering commands.
+/// The capabilities and requirements of a program, beyond ordering commands.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Abilities {
-    /// It needs links that keep order and lose nothing while they are up.
+    /// Whether the program needs links that keep order and lose nothing while they are up.
     pub ordered_links: bool,
-    /// It answers READ without a log entry.
+    /// Whether the program answers READ without a log entry.
     pub reads: bool,
-    /// It moves the leadership on TRANSFER.
+    /// Whether the program transfers the leadership on TRANSFER.
     pub leader_transfer: bool,
-    /// Its leader steps down when it hears no majority.
+    /// Whether a leader steps down when it cannot reach a majority.
     pub leader_steps_down: bool,
 }
 
-/// A program that orders commands. Descriptors live as long as the process, so texts and lists are static.
+/// The description of a program that orders commands. Descriptors live as long as the process, so texts and lists are
+/// static.
 #[derive(Clone, Debug)]
 pub struct Description {
     /// The name in results.
@@ -43,11 +44,11 @@ pub struct Description {
     pub tolerates_minority: bool,
     /// The smallest and the largest cluster.
     pub cluster_sizes: (usize, usize),
-    /// Its own tunables.
+    /// The program's own tunables.
     pub tunables: &'static [Tunable],
-    /// What else it can do.
+    /// The program's optional capabilities.
     pub abilities: Abilities,
-    /// How it is started.
+    /// The command that starts the program.
     pub invocation: Invocation,
 }
 
@@ -61,7 +62,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// Starts nothing yet.
+    /// Creates the protocol without starting a process.
     pub fn new(description: Description) -> Program {
         let mut tunables = description.tunables.to_vec();
         tunables.extend([DriverOptions::LARGEST_PROPOSAL, DriverOptions::LINGER]);
@@ -74,22 +75,22 @@ impl Program {
         Program { description, tunables: tunables.leak(), children, compacts_on_request: false }
     }
 
-    /// The same program, which drops its log for a SNAPSHOT that it did not ask for.
+    /// Declares that the program also compacts its log when it receives a SNAPSHOT that it did not ask for.
     pub fn compacting_on_request(self) -> Program {
         Program { compacts_on_request: true, ..self }
     }
 
-    /// The program behind a protocol, if it is one.
+    /// Downcasts a protocol to a `Program`, or returns `None` if it is not one.
     pub fn behind(protocol: &dyn Protocol) -> Option<&Program> {
         protocol.as_any()?.downcast_ref()
     }
 
-    /// What it was created from.
+    /// Returns the description from which the program was created.
     pub fn description(&self) -> &Description {
         &self.description
     }
 
-    /// The first failure of any of its child processes.
+    /// Returns the first failure of any of the program's child processes.
     pub fn failure(&self) -> Option<&str> {
         self.children.failure.get().map(String::as_str)
     }
@@ -172,7 +173,7 @@ impl Protocol for Program {
         }
     }
 
-    /// Programs draw election time-outs between the shortest and twice that.
+    /// Returns the timing. Programs draw election timeouts between the minimum and twice the minimum.
     fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {
         let timing = scenario.set_by(settings);
         Timing { election_max: 2 * timing.election_min, ..timing }
@@ -202,7 +203,7 @@ impl Protocol for Program {
     }
 }
 
-/// One-way delays of the fastest commit.
+/// Returns the number of one-way delays of the fastest commit.
 fn delays(replicas: usize) -> f64 {
     if replicas > 1 { 2.0 } else { 0.0 }
 }

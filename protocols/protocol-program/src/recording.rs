@@ -1,5 +1,5 @@
-//! CPU time by replay. A child that answers one frame at a time spends much of its CPU time on the pipe and on waking up.
-//! A second child that gets the same frames in a stream does the same work without that cost.
+//! Measures CPU time by replay. A child that answers one frame at a time spends much of its CPU time on the pipe and on
+//! waking up. A second child that receives the same frames as a stream does the same work without that cost.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -13,9 +13,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::child::Child;
 
-/// Of the frames that wait for their replay, this much is kept in memory, and the rest in a temporary file.
+/// The maximum number of bytes of recorded frames that are kept in memory. The rest goes to a temporary file.
 const MOST_IN_MEMORY: usize = 128 << 20;
-/// The limits for that file, and for the frames that wait. Later frames are not recorded.
+/// The limits on the size of that file and on the number of frames awaiting replay. Later frames are not recorded.
 const MOST_IN_FILE: u64 = 4 << 30;
 const MOST_FRAMES: usize = 4 << 20;
 
@@ -58,7 +58,7 @@ impl Recording {
         }
     }
 
-    /// None if there is no room.
+    /// Stores a frame, or returns `None` if there is no space for it.
     fn keep(&mut self, frame: &[u8]) -> Option<Kept> {
         if self.bytes_in_memory + frame.len() <= MOST_IN_MEMORY {
             self.bytes_in_memory += frame.len();
@@ -73,7 +73,7 @@ impl Recording {
         Some(Kept::InFile { offset, length: frame.len() })
     }
 
-    /// Removes the frames up to a moment; none if the recording was full by then.
+    /// Removes and returns the frames up to `until`, or returns `None` if the recording was full by then.
     pub(crate) fn take_until(&mut self, until: Instant) -> Option<Frames> {
         if self.full_since.is_some_and(|full| full <= until) {
             return None;
@@ -104,7 +104,7 @@ impl Frames {
     }
 }
 
-/// The second child. It starts together with the first, so that both are the same program whatever happens to its files.
+/// The second child. It starts together with the first, so that both run the same program even if its files change.
 pub(crate) struct Replay {
     child: Child,
     cpu_ns: u64,
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_beyond_the_memory_come_back_from_the_file() {
+    fn frames_over_the_memory_limit_spill_to_a_file() {
         let mut recording = Recording { bytes_in_memory: MOST_IN_MEMORY - 3, ..Recording::default() };
         let all: [&[u8]; 3] = [b"one", b"two", b"three"];
         all.iter().for_each(|frame| recording.add(frame, b""));

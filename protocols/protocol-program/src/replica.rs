@@ -18,7 +18,7 @@ use crate::message::{Packet, Record};
 /// Seeds are below 2^53, so that a program can read every setting as a floating-point number.
 const SEED_BITS: u32 = 53;
 
-/// What the replicas of a cluster share.
+/// The state that the replicas of a cluster share.
 pub(crate) struct Setup {
     pub(crate) link: Arc<Link>,
     pub(crate) spec: ClusterSpec,
@@ -43,7 +43,7 @@ pub(crate) struct Remote {
 impl Remote {
     pub(crate) fn new(setup: &Arc<Setup>, boot: Boot<Record>) -> Self {
         let ClusterSpec { timing, settings, durable, seed, .. } = &setup.spec;
-        // Each life of each replica has its own seed.
+        // Each start of each replica gets its own seed.
         let life = [*seed, boot.id.0.into(), boot.now().0].map(u64::to_le_bytes);
         let seed = xxhash_rust::xxh3::xxh3_64(life.as_flattened()) >> (u64::BITS - SEED_BITS);
         let [heartbeat, election] =
@@ -96,7 +96,7 @@ impl Replica for Remote {
             Input::Synced(token) if self.setup.spec.durable => put(items, input::SYNCED, token.0, 0, &[]),
             // Without a disk the program completes its own syncs, which saves an exchange.
             Input::Synced(_) => {}
-            // The descriptor has no Byzantine behaviours, and only the driver's tunables change live.
+            // The descriptor declares no Byzantine behaviours, and only the driver's tunables can change during a run.
             Input::Tune { .. } | Input::Corrupt(_) => {}
         }
     }

@@ -1,13 +1,14 @@
-//! Ends a run before `ulimit -v` aborts it. Requests that a slow program has not taken yet wait in this process's memory.
+//! Ends a run before `ulimit -v` aborts it. Requests that a slow program has not yet accepted wait in this process's
+//! memory.
 
 use rustix::process::{Resource, getrlimit};
 
-/// The address space is looked at after this many bytes of frames.
+/// The free address space is checked after this many bytes of frames.
 const LOOK_EVERY: usize = 256 << 10;
-/// What has to be left for requests that arrive until the next look, and for the report.
+/// The address space that must remain free for the requests that arrive before the next check, and for the report.
 const RESERVE: u64 = 128 << 20;
 
-/// Continues a sentence that begins with "the program".
+/// The error for exhausted memory. It continues a sentence that begins with "the program".
 pub(crate) const NO_ROOM: &str = "is stopped because its waiting requests and recorded frames nearly fill the memory that \
                                   `ulimit -v` allows: raise that limit, or use a lower rate or a smaller payload";
 
@@ -17,7 +18,7 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// To be called for each frame.
+    /// Accounts for one frame, and fails if too little address space is left.
     pub(crate) fn check(&mut self, bytes_of_frame: usize) -> Result<(), String> {
         self.check_against(bytes_of_frame, left)
     }
@@ -32,7 +33,7 @@ impl Room {
     }
 }
 
-/// None without a limit.
+/// Returns the free address space in bytes, or `None` if there is no limit.
 fn left() -> Option<u64> {
     let limit = getrlimit(Resource::As).current?;
     let pages: u64 = std::fs::read_to_string("/proc/self/statm").ok()?.split(' ').next()?.parse().ok()?;
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_ends_at_the_first_look_that_finds_less_than_the_reserve() {
+    fn check_fails_when_less_than_the_reserve_is_free() {
         let (mut room, nearly_full) = (Room::default(), || Some(RESERVE - 1));
         assert_eq!(room.check_against(LOOK_EVERY, || Some(RESERVE)), Ok(()));
         assert_eq!(room.check_against(LOOK_EVERY, || None), Ok(()));

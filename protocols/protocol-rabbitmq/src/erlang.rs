@@ -1,4 +1,5 @@
-//! The Erlang that a server runs on. With an older one than it needs it ends without a word on that.
+//! Finds and checks the Erlang runtime of a server. With a runtime that is too old, the server exits without saying
+//! why.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -7,10 +8,10 @@ use std::process::{Command, Stdio};
 
 use protocol_live::is_from;
 
-/// What version 4 needs.
+/// The oldest Erlang release that RabbitMQ 4 supports.
 const OF_4: u32 = 26;
 
-/// Where programs are looked for: what was installed together with the server comes first.
+/// Returns the `PATH` for the server, on which an Erlang that was installed together with the server comes first.
 pub(crate) fn path(program: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
@@ -18,13 +19,13 @@ pub(crate) fn path(program: &Path) -> OsString {
     std::env::join_paths(own.into_iter().chain(folders)).unwrap_or(path)
 }
 
-/// The nearest folder with an Erlang above the program.
+/// Returns the nearest `bin` folder above the program that contains an Erlang.
 fn own_folder(program: &Path) -> Option<PathBuf> {
     let program = program.canonicalize().ok()?;
     program.ancestors().map(|folder| folder.join("bin")).find(|folder| folder.join("erl").is_file())
 }
 
-/// Refuses an Erlang that is too old for a version of the server.
+/// Fails if the Erlang on `path` is too old for this version of the server.
 pub(crate) fn check(version: &str, path: &OsStr) -> io::Result<()> {
     if !is_from(version, (4, 0)) {
         return Ok(());
@@ -62,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn an_erlang_that_is_too_old_is_named() {
+    fn outdated_erlang_is_refused() {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         let program = folder.path().join("erl");

@@ -1,4 +1,4 @@
-//! RabbitMQ: every command is a message in one quorum queue.
+//! The adapter for RabbitMQ. Every command is a message in one quorum queue.
 
 mod erlang;
 mod ports;
@@ -22,23 +22,24 @@ use protocol_live::{
 use tokio::runtime::Handle;
 
 const QUEUE: &str = "bench";
-/// The password among Erlang's nodes.
+/// The shared secret of the Erlang nodes.
 const COOKIE: &str = "bench";
-/// Survives a restart of the server.
+/// The delivery mode of messages that survive a restart of the server.
 const PERSISTENT: u8 = 2;
-/// Messages that a quorum queue hands to a consumer which acknowledges none.
+/// The maximum number of unacknowledged messages that a quorum queue delivers to one consumer.
 const UNACKNOWLEDGED: u64 = 2_000;
-/// Bytes of a message, at most (`max_message_size`), from version 4 on and before.
+/// The maximum size of a message (`max_message_size`), from version 4 on and in earlier versions.
 const LARGEST_MESSAGE: usize = 16 << 20;
 const LARGEST_BEFORE_4: usize = 128 << 20;
-/// With less room on its disk a node takes no messages: 50 MB by default, which the nodes of a machine share.
+/// The free disk space that each node needs. By default a node rejects messages when less than 50 MB is free, and the
+/// nodes of a machine share that space.
 const FIRST_FILES: u64 = 20_000_000;
 const INTRODUCE_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// All nodes of a new cluster want the same lock, and who comes second tries again ever later: the others begin when the
-/// first has it behind it.
+/// The seconds by which all nodes but the first delay their start. All nodes of a new cluster compete for one lock and
+/// back off further after each failure, so the others wait until the first has released it.
 const FIRST_ALONE_S: u64 = 4;
-/// Versions before 4 wait up to a minute before they form a cluster. Later ones don't, and refuse this among their settings, but
-/// not here.
+/// The configuration that shortens the delay of up to a minute before versions older than 4 form a cluster. Later
+/// versions have no such delay. They reject the setting in `rabbitmq.conf`, but accept it in `advanced.config`.
 const NO_DELAY: &str = "[{rabbit, [{cluster_formation, [\
                         {peer_discovery_backend, rabbit_peer_discovery_classic_config}, \
                         {randomized_startup_delay_range, {0, 1}}]}]}].\n";
@@ -52,7 +53,7 @@ impl Service for RabbitMq {
         Product {
             name: "rabbitmq",
             program: "rabbitmq-server",
-            // Not the script of the same name on PATH, which wants to change the user.
+            // Avoid the script of the same name on `PATH`, which tries to switch to another user.
             folders: &["/usr/lib/rabbitmq/bin"],
             package: "rabbitmq-server erlang-dev",
             look_every: Duration::from_millis(500),
@@ -127,7 +128,7 @@ impl Service for RabbitMq {
             "listeners.tcp.1 = {}\ncluster_formation.peer_discovery_backend = classic_config\n{peers}\
              {}{}",
             node.address(),
-            // The user that exists by default may only come from the node's own machine.
+            // The default user may otherwise connect only from the node's own machine.
             if node.is_on_network() { "loopback_users = none\n" } else { "" },
             tunables::lines(&node.settings, &version)
         );
@@ -159,7 +160,7 @@ impl Service for RabbitMq {
             .env("ERL_CRASH_DUMP", at("crash"))
             .env("ERL_EPMD_PORT", node.other[0].to_string())
             .env("ERL_EPMD_ADDRESS", "127.0.0.1")
-            // Without this the start script stays in front of the server as a shell.
+            // Without this, the start script remains as a shell process above the server.
             .env("RUNNING_UNDER_SYSTEMD", "true");
         Ok(vec![command])
     }
@@ -175,8 +176,8 @@ impl Service for RabbitMq {
     }
 }
 
-/// Sends an empty message as soon as there is a queue that takes it. A queue tells those who have written to it of a new
-/// leader; others may ask the old one and hear nothing for ten seconds.
+/// Publishes an empty message as soon as the queue exists. A queue notifies only earlier publishers of a new leader.
+/// Other clients may contact the old leader and get no response for ten seconds.
 async fn introduce(channel: Channel) {
     while channel.status().connected() {
         let sent = publish(&channel, &[]).await;
@@ -188,13 +189,13 @@ async fn introduce(channel: Channel) {
 }
 
 async fn publish(channel: &Channel, message: &[u8]) -> lapin::Result<Confirmation> {
-    // Otherwise a message that no queue takes is confirmed too.
+    // Without `mandatory`, a message that reaches no queue is confirmed too.
     let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
     let properties = BasicProperties::default().with_delivery_mode(PERSISTENT);
     channel.basic_publish("".into(), QUEUE.into(), options, message, properties).await?.await
 }
 
-/// What Erlang calls a node.
+/// Returns the Erlang name of a node.
 fn name(id: ReplicaId) -> String {
     format!("r{id}")
 }
@@ -241,11 +242,12 @@ impl Client for Connection {
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
-        // What a declaration reports of the queue's length may be five seconds old, and a node's own copy may be behind.
+        // The queue length that a declaration reports may be five seconds old, and a node's own copy may lag behind.
         let mut count = self.ask(WHOLE_QUEUE).await?.held;
-        // Nothing is acknowledged, so the queue keeps it all and can be read again. A consumer gets only so much that way.
+        // No message is acknowledged, so the queue keeps them all and can be read again. Each consumer then receives
+        // only `UNACKNOWLEDGED` messages, so several are needed.
         let (mut channels, mut consumers) = (Vec::new(), Vec::new());
-        // One more, for clients that introduce themselves meanwhile.
+        // One extra consumer covers the empty messages that `introduce` publishes meanwhile.
         for _ in 0..=count.div_ceil(UNACKNOWLEDGED) {
             let channel = self.connection.create_channel().await.map_err(refused)?;
             let options = BasicConsumeOptions::default();
@@ -259,7 +261,7 @@ impl Client for Connection {
             let message = messages.next().await.ok_or_else(|| refused("the queue has ended"))?;
             slot += 1;
             let data = message.map_err(refused)?.data;
-            // An introduction is none of the commands, but may come before the last of them.
+            // An empty message from `introduce` is not a command, but may precede the last command.
             if !data.is_empty() {
                 take(Slot(slot), Entry::from_encoded(data.into()).map_err(refused)?);
             }
@@ -271,10 +273,10 @@ impl Client for Connection {
     }
 }
 
-/// How many messages a node holds; none before there is a queue.
+/// An Erlang expression for the number of messages in a node's own copy, which is 0 before the queue exists.
 const OWN_COPY: &str = "case catch ra:local_query({Q, node()}, fun rabbit_fifo:query_messages_total/1) of \
                         {ok, {_, M}, _} -> M; _ -> 0 end";
-/// How many a majority agrees on.
+/// An Erlang expression for the number of messages that a majority agrees on.
 const WHOLE_QUEUE: &str = "begin {ok, M, _} = \
                            ra:consistent_query({Q, node()}, fun rabbit_fifo:query_messages_total/1), M end";
 
@@ -283,18 +285,18 @@ impl Connection {
         let address = format!("{}:{}", self.node.host, self.node.own[0]);
         let answer = tokio::task::spawn_blocking(move || ask_erlang(&address, count)).await;
         let answer = answer.map_err(refused)?.map_err(refused)?;
-        // Now and then a question does not get through. That is not an empty queue.
+        // A query occasionally fails to get through, which must not be mistaken for an empty queue.
         if answer.starts_with("{ok") { Ok(parse(&answer)) } else { Err(refused("the node did not answer")) }
     }
 }
 
-/// Asks a node in its own language: who leads the queue, and how many messages there are. There is no other way to see one
+/// Evaluates Erlang on a node to get the queue's leader and its number of messages. There is no other way to see one
 /// replica's state.
 fn ask_erlang(address: &str, count: &str) -> io::Result<String> {
     let question = format!("Q = '%2F_{QUEUE}', N = {count}, {{ra_leaderboard:lookup_leader(Q), N}}.\n");
     let mut asking = Command::new("erl_call")
         .args(["-c", COOKIE, "-address", address, "-e"])
-        // It looks for a cookie there.
+        // `erl_call` looks for a cookie file in the home folder.
         .env("HOME", "/nonexistent")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -307,7 +309,7 @@ fn ask_erlang(address: &str, count: &str) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&asking.wait_with_output()?.stdout).into_owned())
 }
 
-/// `{ok, {{'%2F_bench',r1@localhost}, 123}}`
+/// Parses an answer such as `{ok, {{'%2F_bench',r1@localhost}, 123}}`.
 fn parse(answer: &str) -> Status {
     let leader =
         answer.split_once("@localhost").and_then(|(before, _)| before.rsplit_once('r')?.1.parse().ok());
@@ -324,7 +326,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn erlang_s_answers_are_read() {
+    fn erlang_answers_are_parsed() {
         let status = parse("{ok, {{'%2F_bench',r1@localhost}, 123}}\n");
         assert_eq!((status.leader, status.held), (Some(ReplicaId(1)), 123));
         assert_eq!(parse("{ok, {undefined, 0}}"), Status::default());

@@ -1,7 +1,7 @@
 //! A port mapper for each node.
 //!
-//! Erlang's nodes ask a mapper (`epmd`) at which port another node listens. With one of its own, each node can be told
-//! the ports of the proxy.
+//! Erlang nodes ask a port mapper (`epmd`) for the port of another node. Giving each node its own mapper lets it be
+//! directed to the ports of the proxy.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,14 +15,14 @@ use tokio::runtime::Handle;
 
 type Ports = Arc<Mutex<BTreeMap<String, u16>>>;
 
-/// Questions and answers of the mapper's protocol.
+/// The request and response tags of the mapper's protocol.
 const REGISTER: u8 = b'x';
 const REGISTERED: u8 = b'v';
 const PORT_OF: u8 = b'z';
 const PORT_IS: u8 = b'w';
 const ALL_NAMES: u8 = b'n';
 
-/// Answers at a port until the runtime ends.
+/// Serves the mapper's protocol on a port until the runtime ends.
 pub(crate) fn serve(port: u16, known: BTreeMap<String, u16>, runtime: &Handle) -> io::Result<()> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     listener.set_nonblocking(true)?;
@@ -59,7 +59,7 @@ fn answer_to(question: &[u8], port: u16, ports: &mut BTreeMap<String, u16>) -> V
         Some(&REGISTER) => {
             let name = number(9).and_then(|length| question.get(11..11 + usize::from(length)));
             if let (Some(name), Some(own)) = (name, number(1)) {
-                // The proxy's port is known already, and is to stay.
+                // If the proxy's port is already known for this name, keep it.
                 ports.entry(text(name)).or_insert(own);
             }
             vec![REGISTERED, 0, 0, 0, 0, 1]
@@ -72,7 +72,8 @@ fn answer_to(question: &[u8], port: u16, ports: &mut BTreeMap<String, u16>) -> V
             let length = (name.len() as u16).to_be_bytes();
             [&[PORT_IS, 0], &port.to_be_bytes()[..], &kind, &length, name.as_bytes(), &[0, 0]].concat()
         }
-        // No names: RabbitMQ refuses to start when it finds its own. Erlang wants the mapper's port first.
+        // List no names, because RabbitMQ refuses to start if it finds its own. The response begins with the mapper's
+        // port.
         Some(&ALL_NAMES) => u32::from(port).to_be_bytes().into(),
         _ => Vec::new(),
     }

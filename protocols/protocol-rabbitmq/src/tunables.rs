@@ -1,4 +1,4 @@
-//! What can be set for RabbitMQ's quorum queues.
+//! The tunables of RabbitMQ's quorum queues.
 
 use protocol_core::{Role, Settings, Tunable};
 use protocol_live::{is_from, set_by_name};
@@ -16,13 +16,13 @@ pub(crate) const ALL: [Tunable; 3] = [WAL_SIZE, SEGMENT_ENTRIES, WAL_BATCH];
 
 const OF_4_3: [Tunable; 3] = [WAL_SIZE, SEGMENT_ENTRIES, Tunable { default: 4_096.0, ..WAL_BATCH }];
 
-/// With the defaults of a version.
+/// Returns the tunables with the defaults of this version.
 pub(crate) fn of(version: &str) -> &'static [Tunable] {
     if is_from(version, (4, 3)) { &OF_4_3 } else { &ALL }
 }
 
-/// As they stand in the file of a server of this version. From 4.3 on quorum queues have a log of their own, and `raft` is
-/// that of everything else.
+/// Returns the settings as lines of this version's configuration file. From 4.3 on quorum queues have their own log,
+/// and the `raft` keys configure the log of everything else.
 pub(crate) fn lines(settings: &Settings, version: &str) -> String {
     const NAMES: [(Tunable, &str); 3] = [
         (WAL_SIZE, "wal_max_size_bytes"),

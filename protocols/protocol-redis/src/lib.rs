@@ -1,4 +1,4 @@
-//! Redis with replicas, and with sentinels that replace its master.
+//! The adapter for Redis with replicas, and with sentinels that replace a failed master.
 
 mod overhear;
 mod tunables;
@@ -20,20 +20,20 @@ use protocol_live::{
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, FromRedisValue, RedisError};
 
-/// Keys that are listed at once.
+/// The number of keys that one `SCAN` asks for.
 const PAGE: usize = 10_000;
-/// Bytes of a value, at most (`proto-max-bulk-len`).
+/// The maximum size of a value (`proto-max-bulk-len`).
 const LARGEST_STRING: usize = 512 << 20;
-/// What sentinels call the master that they watch.
+/// The name under which the sentinels monitor the master.
 const MASTER: &str = "bench";
-/// Lanes of a node: replicas find each other at the first, sentinels at the second.
+/// The indices of a node's peer ports: replicas connect to the first, and sentinels to the second.
 const SERVER: usize = 0;
 const SENTINEL: usize = 1;
 
 /// The store Redis, version 6 or later.
 pub struct Redis;
 
-/// One node takes a write, and most sentinels choose the next master.
+/// Returns the quorums: one node commits a write, and a majority of sentinels elects the next master.
 fn quorums(replicas: usize, _: &Settings) -> Result<Quorums, LaunchError> {
     Ok(Quorums::from([("commit", 1), ("election", replicas / 2 + 1)]))
 }
@@ -67,7 +67,7 @@ impl Service for Redis {
     }
 
     fn on_disk_stall(&self) -> Option<DiskStall> {
-        // It flushes later.
+        // The server acknowledges a write before it flushes.
         Some(DiskStall::OthersServe)
     }
 
@@ -77,7 +77,7 @@ impl Service for Redis {
 
     fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
         let (first, itself, folder) = (&node.peers[0], node.itself(), node.folder.display());
-        // Others than the own machine are refused by default as long as there is no password.
+        // In protected mode, a server without a password refuses connections from other machines.
         let listens = format!(
             "bind {}\nprotected-mode {}\ndir \"{folder}\"\n",
             node.host,
@@ -100,7 +100,7 @@ impl Service for Redis {
         );
         let command = |name: &str, text: &str, arguments: &[&str]| -> io::Result<Command> {
             let file = node.folder.join(name);
-            // Sentinels write into both who the master is now.
+            // Keep existing files, because sentinels record the current master in both.
             if !file.exists() {
                 std::fs::write(&file, text)?;
             }
@@ -150,21 +150,21 @@ impl Service for Redis {
 async fn open(address: &str) -> Result<MultiplexedConnection, Failure> {
     let refused = |error: RedisError| Failure::Refused(error.to_string());
     let client = redis::Client::open(format!("redis://{address}/")).map_err(refused)?;
-    // How long an answer is waited for is the load's business.
+    // The load generator sets the timeout of requests.
     let config = AsyncConnectionConfig::new().set_response_timeout(None);
     client.get_multiplexed_async_connection_with_config(&config).await.map_err(refused)
 }
 
 struct Connection {
     server: MultiplexedConnection,
-    /// None in a cluster that others run.
+    /// The connection to the node's sentinel, or `None` in an externally managed cluster.
     sentinel: Option<MultiplexedConnection>,
     node: ReplicaId,
-    /// What all keys begin with.
+    /// The prefix of all keys.
     space: String,
-    /// Nodes by the ports that sentinels know them by.
+    /// Each node with the port by which the sentinels know it.
     seen: Vec<(u16, ReplicaId)>,
-    /// The master at the start, as sentinels know it.
+    /// The initial master, at the address by which the sentinels know it.
     first: Peer,
     down_after_ms: u64,
     is_open: AtomicBool,
@@ -183,7 +183,8 @@ impl Connection {
         asked.map_err(|error| self.failure(&error))
     }
 
-    /// What the sentinel knows of the master; nothing before it was told to watch one.
+    /// Returns the sentinel's information about the master. It is empty until the sentinel has been told to monitor
+    /// one.
     async fn master(&self) -> Result<BTreeMap<String, String>, Failure> {
         match self.ask_sentinel::<Vec<String>>(&["MASTER", MASTER]).await {
             Ok(known) => Ok(known.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect()),
@@ -196,7 +197,7 @@ impl Connection {
         format!("{}r{key}", self.space)
     }
 
-    /// Keys of this run, some after each question.
+    /// Returns the next page of this run's keys, and advances the cursor.
     async fn keys(&self, kind: &str, cursor: &mut u64) -> Result<Vec<String>, Failure> {
         let pattern = format!("{}{kind}*", self.space);
         let scan =
@@ -206,7 +207,7 @@ impl Connection {
         Ok(keys)
     }
 
-    /// What the server refuses has had no effect.
+    /// Classifies an error. A command that the server answered with an error had no effect.
     fn failure(&self, error: &RedisError) -> Failure {
         if error.code() == Some("NOAUTH") {
             return Failure::Refused(format!(
@@ -222,7 +223,7 @@ impl Connection {
     }
 }
 
-/// The memory of a server that `INFO memory` describes. Beyond `maxmemory` it refuses writes, or drops keys of others.
+/// Parses the memory usage from `INFO memory`. Beyond `maxmemory` a server rejects writes or evicts other users' keys.
 fn room_in(state: &str) -> Option<Room> {
     let number = |name: &str| {
         let value = |line: &str| line.strip_prefix(name)?.strip_prefix(':')?.trim().parse::<u64>().ok();
@@ -234,8 +235,8 @@ fn room_in(state: &str) -> Option<Room> {
 
 #[async_trait]
 impl Client for Connection {
-    /// A sentinel asks the master for its replicas when it is told to watch it, and then only every ten seconds; without
-    /// knowing them it can't replace it. So they have to be there first.
+    /// Tells the sentinel to monitor the master, once all replicas are connected. A sentinel asks the master for its
+    /// replicas at that moment and then only every ten seconds, and cannot fail over without knowing them.
     async fn prepare(&self) -> Result<(), Failure> {
         if self.sentinel.is_none() {
             return Ok(());
@@ -300,7 +301,7 @@ impl Client for Connection {
             let leads = state.lines().any(|line| line == "role:master");
             return Ok(Status { leader: leads.then_some(self.node), term: 0, held });
         }
-        // After a cut two nodes call themselves master; only the sentinels know which one is meant.
+        // After a partition two nodes may claim to be the master, and only the sentinels know the current one.
         let known = self.master().await?;
         let value = |name: &str| known.get(name);
         let port = value("port").and_then(|port| port.parse::<u16>().ok());
@@ -331,7 +332,7 @@ impl Client for Connection {
                 break;
             }
         }
-        // Redis keeps no order of its keys, and a scan may name one twice.
+        // Redis keys are unordered, and a scan may return a key twice.
         found.sort_unstable_by_key(Entry::id);
         found.dedup_by_key(|command| command.id());
         found.into_iter().for_each(|command| take(Slot(command.id().0 + 1), command));
@@ -344,7 +345,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_what_maxmemory_leaves_or_else_the_machine() {
+    fn capacity_is_maxmemory_or_else_system_memory() {
         let state = |most: u64| {
             format!(
                 "# Memory\r\nused_memory:1000\r\nused_memory_human:1K\r\ntotal_system_memory:9000\r\nmaxmemory:{most}\r\n"

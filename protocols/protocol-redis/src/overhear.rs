@@ -1,10 +1,10 @@
-//! What clients of Redis say: commands as arrays of strings.
+//! Parses the requests of Redis clients: commands that are arrays of strings.
 
 use protocol_live::{Heard, Listener, Unknown};
 
-/// A longer command is not Redis's, or not meant to be kept.
+/// The maximum size of a command. A longer one is not Redis traffic, or is too large to buffer.
 const LONGEST: usize = 64 << 20;
-/// Their first key is the first word after the name.
+/// The commands that read, and below those that write. Their first key is the first word after the name.
 const READS: &str = "GET MGET EXISTS STRLEN GETRANGE SUBSTR GETBIT BITCOUNT BITPOS BITFIELD_RO TTL PTTL EXPIRETIME PEXPIRETIME \
                      TYPE DUMP LCS SORT_RO HGET HMGET HGETALL HEXISTS HLEN HKEYS HVALS HSTRLEN HRANDFIELD HSCAN LRANGE LLEN \
                      LINDEX LPOS SMEMBERS SISMEMBER SMISMEMBER SCARD SRANDMEMBER SSCAN SINTER SUNION SDIFF ZRANGE ZREVRANGE \
@@ -17,15 +17,15 @@ const WRITES: &str = "SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSET MSETNX APP
                       SUNIONSTORE SDIFFSTORE ZADD ZREM ZINCRBY ZPOPMIN ZPOPMAX BZPOPMIN BZPOPMAX ZREMRANGEBYSCORE \
                       ZREMRANGEBYRANK ZREMRANGEBYLEX ZRANGESTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE XADD XDEL XTRIM XACK \
                       XCLAIM XAUTOCLAIM PFADD PFMERGE GEOADD";
-/// Scripts: their keys stand behind the number of these.
+/// The commands that run scripts. Their keys follow the number of keys.
 const SCRIPTS_THAT_READ: &str = "EVAL_RO EVALSHA_RO FCALL_RO";
 const SCRIPTS: &str = "EVAL EVALSHA FCALL";
-/// Clients speak of themselves, or group what is heard anyway.
+/// The commands that are ignored, because they concern the client itself or only group other commands.
 const ASIDE: &str = "AUTH HELLO PING ECHO QUIT RESET SELECT CLIENT COMMAND INFO CONFIG MULTI EXEC DISCARD WATCH UNWATCH SUBSCRIBE \
                      PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE READONLY READWRITE ASKING CLUSTER WAIT WAITAOF \
                      SCRIPT FUNCTION ACL LATENCY SLOWLOG MEMORY ROLE TIME";
 
-/// One connection.
+/// The parser for one connection.
 #[derive(Default)]
 pub(crate) struct Commands {
     waiting: Vec<u8>,
@@ -71,10 +71,10 @@ fn request(name: &str, words: &[&[u8]]) -> Option<Heard> {
     Some(Heard { reads, key: key.to_vec(), bytes: values.iter().map(|value| value.len()).sum() })
 }
 
-/// The words of the first command, and its length; none if it is not complete.
+/// Returns the words and the length of the first command, or `None` if it is incomplete.
 fn command(bytes: &[u8]) -> Option<(Vec<&[u8]>, usize)> {
     if bytes.first().is_some_and(|first| *first != b'*') {
-        // As people type it.
+        // This is an inline command, as typed by a person.
         let end = bytes.iter().position(|byte| *byte == b'\n')?;
         let words = bytes[..end].split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
         return Some((words.collect(), end + 1));
@@ -89,7 +89,7 @@ fn command(bytes: &[u8]) -> Option<(Vec<&[u8]>, usize)> {
     (at <= bytes.len()).then_some((words, at))
 }
 
-/// The number of a line that begins so, and where the next one begins.
+/// Parses the number in a line that starts with the byte `begins`. Also returns the offset of the next line.
 fn number(bytes: &[u8], at: usize, begins: u8) -> Option<(usize, usize)> {
     let rest = bytes.get(at..)?.strip_prefix(&[begins])?;
     let end = rest.windows(2).position(|pair| pair == b"\r\n")?;
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_understood_however_they_are_cut() {
+    fn commands_are_parsed_across_chunk_boundaries() {
         let said = b"*1\r\n$4\r\nPING\r\n*3\r\n$3\r\nset\r\n$1\r\nk\r\n$5\r\nvalue\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
         for piece in [1, 7, said.len()] {
             let (mut commands, mut all) = (Commands::default(), Vec::new());
@@ -113,7 +113,7 @@ mod tests {
         }
     }
     #[test]
-    fn scripts_have_keys_and_what_is_not_understood_is_counted() {
+    fn script_keys_are_parsed_and_unknown_commands_are_counted() {
         let said = b"*5\r\n$7\r\nevalsha\r\n$2\r\nab\r\n$1\r\n1\r\n$1\r\nk\r\n$3\r\narg\r\nGET k\r\n\
                      *2\r\n$4\r\nKEYS\r\n$1\r\n*\r\n*3\r\n$5\r\nBLPOP\r\n$1\r\nk\r\n$1\r\n0\r\n";
         let (mut commands, mut all) = (Commands::default(), Vec::new());

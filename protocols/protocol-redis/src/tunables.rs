@@ -1,4 +1,4 @@
-//! What can be set for Redis and its sentinels.
+//! The tunables of Redis and its sentinels.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const DOWN_AFTER: Tunable = Tunable::logarithmic("down_after_ms", (10.0, 600_000
 
 pub(crate) const ALL: [Tunable; 3] = [ALWAYS_FLUSHED, MIN_REPLICAS, DOWN_AFTER];
 
-/// Otherwise no write is ever taken.
+/// Requires fewer connected replicas than there are nodes. Otherwise the master would never accept a write.
 pub(crate) const ENOUGH_REPLICAS: Constraint = Constraint {
     says: "min_connected_replicas < n",
     broken: |Situation { replicas, settings, .. }| {
@@ -29,8 +29,8 @@ pub(crate) const ENOUGH_REPLICAS: Constraint = Constraint {
     },
 };
 
-/// Sentinels ask the master once a second, or as often as they would miss it. What they agree on after its silence takes up
-/// to a second.
+/// Returns the timing. Sentinels ping the master once a second, or once per `down_after_ms` if that is shorter. After
+/// that timeout they need up to a second to agree on a failover.
 pub(crate) fn timing(settings: &Settings) -> Timing {
     let (second, silence) = (Duration::from_secs(1), Duration::from_millis(down_after_ms(settings)));
     Timing { heartbeat: silence.min(second), election_min: silence, election_max: silence + second }
@@ -40,7 +40,7 @@ pub(crate) fn down_after_ms(settings: &Settings) -> u64 {
     settings.get(&DOWN_AFTER).round() as u64
 }
 
-/// As they stand in the server's file.
+/// Returns the settings as lines of the server's configuration file.
 pub(crate) fn lines(settings: &Settings) -> String {
     let flushed = if settings.get(&ALWAYS_FLUSHED) >= 0.5 { "always" } else { "everysec" };
     format!("appendfsync {flushed}\nmin-replicas-to-write {}\n", settings.get(&MIN_REPLICAS).round())

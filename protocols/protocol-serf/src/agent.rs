@@ -1,4 +1,4 @@
-//! A connection to an agent. Both sides send a head and mostly a body, as MessagePack without any frame.
+//! A connection to an agent. Both sides send a header and usually a body, as unframed MessagePack.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 
-/// Questions that are answered one after the other.
+/// A connection that handles one request at a time.
 pub(crate) struct Agent {
     talk: Mutex<Talk>,
     is_open: AtomicBool,
@@ -17,7 +17,7 @@ pub(crate) struct Agent {
 
 struct Talk {
     stream: TcpStream,
-    /// What was read and not understood yet.
+    /// The bytes that have been read but not yet decoded.
     buffer: Vec<u8>,
     questions: u64,
 }
@@ -31,11 +31,12 @@ impl Agent {
         self.is_open.load(Relaxed)
     }
 
-    /// Asks, and gives the body of the answer if that has one.
+    /// Sends a request, and returns the body of the response if it has one.
     pub(crate) async fn ask(&self, what: &str, body: Option<Value>) -> io::Result<Value> {
         let mut talk = self.talk.lock().await;
         let has_answer = what == "members";
-        // A question that is given up would leave its answer to the next one.
+        // Mark the connection as closed meanwhile, because a cancelled request would leave its response to the next
+        // one.
         self.is_open.store(false, Relaxed);
         let answer = talk.ask(what, body, has_answer).await?;
         self.is_open.store(true, Relaxed);
@@ -43,7 +44,7 @@ impl Agent {
     }
 }
 
-/// Hands over all events of our kind until the agent is gone.
+/// Calls `take` with every user event until the agent exits.
 pub(crate) async fn watch(address: &str, mut take: impl FnMut(Command)) -> io::Result<()> {
     let mut talk = Talk::open(address).await?;
     talk.ask("stream", Some(Value::Map(vec![("Type".into(), "user".into())])), false).await?;
@@ -55,7 +56,7 @@ pub(crate) async fn watch(address: &str, mut take: impl FnMut(Command)) -> io::R
     }
 }
 
-/// A field of a map.
+/// Returns a field of a map.
 pub(crate) fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
     map.as_map()?.iter().find(|(key, _)| key.as_str() == Some(name)).map(|(_, value)| value)
 }
@@ -85,7 +86,7 @@ impl Talk {
         }
     }
 
-    /// The next value, however many pieces it comes in.
+    /// Reads the next value, which may arrive in several pieces.
     async fn next(&mut self) -> io::Result<Value> {
         loop {
             let mut rest = &self.buffer[..];

@@ -1,4 +1,4 @@
-//! Which events the agents have announced.
+//! Tracks the events that each agent has announced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
@@ -14,7 +14,7 @@ pub(crate) struct Announced {
 #[derive(Default)]
 struct State {
     nodes: Vec<OfNode>,
-    /// Those that clients wait for, with the number of nodes that have announced them.
+    /// The events that clients wait for, each with the number of nodes that have announced it.
     waiting: BTreeMap<CommandId, (usize, oneshot::Sender<()>)>,
 }
 
@@ -22,7 +22,7 @@ struct State {
 struct OfNode {
     is_watched: bool,
     entries: Vec<Command>,
-    /// What was announced before the connection that is watched: a restarted agent hears of it again.
+    /// The events announced before the current watch began. A restarted agent announces them again.
     earlier: BTreeSet<CommandId>,
 }
 
@@ -36,7 +36,7 @@ impl Announced {
         locked(&self.state)
     }
 
-    /// Whether nobody watches this node yet; from now on the caller does.
+    /// Marks a node as watched. Returns `false` if it was already being watched.
     pub(crate) fn begins_to_watch(&self, node: ReplicaId) -> bool {
         let node = &mut self.state().nodes[node.index()];
         if std::mem::replace(&mut node.is_watched, true) {
@@ -54,7 +54,7 @@ impl Announced {
         self.state().nodes.iter().all(|node| node.is_watched)
     }
 
-    /// Ends once all nodes that are watched then have announced the event.
+    /// Returns a receiver that completes once all nodes that are being watched at that time have announced the event.
     pub(crate) fn wait_for(&self, id: CommandId) -> oneshot::Receiver<()> {
         let (done, everywhere) = oneshot::channel();
         self.state().waiting.insert(id, (0, done));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_restarted_agent_hears_again_counts_once_and_what_one_agent_says_twice_twice() {
+    fn duplicates_count_but_replays_after_a_restart_do_not() {
         let announced = Announced::to(1);
         let (node, event) = (ReplicaId(0), Command::new(CommandId(7), b"x"));
         assert!(announced.begins_to_watch(node));

@@ -1,4 +1,4 @@
-//! Serf: every command is a user event, which gossip brings to all nodes.
+//! The adapter for Serf. Every command is a user event, which gossip spreads to all nodes.
 
 mod agent;
 mod announced;
@@ -17,14 +17,14 @@ use rmpv::Value;
 use agent::Agent;
 use announced::Announced;
 
-/// Bytes of an event as agents send it, at most; and what it has beside a command.
+/// The maximum size of an event as agents send it, and an event's overhead in addition to the command.
 const LARGEST_EVENT: usize = 512;
 const ASIDE: usize = 40;
 
 /// The membership and event service Serf.
 #[derive(Default)]
 pub struct Serf {
-    /// What was announced, by the number of the cluster.
+    /// The announced events of each cluster, by the cluster's number.
     clusters: Mutex<BTreeMap<u64, Arc<Announced>>>,
 }
 
@@ -75,7 +75,8 @@ impl Service for Serf {
 
     fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
         let mut command = Command::new(&node.program);
-        // Without a replay an agent that joins once more, as most do a second after their start, misses what is under way.
+        // Without `-replay`, an agent misses the events in flight when it rejoins, as most agents do a second after
+        // starting.
         command.args(["agent", "-profile=lan", "-log-level=warn", "-retry-interval=1s", "-replay"]);
         command.arg(format!("-node=node-{}", node.id));
         command.arg(format!("-bind={}:{}", node.host, node.own[0]));
@@ -90,7 +91,7 @@ impl Service for Serf {
         if announced.begins_to_watch(node.id) {
             let (announced, node) = (announced.clone(), node.clone());
             tokio::spawn(async move {
-                // It ends with the agent; the next connection begins anew.
+                // The watch ends when the agent exits. The next connection starts a new one.
                 agent::watch(&node.address(), |entry| announced.add(node.id, entry)).await.ok();
                 announced.ends_to_watch(node.id);
             });

@@ -1,4 +1,4 @@
-//! What the engine asks of its application and its network, turned into data for the replica.
+//! Converts the engine's calls to its application and its network into data for the replica.
 
 use std::num::NonZeroUsize;
 use std::sync::mpsc::Sender;
@@ -22,11 +22,11 @@ pub(crate) enum Call {
     Send(Vec<PublicKey>, Packet),
     Propose(Place, oneshot::Sender<Digest>),
     Verify(Place, Digest, oneshot::Sender<bool>),
-    /// Send this block to all.
+    /// The block with this digest must be sent to all replicas.
     Relay(Digest),
     /// This view has a certificate.
     Ended(u64),
-    /// The block of this view is committed, with all before it.
+    /// The block of this view is committed, together with all its ancestors.
     Finalized(u64, Digest),
     Accuse(PublicKey),
 }
@@ -61,7 +61,7 @@ impl Automaton for Calls {
     }
 }
 
-/// Every notarized block may be finalized: those that voted for it have it on their disks.
+/// Every notarized block may be finalized, because the replicas that voted for it have it on their disks.
 impl CertifiableAutomaton for Calls {}
 
 impl Relay for Calls {
@@ -69,7 +69,7 @@ impl Relay for Calls {
     type PublicKey = PublicKey;
     type Plan = Plan<PublicKey>;
 
-    /// Without forwarding and early hand-offs the only plan is to propose.
+    /// Relays a block. Without forwarding and early hand-offs, the only possible plan is to propose.
     fn broadcast(&mut self, block: Digest, _: Self::Plan) -> Feedback {
         self.make(Call::Relay(block))
     }
@@ -90,7 +90,7 @@ impl Reporter for Calls {
     }
 }
 
-/// A peer is reported and stays connected, as with the other protocols.
+/// A blocked peer is reported but stays connected, as with the other protocols.
 impl Blocker for Calls {
     type PublicKey = PublicKey;
 
@@ -103,7 +103,7 @@ impl Blocker for Calls {
     }
 }
 
-/// The sending half of a channel, without a limit of its rate.
+/// The sending half of a channel, without a rate limit.
 #[derive(Clone)]
 pub(crate) struct Outgoing {
     pub(crate) calls: Calls,

@@ -1,4 +1,5 @@
-//! The blocks whose digests the library orders: made, checked, executed, and served to replicas that lack them.
+//! Creates, verifies and executes the blocks whose digests the library orders, and serves them to replicas that lack
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,10 @@ use protocol_core::{Batch, Command, Mempool, Wire};
 use crate::messages::{Packet, Queues, Record};
 
 pub(crate) const GENESIS: Digest = Digest([0; 32]);
-/// An answer ends with the block that takes it beyond this size.
+/// The size limit of a response to a fetch. The block that exceeds the limit is the last one included.
 const FETCHED_BYTES: usize = 1 << 20;
 
-/// Where in the chain a block is proposed.
+/// The position in the chain at which a block is proposed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) view: u64,
@@ -39,7 +40,7 @@ pub(crate) struct Chain {
     pub(crate) mempool: Mempool,
     largest_batch: usize,
     blocks: BTreeMap<Digest, Block>,
-    /// View and digest of the last block that was executed, and of the last that is known to be final.
+    /// The view and digest of the last executed block, and of the last block that is known to be final.
     executed: (u64, Digest),
     finalized: (u64, Digest),
 }
@@ -55,7 +56,7 @@ impl Chain {
         }
     }
 
-    /// Keeps a block. It reaches the disk with the vote for it, which the library syncs to the same log.
+    /// Stores a block. It is flushed together with the vote for it, which the library syncs to the same log.
     pub(crate) fn keep(&mut self, encoded: Bytes, effects: &mut Queues) -> Digest {
         let digest = Blake3::hash(&[&encoded]);
         if let Some(block) = Block::decode(encoded.clone())
@@ -66,7 +67,7 @@ impl Chain {
         digest
     }
 
-    /// Makes a block of the commands that no block before it has.
+    /// Builds a block from the pending commands that none of its ancestors contains.
     pub(crate) fn propose(
         &mut self,
         place: Place,
@@ -88,7 +89,7 @@ impl Chain {
         Some(self.keep(encoded.into(), effects))
     }
 
-    /// Whether a block may be voted for; none until it is here.
+    /// Returns whether a block is valid to vote for, or `None` if it has not arrived yet.
     pub(crate) fn verdict(&self, place: Place, digest: Digest) -> Option<bool> {
         self.blocks.get(&digest).map(|block| block.place == place && self.mempool.accepts(&block.batch))
     }
@@ -101,7 +102,7 @@ impl Chain {
         self.finalized = self.finalized.max((view, digest));
     }
 
-    /// Executes what is final, or gives the request for a block that is missing.
+    /// Executes the finalized blocks, or returns the request for a missing block.
     pub(crate) fn execute(&mut self, effects: &mut Queues) -> Option<Packet> {
         let blocks = Vec::from_iter(ancestry(&self.blocks, self.finalized.1, self.executed.0));
         let before = blocks.last().map_or(self.finalized.1, |oldest| oldest.place.parent);
@@ -117,7 +118,7 @@ impl Chain {
         None
     }
 
-    /// The answer to a request, if the block is here.
+    /// Returns the response to a fetch, or `None` if this replica does not have the block.
     pub(crate) fn serve(&self, digest: Digest, above: u64) -> Option<Packet> {
         let (mut blocks, mut bytes) = (Vec::new(), 0);
         for block in ancestry(&self.blocks, digest, above) {
@@ -131,7 +132,7 @@ impl Chain {
     }
 }
 
-/// A block and those before it, as far as they are here and of views above this one.
+/// Returns a block and its ancestors, for as long as they are available and their views are greater than `above`.
 fn ancestry(blocks: &BTreeMap<Digest, Block>, newest: Digest, above: u64) -> impl Iterator<Item = &Block> {
     std::iter::successors(blocks.get(&newest), |block| blocks.get(&block.place.parent))
         .take_while(move |block| block.place.view > above)

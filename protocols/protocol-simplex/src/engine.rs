@@ -27,7 +27,7 @@ use crate::runtime::Context;
 
 const MAILBOX_MESSAGES: NonZeroUsize = NZUsize!(1_024);
 
-/// Where the engine takes the messages of each [`Channel`].
+/// The engine's inbox for each [`Channel`].
 pub(crate) type Inboxes = [UnboundedSender<Message<PublicKey>>; 3];
 
 pub(crate) fn start(
@@ -53,7 +53,7 @@ pub(crate) fn start(
         floor: Floor::Genesis(GENESIS),
         replay_buffer: NZUsize!(4_096),
         write_buffer: NZUsize!(4_096),
-        // With its checksum a page is one sector. Every sync writes a whole one.
+        // A page and its checksum fill one sector. Every sync writes a whole page.
         page_cache: CacheRef::new(NZU16!(500), NZUsize!(64)),
         leader_timeout: patience,
         certification_timeout: patience * 2,
@@ -71,8 +71,9 @@ pub(crate) fn start(
             let (inbox, arrived) = unbounded_channel();
             (inbox, (Outgoing { calls: calls.clone(), channel, others: others.clone() }, Incoming(arrived)))
         });
-    // The engine skips a leader that it has never heard, and where only some do so the first views end by time-out. It
-    // ignores a vote of the genesis view, but takes it for a sign of life.
+    // The engine skips a leader from which it has never received a message. If only some replicas do so, the first
+    // views time out. A vote for the genesis view prevents that: the engine ignores the vote, but counts its sender as
+    // active.
     if let Some(vote) = Nullify::sign::<Digest>(keys, Round::zero()) {
         let greeting = Vote::<Keyring, Digest>::Nullify(vote).encode();
         others.into_iter().for_each(|peer| _ = votes.0.send((peer, greeting.clone().into())));

@@ -1,5 +1,5 @@
-//! Signatures of replicas and clients, counted: the library's Ed25519 in real time, ideal ones in virtual time. Keys follow
-//! from the seed, and so are not secret.
+//! Creates, verifies and counts the signatures of replicas and clients: the library's Ed25519 in real time, and ideal
+//! signatures in virtual time. Keys are derived from the seed, so they are not secret.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -29,7 +29,7 @@ const NAMESPACE: &[u8] = b"consensus-bench";
 
 /// The keys of a cluster.
 pub(crate) struct Keys {
-    /// In the library's order, so that a replica's id is its index there.
+    /// The replicas' keys, sorted in the library's order so that a replica's id is its index there.
     replicas: Vec<PrivateKey>,
     clients: PrivateKey,
     is_ideal: bool,
@@ -68,7 +68,7 @@ impl Keys {
     }
 }
 
-/// What one replica signs and checks with.
+/// The keys with which one replica signs and verifies.
 #[derive(Clone, Debug)]
 pub(crate) struct Keyring(Arc<Ring>);
 
@@ -82,7 +82,7 @@ struct Ring {
 }
 
 impl Keyring {
-    /// One that takes commands with the clients' seal.
+    /// Returns a mempool that accepts only commands with the clients' signature.
     pub(crate) fn mempool(&self) -> Mempool {
         let ring = self.0.clone();
         Mempool::new(IdealKey::SIGNATURE_BYTES, move |command, seal| {
@@ -98,7 +98,7 @@ impl Keyring {
         self.participants().position(key).map(|index| ReplicaId(index as u32))
     }
 
-    /// Reports the signatures since the last call.
+    /// Reports the signatures that were created and verified since the last call.
     pub(crate) fn count(&self, effects: &mut Queues) {
         let (made, checked) = (self.0.made.swap(0, Relaxed), self.0.checked.swap(0, Relaxed));
         if made + checked > 0 {

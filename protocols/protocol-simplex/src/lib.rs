@@ -39,7 +39,7 @@ impl Protocol for Simplex {
             cluster_sizes: (4, 101),
             commit_means: "finalized by n − f, durably when the storage is, and applied by f + 1 that say so",
             quorums: |n, _| Ok(Quorums::from([("commit", n - tolerated(n)), ("reply", tolerated(n) + 1)])),
-            // A block to all others, and from each replica two votes to all others.
+            // The block goes to all other replicas, and each replica sends two votes to all others.
             floors: |replicas| {
                 let n = replicas as f64;
                 Floors {
@@ -64,7 +64,7 @@ impl Protocol for Simplex {
         }
     }
 
-    /// How long a leader has for its proposal, and for the certificate of it.
+    /// Returns the timeouts for a leader's proposal and for the proposal's certificate.
     fn election_window(&self, timing: Timing, _: &Settings) -> (Duration, Duration) {
         (timing.election_min, timing.election_min * 2)
     }

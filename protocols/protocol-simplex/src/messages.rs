@@ -1,4 +1,4 @@
-//! What replicas send each other, and what they write to their logs.
+//! The messages between replicas, and the records of their logs.
 
 use bytes::Bytes;
 use postcard::ser_flavors::Size;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) type Queues = EffectQueues<Packet, Record>;
 
-/// The library has a network for each of these.
+/// The library's network channels.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Channel {
     Votes,
@@ -17,11 +17,11 @@ pub(crate) enum Channel {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Packet {
-    /// A message of the library, which knows blocks by their digests only.
+    /// A message of the library, which refers to blocks only by their digests.
     Library(Channel, Bytes),
     /// A leader's new block.
     Block(Bytes),
-    /// Asks for a block, and for those before it whose views are above this one.
+    /// A request for a block, and for its ancestors whose views are greater than `above`.
     Fetch {
         digest: [u8; 32],
         above: u64,
@@ -47,7 +47,7 @@ pub(crate) enum Record {
     File(Path, Edit),
 }
 
-/// Partition and name.
+/// The partition and the name of a file.
 pub(crate) type Path = (String, Vec<u8>);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ pub(crate) enum Edit {
         offset: usize,
         bytes: Bytes,
     },
-    /// Also creates the file.
+    /// Sets the file's length, and creates the file if necessary.
     Resize(usize),
     Remove,
 }

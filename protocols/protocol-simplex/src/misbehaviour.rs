@@ -1,4 +1,4 @@
-//! What a Byzantine replica sends instead of its votes.
+//! The messages that a Byzantine replica sends instead of its votes.
 
 use commonware_codec::{DecodeExt, Encode};
 use commonware_consensus::simplex::types::{Finalize, Notarize, Proposal, Vote};
@@ -9,7 +9,7 @@ use crate::keys::Keyring;
 use crate::messages::{Channel, Packet};
 use crate::replica::Node;
 
-/// All but false claims about earlier views: a vote to skip a view says nothing about them.
+/// All behaviours except false claims about earlier views, which a vote to skip a view does not mention.
 pub(crate) const BEHAVIOURS: &[Behaviour] = &[
     Behaviour::Silent,
     Behaviour::Slow,
@@ -20,7 +20,7 @@ pub(crate) const BEHAVIOURS: &[Behaviour] = &[
 ];
 
 impl Corruptible for Node {
-    /// The same vote for a block that nobody has.
+    /// Returns the same kind of vote for a block that does not exist.
     fn contradict(&self, packet: &Packet) -> Option<Packet> {
         let Packet::Library(Channel::Votes, bytes) = packet else { return None };
         let other = |proposal: Proposal<Digest>| Proposal { payload: Digest([1; 32]), ..proposal };
@@ -32,7 +32,7 @@ impl Corruptible for Node {
         Some(Packet::Library(Channel::Votes, vote.encode()))
     }
 
-    /// Votes and certificates end with a signature.
+    /// Corrupts the last byte, because votes and certificates end with a signature.
     fn spoil(&self, packet: &Packet) -> Option<Packet> {
         let Packet::Library(channel, bytes) = packet else { return None };
         let mut bytes = bytes.to_vec();

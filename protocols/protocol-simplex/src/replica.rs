@@ -18,9 +18,9 @@ use crate::messages::{Packet, Queues, Record};
 use crate::runtime::Runtime;
 use crate::storage::Files;
 
-/// A sleep of the library ends, or a leader's wait for commands.
+/// The timer for the end of a sleep in the library, or of a leader's wait for commands.
 const CLOCK: TimerId = TimerId(0);
-/// A request for blocks had no answer.
+/// The timer for a fetch that gets no response.
 const FETCH: TimerId = TimerId(1);
 
 pub(crate) struct Node {
@@ -34,15 +34,15 @@ pub(crate) struct Node {
     calls: Receiver<Call>,
     chain: Chain,
     view: u64,
-    /// The block that the engine waits for, and from when on it may be empty.
+    /// The proposal that the engine waits for, and the time from which its block may be empty.
     proposing: Option<(Place, Time, oneshot::Sender<Digest>)>,
-    /// Verdicts that it waits for.
+    /// The verifications that the engine waits for.
     verifying: Vec<(Place, Digest, oneshot::Sender<bool>)>,
-    /// Who is asked for blocks, as a distance from this replica.
+    /// The replica from which blocks are fetched, as an offset from this replica's id.
     source: usize,
-    /// The block that was asked for.
+    /// The block that is being fetched.
     fetching: Option<Digest>,
-    /// What [`CLOCK`] is set to.
+    /// The time to which [`CLOCK`] is set.
     due: Option<Time>,
 }
 
@@ -133,7 +133,7 @@ impl Node {
         }
     }
 
-    /// Gives the engine the answers that can be given by now; whether there were any.
+    /// Answers the engine's pending proposal and verifications where possible. Returns whether any was answered.
     fn answer(&mut self, now: Time, effects: &mut Queues) -> bool {
         let mut answered = false;
         if let Some((place, idle, answer)) = self.proposing.take().filter(|(.., answer)| !answer.is_closed())

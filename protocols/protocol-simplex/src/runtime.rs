@@ -1,4 +1,5 @@
-//! The library's runtime within one replica: its time is the driver's, and its tasks run when the replica says so.
+//! The library's runtime inside one replica. It uses the driver's time, and runs tasks only when the replica polls
+//! them.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -25,7 +26,7 @@ use crate::storage::{File, Files};
 
 type Task = BoxFuture<'static, ()>;
 
-/// Owns the tasks: they end with the replica, and not before.
+/// The owner of the tasks, which live exactly as long as the replica.
 pub(crate) struct Runtime {
     pub(crate) context: Context,
     tasks: FuturesUnordered<Task>,
@@ -40,7 +41,7 @@ impl Runtime {
         Runtime { context, tasks: FuturesUnordered::new(), poller: Poller::default() }
     }
 
-    /// Runs the tasks until all of them wait.
+    /// Runs the tasks until all of them are pending.
     pub(crate) fn run(&mut self, now: Time) {
         let mut state = self.context.state.lock();
         state.now = now;
@@ -57,13 +58,13 @@ impl Runtime {
         });
     }
 
-    /// When the first sleep ends.
+    /// Returns the time at which the earliest sleep ends.
     pub(crate) fn due(&self) -> Option<Time> {
         self.context.state.lock().sleepers.keys().next().map(|&(due, _)| due)
     }
 }
 
-/// What the library knows of its runtime.
+/// The library's handle to its runtime.
 #[derive(Clone)]
 pub(crate) struct Context {
     state: Arc<Mutex<State>>,
@@ -79,7 +80,7 @@ struct State {
     rng: StdRng,
 }
 
-/// Names are for metrics, which are not kept.
+/// Names are ignored, because they are only for metrics, which are not collected.
 impl Supervisor for Context {
     fn name(&self) -> Name {
         Name::default()

@@ -1,5 +1,5 @@
-//! The files of the library's journal. They are in memory; each change is a record of the replica's log, and syncing a
-//! file flushes that log.
+//! The files of the library's journal. They are kept in memory. Each change is a record in the replica's log, and
+//! syncing a file flushes that log.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,14 +18,14 @@ pub(crate) struct Files(Arc<Mutex<Disk>>);
 struct Disk {
     contents: BTreeMap<Path, Vec<u8>>,
     unwritten: Vec<Record>,
-    /// Syncs that the driver was asked for.
+    /// The number of syncs that were requested from the driver.
     syncs: u64,
-    /// Who waits for which of them.
+    /// The waiting tasks, each with the number of the sync that it waits for.
     waiting: VecDeque<(u64, oneshot::Sender<Result<(), Error>>)>,
 }
 
 impl Files {
-    /// Makes a change in memory only.
+    /// Applies a change in memory only.
     pub(crate) fn apply(&self, path: &Path, edit: &Edit) {
         let contents = &mut self.0.lock().contents;
         match edit {
@@ -57,7 +57,7 @@ impl Files {
         }
     }
 
-    /// The file, made if need be, and its length.
+    /// Opens a file, creating it if necessary, and returns it with its length.
     pub(crate) fn open(&self, path: Path) -> (File, u64) {
         let length = self.0.lock().contents.get(&path).map(Vec::len);
         if length.is_none() {
@@ -86,7 +86,7 @@ pub(crate) struct File {
 }
 
 impl Blob for File {
-    /// With a new buffer: the given one could only be filled by unsafe code, and the journal goes on with what is returned.
+    /// Reads into a new buffer. Filling the given buffer would need unsafe code, and the journal uses the returned one.
     async fn read_at_buf(
         &self,
         offset: u64,

@@ -1,4 +1,4 @@
-//! The library keeps the contract.
+//! Runs the conformance tests on the adapter.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! ZooKeeper: every command is a node of its own, or a register.
+//! The adapter for ZooKeeper. Every command is stored in its own znode, or in a register.
 
 mod manners;
 mod overhear;
@@ -20,20 +20,22 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use zookeeper_client::{Acls, CreateMode, CreateOptions, Error};
 
-/// Nodes that are removed at a time.
+/// The number of znodes that are deleted concurrently.
 const REMOVED_TOGETHER: usize = 256;
-/// Nodes of an empty tree that has the root above.
+/// The number of znodes in a tree without commands, including the benchmark's root.
 const OWN_NODES: u64 = 5;
-/// Below the root, what clients hold.
+/// The znode under the root that holds the clients' ephemeral entries and locks.
 const CLIENTS: &str = "clients";
-/// Where Debian has what the server needs beside its own archive.
+/// The folder in which Debian installs the libraries that the server's jar needs.
 const LIBRARIES: &str = "/usr/share/java";
-/// Bytes of a request, at most (`jute.maxbuffer`); and what it has beside the value.
+/// The maximum size of a request (`jute.maxbuffer`), and a request's overhead in addition to the value.
 const LARGEST_REQUEST: usize = 0xF_FFFF;
 const ASIDE: usize = 256;
-/// Says with a stack that a client came too early or has gone, and would bury everything else.
+/// A logger that prints a stack trace whenever a client connects too early or disconnects, which would bury all other
+/// messages.
 const TALKATIVE: &str = "org.apache.zookeeper.server.NIOServerCnxn";
-/// What its log says, for the libraries that may write it: by itself one of them says everything. `TALKATIVE` stands for that.
+/// The configuration files for the logging libraries that the server may use, one of which logs everything by default.
+/// `TALKATIVE` is replaced by that logger's name.
 const LOGGING: [(&str, &str); 2] = [
     (
         "logback.xml",
@@ -52,8 +54,9 @@ const LOGGING: [(&str, &str); 2] = [
 /// The coordination service ZooKeeper, version 3.5 or later.
 pub struct ZooKeeper;
 
-/// Java with the program and what it needs: apache.org has that beside it, Debian in one folder for all. The first library
-/// for logs counts, and one of Debian's drops them.
+/// Returns a `java` command with the program and its libraries on the class path. The release from apache.org has them
+/// next to the program, and Debian in a shared folder. The first logging library on the path is used, and one of
+/// Debian's discards all output.
 fn java(program: &Path, settings: &Path) -> Command {
     let (own, settings) = (program.parent().unwrap_or(Path::new(".")).display(), settings.display());
     let classes = [
@@ -134,7 +137,7 @@ impl Service for ZooKeeper {
             data.display(),
             node.client,
             node.host,
-            // It would listen where it tells its peers to find it: at the proxy's address.
+            // Otherwise the server listens only on the address that it advertises to its peers, which is the proxy's.
             node.is_on_network()
         );
         std::fs::write(&file, text)?;
@@ -179,7 +182,7 @@ struct Connection {
     client: zookeeper_client::Client,
     address: String,
     node: ReplicaId,
-    /// Everything is below this.
+    /// The znode that contains all of the run's data.
     root: String,
     settings: Settings,
 }
@@ -195,7 +198,7 @@ fn failure(error: Error) -> Failure {
     }
 }
 
-/// A server closes the connection of who sends too much, without a word.
+/// Adds the likely cause to the failure of an oversized request. The server just closes the connection in that case.
 fn explained(failure: Failure, bytes: usize) -> Failure {
     if bytes <= LARGEST_REQUEST - ASIDE {
         return failure;
@@ -216,7 +219,7 @@ impl Connection {
         format!("{}/r{key}", self.root)
     }
 
-    /// Creates what others go below.
+    /// Creates a parent znode, unless it exists.
     async fn make(&self, path: &str) -> Result<(), Failure> {
         match self.client.create(path, &[], &open_to_all()).await {
             Ok(_) | Err(Error::NodeExists) => Ok(()),
@@ -224,7 +227,7 @@ impl Connection {
         }
     }
 
-    /// Removes a node, if it is there, with all below it.
+    /// Deletes a znode and its children, if it exists.
     async fn remove(&self, path: &str) -> Result<(), Failure> {
         let names = match self.client.list_children(path).await {
             Err(Error::NoNode) => return Ok(()),
@@ -253,9 +256,9 @@ impl Connection {
             }
             Operation::Read { key } => {
                 let path = self.register(key);
-                // Alone, a read may be behind: it is answered by the node that was asked. So it may after a `sync`, for which
-                // that node asks whom it takes for the leader; only a write asks a majority, and what follows it in the same
-                // session sees all that was written before.
+                // A plain read may be stale, because the connected node answers it locally. Even a read after `sync`
+                // may be stale, because the node only contacts the node that it believes to be the leader. Only a write
+                // reaches a majority, and a later read in the same session sees all earlier writes.
                 self.client.set_data(&self.root, &[], None).await.map_err(failure)?;
                 match self.client.get_data(&path).await {
                     Ok((value, _)) => Ok(Entry::from_encoded(value.into()).map_or(0, |seen| seen.id().0 + 1)),
@@ -311,7 +314,7 @@ impl Client for Connection {
             .and_then(|zxid| u64::from_str_radix(zxid.strip_prefix("0x")?, 16).ok())
             .unwrap_or(0);
         let nodes: u64 = value("Node count:").and_then(|count| count.parse().ok()).unwrap_or(0);
-        // The upper half of a transaction's number is the epoch of the leader that proposed it.
+        // The upper half of a zxid is the epoch of the leader that proposed the transaction.
         Ok(Status {
             leader: (mode == "leader").then_some(self.node),
             term: last >> 32,
@@ -325,7 +328,7 @@ impl Client for Connection {
         let ids: Result<Vec<u64>, _> = ids.collect();
         let mut ids = ids.map_err(refused)?;
         ids.sort_unstable();
-        // Names alone: the data of each would take a question of its own.
+        // Use only the names, because fetching the data would take one request per znode.
         ids.into_iter().for_each(|id| take(Slot(id + 1), Entry::new(CommandId(id), &[])));
         Ok(())
     }
@@ -343,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_with_the_program_is_found_before_what_the_machine_has() {
+    fn bundled_jars_precede_system_jars_on_the_class_path() {
         let command = java(Path::new("/opt/zk/lib/zookeeper-3.9.jar"), Path::new("/data"));
         let classes = command.get_args().nth(1).unwrap().to_string_lossy().into_owned();
         let place = |part: &str| classes.split(':').position(|one| one == part).unwrap();

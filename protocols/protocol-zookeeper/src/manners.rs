@@ -1,4 +1,4 @@
-//! Writes of clients that watch, register or lock.
+//! The write modes of clients that watch, register or lock.
 
 use protocol_live::{Failure, Manner};
 use zookeeper_client::{Acls, CreateMode, Error, LockPrefix};
@@ -6,13 +6,13 @@ use zookeeper_client::{Acls, CreateMode, Error, LockPrefix};
 use super::{CLIENTS, Connection, failure, open_to_all, refused};
 
 impl Connection {
-    /// Where entries are that end with their clients.
+    /// Returns the path of the znode that holds the clients' ephemeral entries.
     pub(crate) fn clients(&self) -> String {
         format!("{}/{CLIENTS}", self.root)
     }
 
-    /// Writes a command in its manner. What its client held is given back after the answer; should that fail, it ends with
-    /// the session.
+    /// Writes a command in the given mode. The client's entry or lock is released afterwards. If that fails, it expires
+    /// with the session.
     pub(crate) async fn create(&self, manner: Manner, path: &str, value: &[u8]) -> Result<(), Failure> {
         let plainly =
             async || self.client.create(path, value, &open_to_all()).await.map(drop).map_err(failure);
@@ -28,7 +28,7 @@ impl Connection {
                 let entry = format!("{}/{}", self.clients(), path.rsplit('/').next().unwrap_or_default());
                 let mode = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
                 match self.client.create(&entry, &[], &mode).await {
-                    // An attempt before this one left it.
+                    // An earlier attempt may have left the entry behind.
                     Ok(_) | Err(Error::NodeExists) => {}
                     Err(error) => return Err(refused(error)),
                 }

@@ -1,27 +1,27 @@
-//! What clients of ZooKeeper say: records behind their length.
+//! Parses the requests of ZooKeeper clients, which are length-prefixed records.
 
 use protocol_live::{Heard, Listener, Unknown};
 
-/// ZooKeeper itself takes a mebibyte by default.
+/// The maximum size of a record. ZooKeeper's own default limit is one mebibyte.
 const LONGEST: usize = 64 << 20;
 const READS: [i32; 6] = [3, 4, 6, 8, 12, 104];
-/// Those whose path is followed by data.
+/// The operations whose path is followed by data.
 const WITH_DATA: [i32; 5] = [1, 5, 15, 19, 21];
 const DELETES: [i32; 2] = [2, 20];
-/// Several operations in one request, each behind a head of its own.
+/// The requests that contain several operations, each with its own header.
 const SEVERAL: [i32; 2] = [14, 22];
 const HEAD_OF_ONE: usize = 9;
-/// Among them, a condition: a path and a version.
+/// The condition within such a request, which consists of a path and a version.
 const CHECK: i32 = 13;
 const VERSION: usize = 4;
-/// Clients speak of themselves, their session or their watches.
+/// The operations that concern a client, its session or its watches, and are ignored.
 const ASIDE: [i32; 12] = [-11, 9, 11, 17, 18, 100, 101, 102, 103, 105, 106, 107];
 
-/// One connection.
+/// The parser for one connection.
 #[derive(Default)]
 pub(crate) struct Records {
     waiting: Vec<u8>,
-    /// The first record is the session's.
+    /// Whether the first record, which opens the session, has been seen.
     has_session: bool,
     unknown: Unknown,
 }
@@ -51,14 +51,14 @@ impl Listener for Records {
     }
 }
 
-/// What a record asks for, behind its number and its kind; that kind if it is not understood.
+/// Parses the request that follows a record's id and type. Returns the type as the error if it is not understood.
 fn request(record: &[u8]) -> Result<Heard, i32> {
     let Some((kind, rest)) = number(record).and_then(|(_, rest)| number(rest)) else { return Err(0) };
     let found = if SEVERAL.contains(&kind) { first_of(rest) } else { operation(kind, rest) };
     found.ok_or(kind)
 }
 
-/// Several operations count as one request: the first of them that is not a condition.
+/// Parses a request with several operations. It counts as its first operation that is not a condition.
 fn first_of(mut rest: &[u8]) -> Option<Heard> {
     loop {
         let (kind, _) = number(rest)?;
@@ -85,7 +85,7 @@ fn number(bytes: &[u8]) -> Option<(i32, &[u8])> {
     Some((i32::from_be_bytes(*number), rest))
 }
 
-/// Bytes behind their length, and what follows.
+/// Splits a length-prefixed byte string from the bytes that follow it.
 fn text(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = number(bytes)?;
     rest.split_at_checked(usize::try_from(length).unwrap_or(0))
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_and_writes_are_heard_and_pings_are_not() {
+    fn reads_and_writes_are_recorded_but_pings_are_not() {
         let said = [
             framed(&[0; 45]),
             asks(1, "/a", &framed(b"value")),

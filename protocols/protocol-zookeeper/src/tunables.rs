@@ -1,4 +1,4 @@
-//! What can be set for ZooKeeper.
+//! The tunables of ZooKeeper.
 
 use std::time::Duration;
 
@@ -21,17 +21,17 @@ const PRE_ALLOCATED: Tunable = Tunable::logarithmic("pre_alloc_size_kb", (64.0, 
 
 pub(crate) const ALL: [Tunable; 4] = [TICK, SYNC_LIMIT, SNAP_COUNT, PRE_ALLOCATED];
 
-/// A new leader has to have been followed by then, however short a tick is.
+/// The minimum time in milliseconds that followers get to synchronise with a new leader, however short a tick is.
 const UNTIL_FOLLOWED: f64 = 5_000.0;
 
-/// The leader is heard from twice in a tick.
+/// Returns the timing. The leader sends two heartbeats per tick.
 pub(crate) fn timing(settings: &Settings) -> Timing {
     let tick = Duration::from_millis(settings.get(&TICK).round() as u64);
     let silence = tick * settings.get(&SYNC_LIMIT).round() as u32;
     Timing { heartbeat: tick / 2, election_min: silence, election_max: silence }
 }
 
-/// As they stand in the server's file.
+/// Returns the settings as lines of the server's configuration file.
 pub(crate) fn lines(settings: &Settings) -> String {
     const NAMES: [(Tunable, &str); 2] = [(SNAP_COUNT, "snapCount"), (PRE_ALLOCATED, "preAllocSize")];
     let tick = settings.get(&TICK).round();
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_tick_leaves_a_new_leader_its_time() {
+    fn init_limit_grows_when_the_tick_is_short() {
         assert_eq!(lines(&Settings::default()), "tickTime=500\ninitLimit=10\nsyncLimit=5\n");
         let settings = Settings::default().or(&TICK, 100.0).or(&SNAP_COUNT, 1_000.0);
         assert_eq!(lines(&settings), "tickTime=100\ninitLimit=50\nsyncLimit=5\nsnapCount=1000\n");

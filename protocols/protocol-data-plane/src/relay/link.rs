@@ -1,4 +1,4 @@
-//! One direction between two nodes.
+//! The link in one direction between two nodes.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -9,16 +9,16 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use tokio::sync::watch;
 
-/// What faults make of a link. The default is none of it.
+/// The faults that affect a link. The default is no fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Condition {
-    /// Whether nothing arrives.
+    /// Whether the link is cut, so that nothing arrives.
     pub cut: bool,
     /// The delay and loss that are added.
     pub degradation: Degradation,
 }
 
-/// One direction between two nodes, which all their connections share.
+/// The link in one direction between two nodes, which all their connections share.
 pub struct Link {
     spec: LinkSpec,
     condition: watch::Sender<Condition>,
@@ -44,12 +44,12 @@ impl Link {
         self.condition.send_modify(change);
     }
 
-    /// The link as it is now.
+    /// Returns the link's parameters with the current degradation applied.
     fn now(&self) -> LinkSpec {
         self.spec.degraded(self.condition.borrow().degradation)
     }
 
-    /// Returns whether nothing arrives now.
+    /// Returns whether the link is currently cut or loses everything.
     pub fn is_cut(&self) -> bool {
         self.condition.borrow().cut || self.now().loss >= 1.0
     }
@@ -68,13 +68,13 @@ impl Link {
         }
     }
 
-    /// When bytes that are sent now arrive, if nothing cuts the link before.
+    /// Returns the arrival time of bytes that are sent now, assuming that the link is not cut before then.
     pub(super) fn arrival(&self, bytes: usize) -> Instant {
         let spec = self.now();
         let now_ns = self.epoch.elapsed().as_nanos() as u64;
         let mut state = locked(&self.state);
         let (link, chance) = &mut *state;
-        // On a link that loses everything they wait for its end.
+        // On a link that loses everything, the bytes are due at once and wait until the fault ends.
         self.epoch + Duration::from_nanos(link.pass(&spec, now_ns, bytes, chance).arrival.unwrap_or(now_ns))
     }
 

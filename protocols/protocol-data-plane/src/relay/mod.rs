@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 pub use link::{Condition, Link};
 use pump::{Greeting, pump};
 
-/// Spawns the tasks that copy between two connections until one closes. A `greeting` is a text in the dialler's first bytes, and
-/// its replacement.
+/// Spawns the tasks that copy between two connections until one closes. `greeting` is a text to find in the first bytes
+/// from `dialler`, and its replacement.
 pub fn relay(
     dialler: TcpStream,
     target: TcpStream,

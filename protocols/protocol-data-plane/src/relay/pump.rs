@@ -1,4 +1,4 @@
-//! Moves the bytes of one connection one way.
+//! Copies the bytes of one connection in one direction.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::link::Link;
 
-/// Bytes that are read at once, at most.
+/// The maximum number of bytes per read.
 const CHUNK: usize = 64 << 10;
-/// Chunks on their way, at most: real senders fill a window and stop.
+/// The maximum number of chunks in flight. A real sender also stops when its window is full.
 const UNDER_WAY: usize = 4_096;
 
-/// Changes a text in the first bytes of a connection.
+/// A text replacement in the first bytes of a connection.
 pub(super) struct Greeting {
     old: String,
     new: String,
@@ -36,7 +36,7 @@ impl Greeting {
     }
 }
 
-/// Copies until one side closes. What a link holds up waits in a queue, and so does the end of the stream.
+/// Copies until one side closes. Bytes that the link delays wait in a queue, and so does the end of the stream.
 pub(super) async fn pump(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,

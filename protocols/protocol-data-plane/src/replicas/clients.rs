@@ -1,4 +1,5 @@
-//! The clients of replicas that have a process each: in the process that launched them, and in those of other generators.
+//! The clients of replicas that run in separate processes. Both the launching process and additional load generators
+//! use them.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,12 +16,12 @@ use serde::{Deserialize, Serialize};
 use super::link::{Connection, Link};
 use crate::runtime::OwnRuntime;
 
-/// How often waiting requests are searched for passed deadlines.
+/// The interval between two scans for requests whose deadline has passed.
 const EXPIRE_EVERY: Duration = Duration::from_millis(50);
 
-/// Connects a client to replicas, whose links are served from then on. Within the runtime of the clients.
+/// Connects a client to the replicas and starts serving their links. Must be called within the clients' runtime.
 pub fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>) -> Connected {
-    // Whom clients ask is the adapter's choice, which only its replicas know.
+    // The adapter decides which replica clients contact, and only its replicas can report that rule.
     let rule = connections.first().map(|connection| connection.state.clients).unwrap_or_default();
     let offered = links.clone();
     let offer = Box::new(move |to: ReplicaId, request| offered[to.index()].offer(request));
@@ -32,11 +33,11 @@ pub fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>) -> Con
     Connected { client, rule }
 }
 
-/// A client that knows its replicas.
+/// A client that is connected to its replicas.
 pub struct Connected {
-    /// Takes the requests.
+    /// The client to which requests are submitted.
     pub client: Arc<SharedClient>,
-    /// Whom the client asks.
+    /// The rule by which the client chooses a replica.
     pub rule: ClientRule,
 }
 
@@ -47,7 +48,7 @@ async fn expire(links: Arc<Vec<Arc<Link>>>) {
     }
 }
 
-/// Who leads, and since when, as the replicas say.
+/// Returns the leader and its view, as reported by the live replica with the highest view.
 pub fn leader(links: &[Arc<Link>]) -> (Option<ReplicaId>, Option<View>) {
     let live = links.iter().filter(|link| link.is_up());
     let newest = live.map(|link| link.state()).filter(|state| state.leader.is_some());
@@ -55,7 +56,7 @@ pub fn leader(links: &[Arc<Link>]) -> (Option<ReplicaId>, Option<View>) {
     (newest.as_ref().and_then(|state| state.leader), newest.map(|state| View(state.view)))
 }
 
-/// What another process needs to connect.
+/// The information that another process needs in order to connect to the replicas.
 #[derive(Serialize, Deserialize)]
 pub struct Invitation {
     /// The control address of each replica.
@@ -64,7 +65,7 @@ pub struct Invitation {
     pub password: u64,
 }
 
-/// The clients of replicas that another process launched. A replica that goes down is lost to them.
+/// A client for replicas that another process launched. It does not reconnect to a replica that goes down.
 pub struct Guest {
     links: Arc<Vec<Arc<Link>>>,
     connected: Connected,
@@ -107,7 +108,7 @@ impl Cluster for Guest {
         Observation { leader, view, replicas, resubmissions: self.connected.client.resubmissions() }
     }
 
-    /// The process that launched the replicas asks them.
+    /// Returns no logs, because the process that launched the replicas collects them.
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
         Vec::new()
     }

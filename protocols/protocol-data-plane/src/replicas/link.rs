@@ -1,4 +1,4 @@
-//! The coordinator's side of one replica: its connection, and what waits for an answer.
+//! The coordinator's side of one replica: the connection, and the requests and tasks that await an answer.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -16,7 +16,7 @@ use super::wire::{Answer, Order, Report, State, Task, read, write};
 
 type Done = Box<dyn FnOnce(Report) + Send>;
 
-/// A replica as its coordinator knows it.
+/// The coordinator's handle to one replica.
 #[derive(Default)]
 pub struct Link {
     open: Mutex<Open>,
@@ -25,24 +25,24 @@ pub struct Link {
 
 #[derive(Default)]
 struct Open {
-    /// None while the replica is down.
+    /// The channel to the replica, or `None` while the replica is down.
     orders: Option<UnboundedSender<Order>>,
     requests: HashMap<CommandId, Request>,
     tasks: VecDeque<Done>,
 }
 
 impl Link {
-    /// What it said last.
+    /// Returns the state that the replica last reported.
     pub fn state(&self) -> State {
         locked(&self.state).clone()
     }
 
-    /// Returns whether its connection is open.
+    /// Returns whether the connection to the replica is open.
     pub fn is_up(&self) -> bool {
         locked(&self.open).orders.is_some()
     }
 
-    /// Hands a command to the replica, or gives it back when that is down.
+    /// Sends a request to the replica, or returns the request as the error if the replica is down.
     #[allow(clippy::disallowed_methods, reason = "a client of the real clock")]
     pub(super) fn offer(&self, request: Request) -> Result<(), Request> {
         let mut open = locked(&self.open);
@@ -56,7 +56,8 @@ impl Link {
         Ok(())
     }
 
-    /// Has the replica do something; false when it is down. `done` is dropped when it goes down before.
+    /// Sends a task to the replica, and returns `false` if the replica is down. `done` is dropped without being called
+    /// if the replica goes down before it reports.
     pub fn ask(&self, task: Task, done: impl FnOnce(Report) + Send + 'static) -> bool {
         let mut open = locked(&self.open);
         let asked = open.orders.as_ref().is_some_and(|orders| orders.send(Order::Task(task)).is_ok());
@@ -66,7 +67,7 @@ impl Link {
         asked
     }
 
-    /// Answers what has waited too long, as at a replica that stands still.
+    /// Fails the requests whose deadline has passed, for example because the replica is paused.
     pub(super) fn expire(&self, now: Instant) {
         let expired: Vec<Request> = {
             let late = |_: &CommandId, request: &mut Request| request.deadline <= now;
@@ -75,7 +76,7 @@ impl Link {
         expired.into_iter().for_each(|request| request.reply.answer(Err(SubmitError::TimedOut)));
     }
 
-    /// Serves a connection in a task of its own until the replica is down.
+    /// Spawns a task that serves the connection until the replica goes down.
     pub fn serve(self: &Arc<Self>, id: ReplicaId, connection: Connection, client: &Arc<SharedClient>) {
         let Connection { mut answers, writer, state } = connection;
         let (orders, outgoing) = unbounded_channel();
@@ -109,7 +110,7 @@ impl Link {
             }
             Answer::Report(Report::State(state)) => {
                 let last = std::mem::replace(&mut *locked(&self.state), *state.clone());
-                // Said once: a leader that is cut off goes on believing in itself.
+                // Notify the client only on a change, because an isolated leader keeps reporting itself as the leader.
                 if state.leader == Some(id) && (last.leader, last.view) != (state.leader, state.view) {
                     client.leader_is(id);
                 }
@@ -123,18 +124,18 @@ impl Link {
         }
     }
 
-    /// Gives back what waits for the replica.
+    /// Marks the replica as down, and reports its pending requests to the client as lost.
     pub fn went_down(&self, id: ReplicaId, client: &SharedClient) {
         let Open { requests, .. } = std::mem::take(&mut *locked(&self.open));
         requests.into_values().for_each(|request| client.lost(id, request));
     }
 }
 
-/// A new connection to a replica that runs.
+/// A new connection to a running replica.
 pub struct Connection {
     answers: BufReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
-    /// What the replica said first.
+    /// The first state that the replica reported.
     pub state: State,
 }
 

@@ -1,4 +1,4 @@
-//! The connection between a coordinator, which has the clients, and replicas that have a process each.
+//! The connection between a coordinator, which runs the clients, and replicas that run in separate processes.
 
 mod clients;
 mod link;

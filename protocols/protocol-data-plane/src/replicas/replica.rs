@@ -15,12 +15,12 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::wire::{Answer, Order, Report, State, Task, read, write};
 
-/// How long a replica waits for its coordinator.
+/// The time for which a replica waits for its coordinator to connect.
 const COORDINATOR: Duration = Duration::from_secs(30);
-/// Between two looks at the replica's state.
+/// The interval between two polls of the replica's state.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Runs one replica until its coordinator is gone. Clients connect to `control`, and have to send the password first.
+/// Runs one replica until its coordinator disconnects. Clients connect to `control` and must send the password first.
 pub fn serve(
     protocol: &dyn Protocol,
     spec: LaunchSpec,
@@ -44,7 +44,7 @@ async fn run(
     control.set_nonblocking(true)?;
     let control = tokio::net::TcpListener::from_std(control)?;
     let cluster = seat.launch(protocol.launch(spec)).await.map_err(io::Error::other)?;
-    // An adapter that does not know seats has launched all replicas, and here once more for each of them.
+    // An adapter that ignores the `Seat` launches all replicas, and would do so again in every replica's process.
     let launched = cluster.observe().replicas;
     if launched.iter().enumerate().any(|(id, one)| one.live && id != replica.index()) {
         cluster.stop().await;
@@ -60,7 +60,7 @@ async fn run(
             let cluster = cluster.clone();
             tokio::spawn(async move { serve_client(&*cluster, None, generator).await });
         }
-        // The replica goes on with those that it has.
+        // If accepting fails, the replica keeps serving its existing clients.
         std::future::pending::<()>().await;
     };
     tokio::select! {
@@ -71,7 +71,8 @@ async fn run(
     Ok(())
 }
 
-/// Serves one client until it is gone. Only the one that watches hears how this replica is; others need to know who leads.
+/// Serves one client until it disconnects. Only the coordinator, for which `watched` is set, receives this replica's
+/// status. Other clients need only the leader.
 async fn serve_client(cluster: &dyn Cluster, watched: Option<ReplicaId>, client: TcpStream) {
     let (read_half, write_half) = client.into_split();
     let (answers, outgoing) = unbounded_channel();
@@ -83,7 +84,7 @@ async fn serve_client(cluster: &dyn Cluster, watched: Option<ReplicaId>, client:
     }
 }
 
-/// The next connection of someone who knows the password.
+/// Accepts connections until a client sends the correct password, and returns that connection.
 async fn next_client(listener: &tokio::net::TcpListener, password: u64) -> io::Result<TcpStream> {
     loop {
         let (mut stream, _) = listener.accept().await?;
@@ -148,7 +149,7 @@ async fn tell_state(cluster: &dyn Cluster, watched: Option<ReplicaId>, answers: 
     }
 }
 
-/// Passes answers on.
+/// Forwards the answers of the replica to a client's connection.
 struct Client(UnboundedSender<Answer>);
 
 impl Answers for Client {

@@ -1,5 +1,5 @@
-//! What passes between the coordinator and the process of a replica: frames of `u32 length ++ kind ++ content`.
-//! Commands and answers are many, and have an encoding of their own; all else is JSON.
+//! The wire format between the coordinator and a replica's process: frames of `u32 length ++ kind ++ content`. Commands
+//! and their answers are frequent, so they have a binary encoding. All other messages are JSON.
 
 use std::io;
 use std::time::Duration;
@@ -14,21 +14,21 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// Messages written at once, at most.
+/// The maximum number of messages per write.
 const AT_ONCE: usize = 256;
 const OFTEN: u8 = 0;
 const JSON: u8 = 1;
 
-/// To a replica.
+/// A message to a replica.
 #[derive(Debug)]
 pub(super) enum Order {
-    /// A client's command, with the time that it may take.
+    /// A client's command, with its timeout.
     Submit { command: Command, patience: Duration, watches: bool },
-    /// Something that has a report of its own.
+    /// A task, which the replica answers with a report.
     Task(Task),
 }
 
-/// Each is answered by one report, in this order.
+/// A control request to a replica. The replica answers each task with one report, in the order of the tasks.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Task {
     /// See `Cluster::inject`.
@@ -48,43 +48,43 @@ pub enum Task {
     Audit,
 }
 
-/// From a replica.
+/// A message from a replica.
 #[derive(Debug)]
 pub(super) enum Answer {
-    /// What became of a command.
+    /// The outcome of a command.
     Command(CommandId, Result<Committed, SubmitError>),
     Report(Report),
 }
 
-/// A message of a replica that is not the answer to a command.
+/// A message from a replica that is not the answer to a command.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Report {
-    /// Whenever it has changed.
+    /// The replica's state, sent whenever it has changed.
     State(Box<State>),
-    /// What became of a task.
+    /// The outcome of a task.
     Done(Result<(), String>),
-    /// None of a Byzantine replica.
+    /// The replica's applied log, or `None` for a Byzantine replica.
     Audited(Option<Box<AppliedLog>>),
 }
 
-/// What a replica says of itself and its cluster.
+/// The state that a replica reports about itself and its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct State {
-    /// The leader that it knows.
+    /// The leader that the replica knows of.
     pub leader: Option<ReplicaId>,
-    /// Its term or view.
+    /// The replica's term or view.
     pub view: u64,
-    /// Its own status; only the coordinator gets it.
+    /// The replica's own status, which only the coordinator receives.
     pub status: ReplicaStatus,
-    /// The faults that its disk has met.
+    /// The faults that the replica's disk has encountered.
     pub disk: DiskSeen,
-    /// Its membership and compactions.
+    /// The replica's membership and compactions.
     pub standing: Standing,
-    /// Whom clients are to ask.
+    /// The rule by which clients choose a replica.
     pub clients: ClientRule,
 }
 
-/// A message with its encoding.
+/// A message that can be encoded as a frame.
 pub(super) trait Framed: Sized {
     fn encode(&self, buffer: &mut Vec<u8>) -> io::Result<()>;
     fn decode(frame: Bytes) -> io::Result<Self>;
@@ -182,7 +182,7 @@ fn decode_json<T: DeserializeOwned>(text: &[u8]) -> io::Result<T> {
     Ok(serde_json::from_slice(text)?)
 }
 
-/// Writes messages until the connection breaks, or no more can come.
+/// Writes messages until the connection fails or the channel is closed.
 pub(super) async fn write<M: Framed>(
     mut connection: impl AsyncWrite + Unpin,
     mut messages: UnboundedReceiver<M>,
@@ -202,7 +202,7 @@ pub(super) async fn write<M: Framed>(
     Ok(())
 }
 
-/// The next message.
+/// Reads the next message.
 pub(super) async fn read<M: Framed>(connection: &mut (impl AsyncRead + Unpin)) -> io::Result<M> {
     let mut frame = vec![0; connection.read_u32().await? as usize];
     connection.read_exact(&mut frame).await?;
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_read_as_they_were_written() {
+    fn messages_round_trip() {
         let command = Command::new(CommandId(7), b"payload");
         let orders = [
             Order::Submit { command, patience: Duration::from_millis(3), watches: true },
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_message_is_an_error() {
+    fn truncated_message_is_an_error() {
         let mut buffer = Vec::new();
         Answer::Command(CommandId(9), Err(SubmitError::Lost)).encode(&mut buffer).unwrap();
         for length in 0..buffer.len() {

@@ -23,22 +23,22 @@ use tokio::sync::oneshot;
 use super::Assignment;
 use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, Order, Reached};
 
-/// How long a process may take until its replica runs.
+/// The timeout for a replica's process to start.
 const START: Duration = Duration::from_secs(10);
 const AGAIN_AFTER: Duration = Duration::from_millis(5);
-/// How long a replica may take to hand over what it applied.
+/// The timeout for a replica to return its applied log.
 const AUDIT: Duration = Duration::from_secs(30);
 
 pub(super) struct DistributedCluster {
     descriptor: Descriptor,
     replicas: Vec<Replica>,
     measured: Option<HostsMeasured>,
-    /// Those of the replicas.
+    /// The links to the replicas.
     links: Arc<Vec<Arc<Link>>>,
     client: Arc<SharedClient>,
     rule: ClientRule,
     machinery: Mutex<Option<Arc<Machinery>>>,
-    /// What a replica that comes back has to know: faults of links, and tunables that were changed.
+    /// The state that a restarted replica must be sent again: link faults, disk faults and changed tunables.
     link_faults: Mutex<Vec<Fault>>,
     disk_faults: Mutex<BTreeMap<ReplicaId, DiskFault>>,
     live: Mutex<BTreeMap<String, f64>>,
@@ -52,14 +52,14 @@ struct Replica {
     failure: Mutex<Option<String>>,
 }
 
-/// What runs, and ends in this order.
+/// The running parts of a cluster. They are stopped in the order of the fields.
 struct Machinery {
     clients: OwnRuntime,
     fleet: Fleet,
 }
 
 impl Machinery {
-    /// Starts the process of a replica, and connects once that runs.
+    /// Starts the process of a replica, and connects to it once it is running.
     async fn start(&self, assignment: &Assignment) -> io::Result<Connection> {
         let (id, deadline) = (assignment.replica, Instant::now() + patient(START));
         self.fleet.host(id).order(Order::Replica(Box::new(assignment.clone())))?;
@@ -83,7 +83,7 @@ impl Machinery {
     }
 }
 
-/// Who runs what, on hosts in turn.
+/// Assigns the replicas to the hosts round-robin.
 fn assignments(spec: &LaunchSpec, hosts: &[HostSpec], ports: &[Vec<u16>]) -> io::Result<Vec<Assignment>> {
     let at = |id: ReplicaId, lane: usize| {
         let (host, turn) = (id.index() % hosts.len(), id.index() / hosts.len());
@@ -117,7 +117,7 @@ impl DistributedCluster {
         hosts: &[HostSpec],
     ) -> Result<Arc<Self>, LaunchError> {
         let failed = |error: io::Error| LaunchError::Library(error.to_string());
-        // One for its peers, and one for clients.
+        // Each replica needs two ports: one for its peers and one for clients.
         let reached = Fleet::reach(hosts, spec.replicas, 2, &spec.storage, crew, agent).map_err(failed)?;
         let Reached { fleet, ports, measured } = reached;
         let machinery = Machinery { clients: OwnRuntime::new("clients").map_err(failed)?, fleet };
@@ -149,7 +149,7 @@ impl DistributedCluster {
         locked(&self.machinery).clone()
     }
 
-    /// Has a replica do something, and waits until it has.
+    /// Sends a task to a replica, and waits for its completion.
     async fn tell(&self, id: ReplicaId, task: Task) -> Result<(), String> {
         let (done, report) = oneshot::channel();
         if !self.replicas[id.index()].link.ask(task, |report| drop(done.send(report))) {
@@ -161,12 +161,12 @@ impl DistributedCluster {
         }
     }
 
-    /// Has all replicas that can hear it do something with their links.
+    /// Sends a network fault to all replicas that are up.
     async fn tell_all(&self, fault: Fault) -> Result<(), FaultError> {
         for replica in self.replicas.iter().filter(|replica| replica.link.is_up()) {
             let id = replica.assignment.replica;
             if replica.is_paused.load(Relaxed) {
-                // It hears of it when it goes on.
+                // A paused replica applies the fault when it resumes, so do not wait for it.
                 replica.link.ask(Task::Inject(fault), drop);
             } else {
                 let told = self.tell(id, Task::Inject(fault)).await;
@@ -199,7 +199,7 @@ impl DistributedCluster {
             if !replica.has_stopped() {
                 return Err(FaultError::is_running(fault, assignment.replica));
             }
-            // Its process is still there.
+            // The replica has stopped, but its process is still running.
             self.crash(fault, replica).await?;
         }
         let machinery = self.machinery().ok_or_else(|| refused("the cluster was stopped".into()))?;
@@ -221,7 +221,7 @@ impl DistributedCluster {
         Ok(())
     }
 
-    /// Stops a replica, or lets it go on.
+    /// Pauses or resumes a replica.
     fn pause(&self, fault: Fault, replica: &Replica, pauses: bool) -> Result<(), FaultError> {
         let id = replica.assignment.replica;
         let machinery = self.machinery().filter(|_| replica.link.is_up());
@@ -248,7 +248,7 @@ impl Replica {
         }
     }
 
-    /// Whether it stopped by itself, in a process that goes on.
+    /// Returns whether the replica has stopped on a failure while its process keeps running.
     fn has_stopped(&self) -> bool {
         self.link.state().status.failure.is_some()
     }
@@ -311,7 +311,7 @@ impl Cluster for DistributedCluster {
             DiskFault::FailOnce | DiskFault::PowerFailure => {}
             lasting => drop(locked(&self.disk_faults).insert(id, lasting)),
         }
-        // Where it is down it has to hear of nothing.
+        // A replica that is down does not need to be told to heal.
         if fault != DiskFault::Heal || replica.link.is_up() {
             self.tell(id, Task::BreakDisk(id, fault)).await.map_err(refused)?;
         }
@@ -406,7 +406,7 @@ impl Cluster for DistributedCluster {
 
     async fn stop(&self) {
         drop(locked(&self.machinery).take());
-        // Nobody answers any more what still waits.
+        // The pending requests will never be answered.
         for replica in self.replicas.iter() {
             replica.link.went_down(replica.assignment.replica, &self.client);
         }

@@ -1,8 +1,8 @@
-//! Libraries whose replicas have a process each, instead of sharing one thread.
+//! Runs each replica of a library in a separate process, instead of all on one thread.
 //!
-//! The program starts itself once for every replica. Such a process launches its protocol for one
-//! [`Seat`](protocol_core::Seat) and serves the coordinator, which has the clients and gives the faults: a crash is a
-//! kill, a pause a stop signal. Replicas may be on other hosts, where the same program starts and stops them.
+//! The program starts itself once for every replica. Each such process launches its protocol for one
+//! [`Seat`](protocol_core::Seat) and serves the coordinator, which runs the clients and injects the faults: a crash is
+//! `SIGKILL`, and a pause is `SIGSTOP`. Replicas may be on other hosts, where the same program starts and stops them.
 
 mod cluster;
 
@@ -22,7 +22,7 @@ use protocol_data_plane::replicas::{self, Guest, Invitation};
 use crate::assignment::{Assignment, Start};
 use crate::hosts::{Agent, Crew, Hosts};
 
-/// Runs one replica until its coordinator is gone.
+/// Runs one replica until its coordinator disconnects.
 pub fn serve(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> {
     let Assignment { replica, addresses, control, password, spec } = assignment;
     let bind = |address| {
@@ -42,7 +42,7 @@ pub struct Distributed {
 }
 
 impl Distributed {
-    /// The same protocol, with its replicas on these hosts in turn. On other hosts `agent` starts them.
+    /// Wraps a protocol so that its replicas are placed on `hosts` round-robin. On other hosts `agent` starts them.
     pub fn new(protocol: Arc<dyn Protocol>, start: Arc<Start>, agent: Agent, hosts: Arc<Hosts>) -> Self {
         Distributed { protocol, start, agent, hosts }
     }

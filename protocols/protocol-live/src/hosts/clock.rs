@@ -1,18 +1,19 @@
-//! Whether the clocks of hosts agree. Nothing that is measured depends on it, but leases, certificates and logs of servers do.
+//! Checks that the clocks of hosts agree. No measurement depends on this, but the servers' leases, certificates and
+//! logs do.
 
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::{Answer, Host, Order, misunderstood};
 
-/// Clocks that are kept by NTP are closer by far.
+/// The largest tolerated clock offset. Clocks that NTP synchronises are much closer.
 const MOST_APART: Duration = Duration::from_secs(1);
 
 pub(super) fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Refuses a host whose clock is not that of this machine.
+/// Fails if a host's clock differs from this machine's clock.
 pub(super) fn check(host: &dyn Host) -> io::Result<()> {
     let asked = now();
     let answer = host.tell(Order::Clock)?;
@@ -20,7 +21,8 @@ pub(super) fn check(host: &dyn Host) -> io::Result<()> {
     difference(asked, theirs, now()).map_or(Ok(()), |why| Err(io::Error::other(why)))
 }
 
-/// What is wrong with a clock that showed this between two looks at ours.
+/// Describes the offset of a clock that read `theirs` between the local times `asked` and `answered`. Returns `None` if
+/// the offset is tolerable.
 fn difference(asked: Duration, theirs: Duration, answered: Duration) -> Option<String> {
     let (behind, ahead) = (asked.saturating_sub(theirs), theirs.saturating_sub(answered));
     let (apart, which) = if ahead > behind { (ahead, "ahead of") } else { (behind, "behind") };
@@ -37,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_no_delay_explains_is_a_difference() {
+    fn clock_offset_excludes_the_round_trip_time() {
         let s = Duration::from_secs;
         assert_eq!(difference(s(100), s(103), s(105)), None, "the answer took five seconds");
         assert_eq!(difference(s(100), s(99), s(100)), None);

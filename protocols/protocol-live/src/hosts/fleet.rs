@@ -9,24 +9,25 @@ use protocol_core::{HostUse, HostsMeasured, ProcessUse, ReplicaId, StorageSpec};
 use super::{Agent, Answer, Crew, Host, HostSpec, LinkMeasured, Order, clock, misunderstood, network, reach};
 use crate::ports::Part;
 
-/// The hosts of a cluster. Nodes take them in turn.
+/// The hosts of a cluster. Nodes are assigned to them round-robin.
 pub(crate) struct Fleet {
     hosts: Vec<Arc<dyn Host>>,
-    /// What people call them; none for this machine.
+    /// The display name of each host, or `None` for this machine.
     names: Vec<Option<String>>,
 }
 
 /// Hosts that are ready for their nodes.
 pub(crate) struct Reached {
     pub(crate) fleet: Fleet,
-    /// Free ports of each host.
+    /// The free ports of each host.
     pub(crate) ports: Vec<Vec<u16>>,
-    /// What the hosts are like, if there are several.
+    /// The network and disk measurements, if there are several hosts.
     pub(crate) measured: Option<HostsMeasured>,
 }
 
 impl Fleet {
-    /// Reaches all hosts at once and measures them. Each has this many free ports for every node, which no other host has.
+    /// Connects to all hosts in parallel and measures them. Each host finds `ports` free ports per node, in a range
+    /// that no other host uses.
     pub(crate) fn reach(
         specs: &[HostSpec],
         nodes: usize,
@@ -75,22 +76,22 @@ impl Fleet {
         self.hosts.iter().cloned().zip(addresses.iter().copied()).collect()
     }
 
-    /// The link from each host to the next one, at these free ports.
+    /// Measures the link from each host to the next, using the free ports in `addresses`.
     pub(crate) fn links(&self, addresses: &[SocketAddr]) -> io::Result<Vec<LinkMeasured>> {
         network::links(&self.at(addresses))
     }
 
-    /// The host of a node.
+    /// Returns the host of a node.
     pub(crate) fn host(&self, id: ReplicaId) -> &dyn Host {
         &*self.hosts[id.index() % self.hosts.len()]
     }
 
-    /// Every host, with its place in the order of nodes.
+    /// Returns every host with its index.
     pub(crate) fn all(&self) -> impl Iterator<Item = (usize, &dyn Host)> {
         self.hosts.iter().map(|host| &**host).enumerate()
     }
 
-    /// Ports that are free on all hosts.
+    /// Returns those of `ports` that are free on all hosts.
     pub(crate) fn free_everywhere(&self, mut ports: Vec<u16>) -> io::Result<Vec<u16>> {
         for (_, host) in self.all() {
             let answer = host.tell(Order::Free(ports))?;
@@ -100,7 +101,7 @@ impl Fleet {
         Ok(ports)
     }
 
-    /// How busy the other machines are.
+    /// Returns the busy CPU time of each remote host.
     pub(crate) fn host_use(&self) -> Vec<HostUse> {
         let of = |(host, name): (&Arc<dyn Host>, &Option<String>)| {
             let name = name.clone()?;
@@ -112,7 +113,7 @@ impl Fleet {
         self.hosts.iter().zip(&self.names).filter_map(of).collect()
     }
 
-    /// How many cores the other machines let us use.
+    /// Returns the number of usable cores of each remote host.
     pub(crate) fn cores(&self) -> Vec<(String, usize)> {
         let of = |(host, name): (&Arc<dyn Host>, &Option<String>)| match host.tell(Order::Cores) {
             Ok(Answer::Cores(cores)) => Some((name.clone()?, cores)),
@@ -121,7 +122,7 @@ impl Fleet {
         self.hosts.iter().zip(&self.names).filter_map(of).collect()
     }
 
-    /// What the processes of all nodes took.
+    /// Returns the resource usage of the processes of all nodes.
     pub(crate) fn processes(&self) -> Vec<ProcessUse> {
         let used = self.hosts.iter().filter_map(|host| match host.tell(Order::Use) {
             Ok(Answer::Use(used)) => Some(used),

@@ -1,4 +1,4 @@
-//! This machine as a host, for its own cluster or for one that another machine drives.
+//! This machine as a host, either for its own cluster or for a cluster that another machine controls.
 
 use std::fs::File;
 use std::hash::{DefaultHasher, Hasher};
@@ -22,17 +22,17 @@ use crate::process_use::{busy_ns, used_by};
 use crate::servers::{Installed, Servers, log_of};
 use crate::traced_disks::TracedDisks;
 
-/// What a host runs.
+/// The kind of nodes that a host runs.
 #[derive(Clone)]
 pub(crate) enum Crew {
-    /// Replicas of a library, a process of this program for each.
+    /// Replicas of a library, each in a process of this program.
     Replicas(Arc<Start>),
-    /// Servers that others wrote.
+    /// Third-party servers.
     Servers(Installed),
 }
 
 impl Crew {
-    /// What every host has to have.
+    /// Returns the program versions that every host must have.
     pub(super) fn programs(&self) -> io::Result<Programs> {
         let server = match self {
             Crew::Replicas(_) => None,
@@ -43,7 +43,7 @@ impl Crew {
 }
 
 pub(super) struct ThisHost {
-    /// With the proxy between them. They end before their processes.
+    /// The servers and the proxy between them. This field is dropped before `processes`.
     servers: Mutex<Option<Servers>>,
     netem: Mutex<Option<Netem>>,
     disks: Mutex<TracedDisks>,
@@ -113,7 +113,7 @@ impl Host for ThisHost {
         match (order, &self.crew) {
             (Order::Prepare { durable, ports, part }, _) => {
                 let mut folder = locked(&self.folder);
-                // With a folder it is the machine of who asks.
+                // A host that already has a folder is the caller's own machine, so its programs need no comparison.
                 let has = if folder.is_none() { Some(self.crew.programs()?) } else { None };
                 if folder.is_none() {
                     *folder = Some(DataFolder::of_host(durable)?);
@@ -183,7 +183,7 @@ impl Host for ThisHost {
     }
 }
 
-/// A number that differs between programs.
+/// Returns a hash of this program's executable.
 fn own_program() -> io::Result<u64> {
     let (mut program, mut hasher) = (File::open(std::env::current_exe()?)?, DefaultHasher::new());
     let mut part = vec![0; 1 << 20];
@@ -195,12 +195,12 @@ fn own_program() -> io::Result<u64> {
     }
 }
 
-/// Runs replicas of a library here as the standard input says, until nobody gives orders any more.
+/// Runs replicas of a library on this machine as ordered on standard input, until the orders end.
 pub fn serve_replicas(start: Arc<Start>) -> io::Result<()> {
     serve(Crew::Replicas(start))
 }
 
-/// The same for servers.
+/// Runs servers on this machine as ordered on standard input, until the orders end.
 pub(crate) fn serve_servers(installed: Installed) -> io::Result<()> {
     serve(Crew::Servers(installed))
 }

@@ -1,5 +1,5 @@
-//! The hosts that the nodes of a cluster run on: this machine, and others, where the same program is started through `ssh`
-//! or the like, and is told over its standard input.
+//! The hosts on which the nodes of a cluster run. On a remote host the same program is started through `ssh` or a
+//! similar tool, and receives orders on its standard input.
 
 mod clock;
 mod fleet;
@@ -29,24 +29,24 @@ pub use here::serve_replicas;
 pub(crate) use here::serve_servers;
 pub use talk::{Talk, said_to_us};
 
-/// How long a host may take to answer.
+/// The timeout for a host's answer.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A host that runs nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostSpec {
-    /// What people call it.
+    /// The host's display name.
     pub name: String,
-    /// Where its nodes listen, for each other and for us.
+    /// The address on which the host's nodes listen, for peers and for clients.
     pub address: IpAddr,
-    /// What starts a program there, word by word: `ssh`, `-T`, `name`. Nothing on this machine.
+    /// The command prefix that starts a program on the host, such as `ssh`, `-T`, `name`. Empty for this machine.
     pub reach: Vec<String>,
-    /// Whether what follows these words is read by a shell.
+    /// Whether a shell interprets the arguments that follow the prefix.
     pub has_shell: bool,
 }
 
 impl HostSpec {
-    /// This machine.
+    /// Returns the specification of this machine.
     pub fn here() -> Self {
         let (name, address) = ("this machine".into(), Ipv4Addr::LOCALHOST.into());
         HostSpec { name, address, reach: Vec::new(), has_shell: false }
@@ -56,78 +56,78 @@ impl HostSpec {
         self.reach.is_empty()
     }
 
-    /// Words as this host takes them.
+    /// Returns the arguments, quoted if a shell interprets them on this host.
     fn words<'a>(&'a self, words: &'a [String]) -> impl Iterator<Item = String> + 'a {
         let quoted = |word: &String| format!("'{}'", word.replace('\'', r"'\''"));
         words.iter().map(move |word| if self.has_shell { quoted(word) } else { word.clone() })
     }
 }
 
-/// Finds the hosts of a cluster when it is launched.
+/// A function that finds the hosts of a cluster at launch time.
 pub type Hosts = dyn Fn() -> io::Result<Vec<HostSpec>> + Send + Sync;
 
-/// How the program that obeys is started on another host.
+/// The invocation of the agent, which is the program that executes orders on a remote host.
 #[derive(Clone, Debug, Default)]
 pub struct Agent {
-    /// The program with its environment, word by word: what follows the words that reach the host.
+    /// The program with its environment and arguments. These words follow the prefix that reaches the host.
     pub command: Vec<String>,
-    /// What it reads first, on one line.
+    /// The first line of the agent's standard input.
     pub question: String,
 }
 
-/// What a host is told; each is answered at once.
+/// A request to a host. The host answers each order before it receives the next.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Order {
-    /// Prepares a folder, for logs on disk or in memory, and finds this many free ports.
+    /// Prepares a folder for logs, on disk or in memory, and finds `ports` free ports.
     Prepare {
         durable: bool,
         ports: usize,
         part: Part,
     },
-    /// What time it is there.
+    /// Reads the host's clock.
     Clock,
-    /// Which of these ports are free.
+    /// Returns those of the given ports that are free.
     Free(Vec<u16>),
     /// Starts the process of a replica.
     Replica(Box<Assignment>),
-    /// Starts servers, with the proxy before their peers.
+    /// Starts servers, and the proxy through which they reach their peers.
     Servers(Box<Setup>),
-    /// Starts a server that has ended.
+    /// Restarts a server that has exited.
     Again(ReplicaId),
     Kill(ReplicaId),
-    /// Asks the process of a node to end.
+    /// Sends `SIGTERM` to the process of a node.
     Terminate(ReplicaId),
     Stop(ReplicaId),
     Continue(ReplicaId),
-    /// Whether the process of a node ended by itself.
+    /// Checks whether the process of a node has exited unexpectedly.
     Ended(ReplicaId),
-    /// What a node printed last.
+    /// Returns the most relevant of the last lines that a node printed.
     Words(ReplicaId),
-    /// What the processes of this host took.
+    /// Returns the resource usage of the host's node processes.
     Use,
-    /// For how long its cores were busy.
+    /// Returns the time for which the host's cores were busy.
     Busy,
-    /// How many cores it may use.
+    /// Returns the number of usable cores.
     Cores,
-    /// Has the kernel see to the links of a server that no proxy can carry.
+    /// Sets up `tc netem` for the links of a server whose traffic the proxy cannot carry.
     Ways(Box<Ways>),
-    /// Does something to the links between servers.
+    /// Applies a network fault to the links between servers.
     Links(Fault),
-    /// Gives the disk of a server a fault.
+    /// Injects a fault into the disk of a server.
     BreakDisk(ReplicaId, DiskFault),
-    /// What the latest fault of its disk did.
+    /// Returns the effects of the latest fault of a server's disk.
     DiskSeen(ReplicaId),
-    /// Two servers with a connection that faults of links would not reach.
+    /// Finds two servers whose connection bypasses the proxy, so that network faults would not affect it.
     Bypass,
-    /// Looks at all servers of this host.
+    /// Polls all servers of the host.
     Look,
-    /// Answers who probes the link to this address.
+    /// Starts an echo server at this address, for a link probe.
     Echo(SocketAddr),
-    /// Measures the link to a host that answers.
+    /// Measures the link to the echo server at this address.
     Probe(SocketAddr),
-    /// Measures what logs are kept on.
+    /// Measures the flush latency of the storage that holds the logs.
     Flush,
-    /// Looks for so long at what this host can do.
+    /// Measures the host's capabilities for the duration `lasts`.
     Survey {
         folder: Option<PathBuf>,
         lasts: Duration,
@@ -135,7 +135,7 @@ pub(crate) enum Order {
 }
 
 impl Order {
-    /// How long it may take to be carried out.
+    /// Returns the timeout for this order.
     fn patience(&self) -> Duration {
         match self {
             Order::Survey { lasts, .. } => patient(PATIENCE) + *lasts,
@@ -146,50 +146,50 @@ impl Order {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Answer {
-    /// Since the epoch of Unix.
+    /// The time since the Unix epoch.
     Clock(Duration),
     Ports(Vec<u16>),
-    /// Free ports, and which programs another host has.
+    /// The free ports, and the program versions of a remote host.
     Ready {
         ports: Vec<u16>,
         has: Option<Programs>,
     },
     Done,
-    /// How the process ended, with its last words.
+    /// The exit status and the last message of the process, if it has exited.
     Ended(Option<String>),
     Words(String),
     Use(Vec<ProcessUse>),
-    /// Nanoseconds, if it knows.
+    /// The busy time in nanoseconds, if the system reports it.
     Busy(Option<u64>),
     Cores(usize),
     Bypass(Option<(ReplicaId, ReplicaId)>),
     Disk(DiskSeen),
     Seen(Seen),
     Link(LinkMeasured),
-    /// Nanoseconds.
+    /// The flush latency in nanoseconds.
     Flush(u64),
     Survey(HostSurvey),
     Failed(String),
 }
 
-/// The link from one host to another.
+/// The measurements of the link from one host to another.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LinkMeasured {
     pub(crate) round_trip_ns: u64,
     pub(crate) bytes_per_s: u64,
 }
 
-/// What has to be the same on all hosts.
+/// The program versions, which must be the same on all hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Programs {
-    /// Differs between builds of this program.
+    /// A hash that identifies the build of this program.
     itself: u64,
-    /// The server's version; none for libraries, which are in this program.
+    /// The server's version, or `None` for libraries, which are part of this program.
     server: Option<String>,
 }
 
 impl Programs {
-    /// What another host has otherwise than this machine.
+    /// Describes how a remote host's programs differ from this machine's.
     fn difference(&self, ours: &Programs) -> String {
         match (&self.server, &ours.server) {
             (Some(theirs), Some(ours)) if theirs != ours => format!("has {theirs}, and this machine {ours}"),
@@ -198,17 +198,18 @@ impl Programs {
     }
 }
 
-/// A host that obeys.
+/// A host that executes orders.
 pub(crate) trait Host: Send + Sync {
     fn tell(&self, order: Order) -> io::Result<Answer>;
 
-    /// For orders that have nothing to answer.
+    /// Executes an order and discards the answer.
     fn order(&self, order: Order) -> io::Result<()> {
         self.tell(order).map(drop)
     }
 }
 
-/// Starts what obeys on a host. Logs on disk are kept in the folder of `storage` here, and in one of its own elsewhere.
+/// Connects to a host, starting the agent if the host is remote. On-disk logs go to the folder of `storage` on this
+/// machine, and to a new folder on remote hosts.
 fn reach(spec: &HostSpec, storage: &StorageSpec, crew: &Crew, agent: &Agent) -> io::Result<Arc<dyn Host>> {
     if spec.is_here() {
         let folder = DataFolder::create(storage)?;
@@ -219,7 +220,7 @@ fn reach(spec: &HostSpec, storage: &StorageSpec, crew: &Crew, agent: &Agent) -> 
 
 /// A host that is reached through another program.
 struct OtherHost {
-    /// One question at a time.
+    /// The connection to the agent. The lock allows one order at a time.
     talk: Mutex<Talk>,
 }
 
@@ -236,7 +237,7 @@ impl Host for OtherHost {
     }
 }
 
-/// An answer to another question.
+/// Returns the error for an answer that does not match the order.
 pub(crate) fn misunderstood(answer: &Answer) -> io::Error {
     io::Error::other(format!("a host sent an unexpected response: {answer:?}"))
 }

@@ -1,4 +1,4 @@
-//! What the hosts of a cluster are like before anything runs on them: their network, and their disks.
+//! Measures the network and the disks of a cluster's hosts before any node runs on them.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -11,16 +11,16 @@ use protocol_core::{HostsMeasured, Span};
 
 use super::{Answer, Host, LinkMeasured, Order, misunderstood};
 
-/// Round trips and flushes, unless they take longer than [`LONGEST`].
+/// The number of round trips or flushes to time, unless they take longer than [`LONGEST`] in total.
 const ROUNDS: usize = 30;
 const LONGEST: Duration = Duration::from_millis(300);
-/// What is sent to see how fast a link is, in pieces.
+/// The bandwidth probe sends `PIECES` chunks of this size.
 const PIECE: usize = 64 * 1024;
 const PIECES: usize = 64;
-/// How long the other side may take to answer at all.
+/// The timeout for connecting to the other side and for its answers.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Measures each host's disk, and its link to the next host. Nothing for a single one.
+/// Measures each host's disk and its link to the next host. Returns `None` for a single host.
 pub(super) fn measure(hosts: &[(Arc<dyn Host>, SocketAddr)]) -> io::Result<Option<HostsMeasured>> {
     if hosts.len() < 2 {
         return Ok(None);
@@ -39,7 +39,7 @@ pub(super) fn measure(hosts: &[(Arc<dyn Host>, SocketAddr)]) -> io::Result<Optio
     Ok(Some(HostsMeasured { round_trip_ns, bytes_per_s, flush_ns, links_by_kernel: false }))
 }
 
-/// The link from each host to the next one; none of a single host.
+/// Measures the link from each host to the next. A single host has no links.
 pub(super) fn links(hosts: &[(Arc<dyn Host>, SocketAddr)]) -> io::Result<Vec<LinkMeasured>> {
     let mut links = Vec::new();
     for (index, (host, _)) in hosts.iter().enumerate().filter(|_| hosts.len() > 1) {
@@ -53,16 +53,16 @@ pub(super) fn links(hosts: &[(Arc<dyn Host>, SocketAddr)]) -> io::Result<Vec<Lin
     Ok(links)
 }
 
-/// Answers one [`probe`], on a thread of its own.
+/// Answers one [`probe`] on a separate thread.
 pub(super) fn echo(address: SocketAddr) -> io::Result<()> {
     let listener = TcpListener::bind(address)?;
     std::thread::spawn(move || -> io::Result<()> {
         let (mut stream, _) = listener.accept()?;
-        // A replica will want the port.
+        // Release the port, because a replica will need it.
         drop(listener);
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
-        // First single bytes; a piece is answered once all of it is there.
+        // A zero byte is echoed at once. Any other byte is echoed after the bulk data that follows it has arrived.
         let (mut kind, mut piece) = ([0], vec![0; PIECE]);
         loop {
             stream.read_exact(&mut kind)?;
@@ -77,7 +77,7 @@ pub(super) fn echo(address: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// The median round trip to an [`echo`], and how many bytes a second get there.
+/// Measures the median round-trip time to an [`echo`], and the bandwidth towards it.
 pub(super) fn probe(address: SocketAddr) -> io::Result<LinkMeasured> {
     let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
     stream.set_nodelay(true)?;
@@ -98,7 +98,7 @@ pub(super) fn probe(address: SocketAddr) -> io::Result<LinkMeasured> {
     Ok(LinkMeasured { round_trip_ns, bytes_per_s })
 }
 
-/// The median time to bring a little to the disk below a folder.
+/// Measures the median latency of a small write and flush in a folder, in nanoseconds.
 pub(super) fn flush(folder: &Path) -> io::Result<u64> {
     let path = folder.join("flush");
     let mut file = File::create(&path)?;
@@ -131,7 +131,7 @@ mod tests {
         let address = SocketAddr::from(([127, 0, 0, 1], crate::ports::free(1, Part::of(0, 1)).unwrap()[0]));
         echo(address).unwrap();
         let LinkMeasured { round_trip_ns, bytes_per_s } = probe(address).unwrap();
-        // A system call takes longer than the one, and no memory moves as fast as the other.
+        // A system call takes longer than 1 µs, and no memory reaches 1 TB/s.
         assert!(round_trip_ns > 1_000 && (1_000_000..1_000_000_000_000).contains(&bytes_per_s));
         assert!(probe(address).is_err(), "an echo is for one");
     }

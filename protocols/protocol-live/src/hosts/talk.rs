@@ -1,4 +1,4 @@
-//! A program on some host that answers line by line.
+//! A line-based connection to a program on a local or remote host.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
@@ -11,22 +11,23 @@ use protocol_core::locked;
 
 use super::{Agent, HostSpec};
 
-/// How long it may take to end when it is asked to.
+/// The timeout for the program to exit after its input is closed.
 const END: Duration = Duration::from_secs(20);
-/// An empty line goes to it this often …
+/// The interval between the empty lines that are sent as keep-alives.
 const ALIVE_EVERY: Duration = Duration::from_secs(5);
-/// … and without any line for this long it ends: a host that lost its power closes no connection.
+/// The program exits after this long without a line, because a host that loses power does not close its connections.
 const SILENCE: Duration = Duration::from_secs(60);
 
-/// A program that was started here, or through `ssh` or the like. It ends when this is dropped.
+/// A connection to a program that was started locally, or through `ssh` or a similar tool. Dropping it ends the
+/// program.
 pub struct Talk {
-    /// Where it runs.
+    /// The name of the host.
     name: String,
     child: Mutex<Child>,
-    /// Closed to ask it to end.
+    /// The program's standard input. Closing it asks the program to exit.
     input: Arc<Mutex<Option<ChildStdin>>>,
     lines: Mutex<Receiver<String>>,
-    /// What it, or the program that reaches it, complains about.
+    /// The standard error of the program and of the tool that reaches the host.
     errors: Mutex<Receiver<String>>,
 }
 
@@ -38,14 +39,14 @@ impl Talk {
         let failed = |error: io::Error| io::Error::new(error.kind(), format!("{first}: {error}"));
         let mut command = Command::new(first);
         command.args(rest).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // Ctrl-C in a terminal is for the benchmark, which ends what it started in order.
+        // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then shuts its children down.
         command.process_group(0);
         let mut child = command.spawn().map_err(failed)?;
         let piped = || io::Error::other("no pipe");
         let mut input = child.stdin.take().ok_or_else(piped)?;
         let lines = lines_of(child.stdout.take().ok_or_else(piped)?);
         let errors = lines_of(child.stderr.take().ok_or_else(piped)?);
-        // One that is gone already says why when it is asked.
+        // If the program has already exited, the next exchange reports the reason.
         writeln!(input, "{}", program.question).ok();
         let input = Arc::new(Mutex::new(Some(input)));
         let still_here = input.clone();
@@ -63,7 +64,7 @@ impl Talk {
         })
     }
 
-    /// Where it runs.
+    /// Returns the name of the host.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -75,7 +76,7 @@ impl Talk {
         if matches!(said, Some(Ok(()))) { Ok(()) } else { Err(self.is_gone()) }
     }
 
-    /// The next line, if one comes in time.
+    /// Receives the next line, waiting at most `patience`.
     pub fn hear(&self, patience: Duration) -> io::Result<String> {
         let heard = locked(&self.lines).recv_timeout(patience);
         heard.map_err(|error| match error {
@@ -88,10 +89,10 @@ impl Talk {
 
     fn is_gone(&self) -> io::Error {
         let errors = locked(&self.errors);
-        // The last word may take a moment longer than the end.
+        // The last error line may arrive shortly after the program has exited.
         let first = errors.recv_timeout(Duration::from_secs(1)).ok();
         let mut all: Vec<String> = first.into_iter().chain(errors.try_iter()).collect();
-        // kubectl says last what says least.
+        // The last line that kubectl prints is the least informative.
         if all.len() > 1 {
             all.retain(|line| !line.starts_with("command terminated with exit code"));
         }
@@ -102,7 +103,7 @@ impl Talk {
 
 impl Drop for Talk {
     fn drop(&mut self) {
-        // Without its input the other side ends, and with it what it started; the program between us follows.
+        // Closing the input ends the agent and its children. The tool that reaches the host then exits too.
         drop(locked(&self.input).take());
         let (mut child, deadline) = (locked(&self.child), Instant::now() + END);
         while child.try_wait().is_ok_and(|ended| ended.is_none()) && Instant::now() < deadline {
@@ -113,7 +114,7 @@ impl Drop for Talk {
     }
 }
 
-/// What is said to this program on its standard input, until the other side is gone or silent.
+/// Returns the lines of this program's standard input, until the input is closed or stays silent for too long.
 pub fn said_to_us() -> impl Iterator<Item = String> {
     until_silent(io::stdin(), SILENCE)
 }
@@ -144,12 +145,12 @@ mod tests {
     use std::os::unix::net::UnixStream;
 
     #[test]
-    fn who_hears_nothing_any_more_ends() {
+    fn input_ends_after_the_silence_timeout() {
         let (mut there, here) = UnixStream::pair().unwrap();
         let mut said = until_silent(here, Duration::from_secs(2));
         writeln!(there, "do this\n\nand that").unwrap();
         assert_eq!((said.next().as_deref(), said.next().as_deref()), (Some("do this"), Some("and that")));
-        // The connection stays open.
+        // The iterator ends although the connection is still open.
         assert_eq!(said.next(), None);
         writeln!(there, "late").unwrap();
     }

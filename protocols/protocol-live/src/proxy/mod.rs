@@ -1,7 +1,7 @@
-//! A proxy between the nodes of a cluster: does to their connections what a bad network does, without root.
+//! A proxy between the nodes of a cluster, which injects network faults into their connections without needing root.
 //!
-//! Nodes are told the proxy's ports instead of each other's. What a link loses arrives later, as TCP sends it again; a
-//! cut link holds everything back, and nobody can connect over it.
+//! Nodes are given the proxy's ports instead of each other's. Lost data arrives late, as if TCP had retransmitted it. A
+//! cut link holds back all data and allows no new connections.
 
 mod who;
 
@@ -20,7 +20,8 @@ use crate::process::Processes;
 use crate::wiring::Door;
 use who::Diallers;
 
-/// The dialler is connected already, so a node that does not listen yet must look slow and not gone.
+/// The number of attempts to connect to the target. The dialling node is already connected, so a target that is not
+/// listening yet must appear slow rather than down.
 const DIALS: usize = 200;
 const BETWEEN_DIALS: Duration = Duration::from_millis(10);
 
@@ -42,7 +43,7 @@ impl Links {
         &self.links[from.index() * self.nodes + to.index()]
     }
 
-    /// The node that opened a connection.
+    /// Returns the node that opened a connection.
     async fn dialler_of(&self, connection: &TcpStream) -> Option<ReplicaId> {
         let (theirs, ours) = (connection.peer_addr().ok()?.port(), connection.local_addr().ok()?.port());
         Some(ReplicaId(self.diallers.node(theirs, ours).await? as u32))
@@ -65,12 +66,12 @@ impl Proxy {
         Ok(Proxy { links, runtime: OwnRuntime::new("links")? })
     }
 
-    /// The runtime that connections are served on.
+    /// Returns the runtime that serves the connections.
     pub(crate) fn runtime(&self) -> &Handle {
         self.runtime.handle()
     }
 
-    /// Lets connections to a port of this machine through.
+    /// Listens on the door's local port, and forwards the connections that arrive there.
     pub(crate) fn open(&self, door: Door) -> io::Result<()> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, door.at)).map_err(|error| {
             io::Error::new(error.kind(), format!("the proxy can't listen at port {}: {error}", door.at))
@@ -83,7 +84,7 @@ impl Proxy {
             loop {
                 match listener.accept().await {
                     Ok((dialler, _)) => drop(tokio::spawn(connect(links.clone(), dialler, door.clone()))),
-                    // Out of files, for a while.
+                    // The process has temporarily run out of file descriptors.
                     Err(_) => tokio::time::sleep(BETWEEN_DIALS).await,
                 }
             }
@@ -91,27 +92,27 @@ impl Proxy {
         Ok(())
     }
 
-    /// Nothing arrives one way any more.
+    /// Cuts the link in one direction.
     pub(crate) fn cut(&self, from: ReplicaId, to: ReplicaId) {
         self.links.get(from, to).change(|condition| condition.cut = true);
     }
 
-    /// Everything takes longer one way.
+    /// Adds delay and loss to the link in one direction.
     pub(crate) fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) {
         self.links.get(from, to).change(|condition| condition.degradation = by);
     }
 
-    /// All cuts and degradations end.
+    /// Ends all cuts and degradations.
     pub(crate) fn heal(&self) {
         self.links.links.iter().for_each(|link| link.change(|condition| *condition = Default::default()));
     }
 
-    /// Bytes that a node sent to the others.
+    /// Returns the number of bytes that a node sent to the others.
     pub(crate) fn bytes_from(&self, from: ReplicaId) -> u64 {
         ReplicaId::all(self.links.nodes).map(|to| self.links.get(from, to).bytes()).sum()
     }
 
-    /// A connection between two nodes that does not come through here: faults would not reach it.
+    /// Finds two nodes whose connection bypasses the proxy, so that faults would not affect it.
     pub(crate) fn bypass(&self, ports: &[Vec<u16>]) -> Option<(ReplicaId, ReplicaId)> {
         who::past_the_proxy(ports, |node| self.links.processes.of_node(node))
             .map(|(from, to)| (ReplicaId(from as u32), ReplicaId(to as u32)))
@@ -120,14 +121,15 @@ impl Proxy {
 
 async fn connect(links: Arc<Links>, dialler: TcpStream, door: Door) {
     let Door { from, to, address, port, greeting, .. } = door;
-    // A stranger is let through as if it were the node itself: that link is never cut.
+    // A connection from an unknown process uses the target's link to itself, which is never cut.
     let from = match from {
         Some(from) => from,
         None => links.dialler_of(&dialler).await.unwrap_or(to),
     };
     let (there, back) = (links.get(from, to).clone(), links.get(to, from).clone());
-    // A handshake needs both directions. The system has accepted already, so the dialler waits in vain, and has to dial
-    // again later: letting old dials through then would bring the node a crowd of connections that nobody holds any more.
+    // A handshake needs both directions, but the kernel has already accepted the connection. Stall it until the link
+    // heals and then close it, so that the dialler retries. Forwarding it instead would flood the node with abandoned
+    // connections.
     if there.is_cut() || back.is_cut() {
         there.until_whole().await;
         back.until_whole().await;
@@ -156,7 +158,7 @@ mod tests {
     const ONE: ReplicaId = ReplicaId(0);
     const OTHER: ReplicaId = ReplicaId(1);
 
-    /// A proxy before a server that sends back what it gets, and a connection to it.
+    /// Returns a proxy in front of an echo server, a connection through the proxy, and the proxy's port.
     async fn connected(spec: LinkSpec) -> (Proxy, TcpStream, u16) {
         let echo = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let port = echo.local_addr().unwrap().port();
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_passes_is_counted_and_a_greeting_changed_once() {
+    async fn bytes_are_counted_and_the_greeting_is_rewritten_once() {
         let (proxy, mut stream, _) = connected(LinkSpec::default()).await;
         assert_eq!(echo(&mut stream, "my old address").await, "my new address");
         assert_eq!(echo(&mut stream, "my old address").await, "my old address");
@@ -192,13 +194,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cut_one_way_holds_back_what_arrives_when_it_is_healed() {
+    async fn one_way_cut_holds_back_data_until_healed() {
         let (proxy, mut stream, door) = connected(LinkSpec::default()).await;
         echo(&mut stream, "hello").await;
         proxy.cut(OTHER, ONE);
         let late = tokio::time::timeout(Duration::from_millis(50), echo(&mut stream, "lost?")).await;
         assert!(late.is_err());
-        // A node that dials during the cut gets no connection out of it, also later.
+        // A connection opened during the cut is never forwarded, even after the link heals.
         let mut dialled = TcpStream::connect((Ipv4Addr::LOCALHOST, door)).await.unwrap();
         tokio::time::sleep(Duration::from_millis(20)).await;
         proxy.heal();

@@ -1,5 +1,5 @@
-//! Which node opened a connection on this machine. Linux lists each connection with the number of its socket, and each
-//! process with the sockets it holds; for processes of the same user that needs no root.
+//! Identifies the node that opened a connection on this machine. Linux lists the socket of each connection and the
+//! sockets of each process, and reading them for the same user's processes needs no root.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{read_dir, read_link, read_to_string};
@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use protocol_data_plane::runtime::use_all_cores;
 use tokio::sync::oneshot;
 
-/// One end of a connection, as its own process has it.
+/// One end of a connection, as seen by the process that owns it.
 #[derive(Debug, PartialEq, Eq)]
 struct End {
     local: u16,
@@ -18,8 +18,8 @@ struct End {
     socket: u64,
 }
 
-/// Finds out who dials, on a thread of its own: a look at all connections of the machine takes so long that the links would
-/// stand still meanwhile. Questions during a look share the next one.
+/// Identifies dialling nodes on a separate thread, because a scan of all the machine's connections is slow enough to
+/// stall the links. Queries that arrive during a scan share the next scan.
 pub(super) struct Diallers {
     questions: Option<Sender<Question>>,
     thread: Option<JoinHandle<()>>,
@@ -32,7 +32,7 @@ struct Question {
 }
 
 impl Diallers {
-    /// Of so many nodes with these processes.
+    /// Starts the thread for `nodes` nodes. `processes` returns the process ids of a node.
     pub(super) fn new(
         nodes: usize,
         processes: impl Fn(usize) -> Vec<u32> + Send + 'static,
@@ -55,7 +55,7 @@ impl Diallers {
         Ok(Diallers { questions: Some(questions), thread: Some(thread) })
     }
 
-    /// The node whose process holds the other end of a connection from port `theirs` to port `ours`.
+    /// Returns the node whose process opened the connection from port `theirs` to port `ours`.
     pub(super) async fn node(&self, theirs: u16, ours: u16) -> Option<usize> {
         let (answer, answered) = oneshot::channel();
         self.questions.as_ref()?.send(Question { ports: (theirs, ours), answer }).ok()?;
@@ -64,7 +64,7 @@ impl Diallers {
 }
 
 impl Drop for Diallers {
-    /// Waits for the thread: what it was given lives no longer than this.
+    /// Joins the thread, so that the values it captured do not outlive this object.
     fn drop(&mut self) {
         drop(self.questions.take());
         if let Some(thread) = self.thread.take() {
@@ -73,7 +73,7 @@ impl Drop for Diallers {
     }
 }
 
-/// Two nodes with a connection that does not go through this process, by the ports that nodes listen on for peers.
+/// Finds two nodes whose connection does not go through this process. `ports` lists the peer ports of each node.
 pub(super) fn past_the_proxy(
     ports: &[Vec<u16>],
     processes: impl Fn(usize) -> Vec<u32>,
@@ -86,13 +86,14 @@ pub(super) fn past_the_proxy(
     })
 }
 
-/// Which node has each socket.
+/// Maps each socket to the node that owns it.
 fn holders(nodes: usize, processes: impl Fn(usize) -> Vec<u32>) -> BTreeMap<u64, usize> {
     let of_node = |node| processes(node).into_iter().flat_map(family).flat_map(sockets_of);
     (0..nodes).flat_map(|node| of_node(node).map(move |socket| (socket, node))).collect()
 }
 
-/// Every open connection over IPv4, also of those who use the longer addresses for it.
+/// Returns all established TCP connections. The IPv6 table is included, because IPv6 sockets can carry IPv4
+/// connections.
 fn ends() -> Vec<End> {
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
     tables.iter().flat_map(|table| ends_in(&read_to_string(table).unwrap_or_default())).collect()
@@ -119,7 +120,7 @@ fn sockets_of(process: u32) -> BTreeSet<u64> {
     files.filter_map(socket).collect()
 }
 
-/// A process and those that it started: scripts stay in front of some servers.
+/// Returns a process and its descendants. Some servers run below a wrapper script.
 fn family(process: u32) -> Vec<u32> {
     let children = read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();
     let below = children.split_ascii_whitespace().filter_map(|child| child.parse().ok()).flat_map(family);
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_during_a_look_shares_the_next_one() {
+    async fn queries_during_a_scan_share_the_next_scan() {
         use std::sync::Arc;
         use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
         let (looks, (go_on, may_go_on)) = (Arc::new(AtomicUsize::new(0)), channel::<()>());
@@ -175,7 +176,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         asked.extend((2..=50).map(ask));
-        // On one thread, all of them have asked once this task runs again.
+        // The runtime has one thread, so all tasks have sent their queries by the time this task runs again.
         tokio::task::yield_now().await;
         (0..2).for_each(|_| go_on.send(()).unwrap());
         for one in asked {

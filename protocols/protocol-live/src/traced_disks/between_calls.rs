@@ -1,7 +1,8 @@
 //! Finds a moment at which a tracer that fails calls can be ended.
 //!
-//! It fails a call in two steps: at its entry it makes it one that does not exist, and at its exit it sets the error. If it
-//! ends between the two, the server gets `ENOSYS`, which some take for a file system that needs no flushes.
+//! The tracer fails a call in two steps: on entry it replaces the call with an invalid one, and on exit it sets the
+//! error. If the tracer ends between the two steps, the server gets `ENOSYS`, which some servers take to mean that the
+//! file system needs no flushes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +15,8 @@ use super::{LOOK_AGAIN_AFTER, has, name, runs};
 use crate::process::Processes;
 use protocol_core::ReplicaId;
 
-/// Stops the tracer, again and again, until it stands between calls. False if it did not by the deadline, and runs on.
+/// Stops the tracer repeatedly until it is caught between calls. Returns `false`, leaving the tracer running, if that
+/// does not happen by the deadline.
 pub(super) fn stop(tracers: &Processes, id: ReplicaId, log: &Path, deadline: Instant) -> bool {
     while runs(tracers, id) {
         let Some(&tracer) = tracers.of_node(id.index()).first() else { break };
@@ -39,14 +41,15 @@ fn is_stopped(process: u32) -> bool {
     stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
 }
 
-/// Whether it stands in `wait4(-1, …)`, and so has written down every call that it has changed. The number of that call
-/// differs between processors, and its first argument does not. Where the system does not say, the log alone decides.
+/// Returns whether the tracer is blocked in `wait4(-1, …)`, and has therefore logged every call that it changed. The
+/// call's number differs between architectures, so the first argument is checked instead. If the system does not report
+/// the call, returns `true` so that the log alone decides.
 fn is_waiting(tracer: u32) -> bool {
     let Ok(call) = fs::read_to_string(format!("/proc/{tracer}/syscall")) else { return true };
     call.split(' ').nth(1).is_some_and(|argument| argument.ends_with("ffffffff"))
 }
 
-/// Whether the last line of some thread is a call without a result.
+/// Returns whether the last line of any thread is a call without a result.
 fn has_open_call(log: &[u8]) -> bool {
     let lines = log.split(|&byte| byte == b'\n').filter(|line| !line.is_empty());
     let last: BTreeMap<_, _> = lines.map(|line| (line.split(|&byte| byte == b' ').next(), line)).collect();
