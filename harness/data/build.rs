@@ -1,4 +1,4 @@
-//! Tells the harness which compiler built it: wall-clock numbers depend on it.
+//! Passes the compiler's version to the harness, because wall-clock numbers depend on it.
 
 fn main() {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());

@@ -3,7 +3,7 @@
 use protocol_core::Behaviour;
 use thiserror::Error;
 
-/// A name that no behaviour has.
+/// The error for an unknown behaviour name.
 #[derive(Debug, Error)]
 #[error("there is no behaviour `{name}`; available: {known}")]
 pub struct UnknownBehaviour {
@@ -11,7 +11,7 @@ pub struct UnknownBehaviour {
     known: String,
 }
 
-/// The behaviour of this name.
+/// Returns the behaviour with this name.
 pub fn named(name: &str) -> Result<Behaviour, UnknownBehaviour> {
     let mut all = Behaviour::LIES.into_iter().chain([Behaviour::Honest]);
     all.find(|behaviour| behaviour.name() == name).ok_or_else(|| UnknownBehaviour {
@@ -20,7 +20,7 @@ pub fn named(name: &str) -> Result<Behaviour, UnknownBehaviour> {
     })
 }
 
-/// For `#[serde(with = "…")]`: behaviours by name.
+/// Serializes behaviours by name, for use with `#[serde(with = "…")]`.
 pub mod as_name {
     use protocol_core::Behaviour;
     use serde::de::Error;

@@ -1,4 +1,4 @@
-//! Who started this program: cargo, for tests and benches, or a person.
+//! Information about the caller of this program, which is either cargo (for tests and benches) or a user.
 
 use std::path::{Path, PathBuf};
 
@@ -6,25 +6,28 @@ use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind, ge
 
 const CARGO: &str = "cargo";
 
-/// Returns the value of an environment variable. An empty one counts as unset, because CI systems set those that have no value.
+/// Returns the value of an environment variable. An empty value counts as unset, because CI systems set variables
+/// without a value to the empty string.
 pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// The cargo that started this process, with when it was started itself, in seconds since 1970; none when no cargo did.
+/// Returns the process id and start time (in seconds since 1970) of the parent process if it is cargo, and otherwise
+/// `None`.
 pub fn calling_cargo() -> Option<(u32, u64)> {
     let cargo = parent(ProcessRefreshKind::nothing())?;
     cargo.is_called(|name| name == CARGO).then_some((cargo.id.as_u32(), cargo.started_unix_s))
 }
 
-/// Where the person is who called cargo, or this program without it: what paths of the environment are relative to.
+/// Returns the folder from which the user called cargo, or called this program directly. Paths in the environment are
+/// relative to this folder.
 ///
-/// Cargo starts tests and benches in their package's folder, but stays itself where it was called. `PWD` would be right
-/// in most shells only: who starts cargo from a script with another folder leaves the old one there.
+/// Cargo starts tests and benches in their package's folder, but its own working folder stays unchanged. `PWD` is
+/// unreliable: a script that starts cargo in another folder leaves the old value there.
 pub fn folder_of_caller() -> PathBuf {
     let here = || std::env::current_dir().unwrap_or_else(|_| PathBuf::from("."));
     let cargo = parent(ProcessRefreshKind::nothing().with_cwd(UpdateKind::Always));
-    // A subcommand such as cargo-nextest does as cargo does.
+    // Subcommands such as cargo-nextest behave like cargo.
     let cargo = cargo.filter(|parent| parent.is_called(|name| name.starts_with(CARGO)));
     cargo.and_then(|cargo| cargo.folder).unwrap_or_else(here)
 }
@@ -34,7 +37,7 @@ struct Parent {
     id: Pid,
     name: String,
     started_unix_s: u64,
-    /// Where it works, if that was asked for and may be known.
+    /// The working folder, if it was requested and is accessible.
     folder: Option<PathBuf>,
 }
 
@@ -65,12 +68,12 @@ mod tests {
 
     #[test]
     fn cargo_is_known_as_the_parent_when_it_is() {
-        // Cargo runs this test, a test runner of another name may too.
+        // This test may be run by cargo or by a test runner with another name.
         let parent = std::os::unix::process::parent_id();
         let name = std::fs::read_to_string(format!("/proc/{parent}/comm")).unwrap_or_default();
         assert_eq!(calling_cargo().map(|(process, _)| process), (name.trim() == CARGO).then_some(parent));
         assert_eq!(calling_cargo(), calling_cargo());
-        // Cargo starts tests in their package's folder, and is called from anywhere.
+        // Cargo starts tests in their package's folder, but may itself be called from any folder.
         let caller = std::fs::read_link(format!("/proc/{parent}/cwd")).unwrap_or_default();
         let here = std::env::current_dir().unwrap();
         assert_eq!(folder_of_caller(), if name.starts_with(CARGO) { caller } else { here });

@@ -1,8 +1,8 @@
-//! Programs of suites as children: they get one request, and answer it instead of their usual work.
+//! Runs a suite's program as a child process that answers one request instead of doing its usual work.
 //!
-//! A variable of the environment marks the child, the question comes as JSON on its standard input, and the answer is
-//! the last line of its standard output. So a bench target, whose arguments are Criterion's, answers like the command
-//! line does, and a program that was kept with a baseline answers years later.
+//! An environment variable marks the child. The request is JSON on its standard input, and the response is the last
+//! line of its standard output. A bench target, whose arguments belong to Criterion, can therefore answer just like the
+//! command-line program, and a program stored with a baseline can still answer years later.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -22,28 +22,28 @@ use thiserror::Error;
 use crate::codes::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use crate::machine::file_system::in_memory;
 
-/// Variables that name programs of servers begin with this. Other hosts get them too.
+/// The prefix of the environment variables that name server programs. They are passed to other hosts too.
 pub const PROGRAMS: &str = "CONSENSUS_BENCH_PROGRAM_";
-/// Marks a process that is to answer and do nothing else.
+/// The environment variable that tells a process to answer a request and do nothing else.
 pub const VARIABLE: &str = "CONSENSUS_BENCH_PART";
-/// A child that is asked what it knows answers at once.
+/// The timeout for requests that only query a child, which it answers immediately.
 pub const QUICK: Duration = Duration::from_secs(20);
-/// How often a wait looks for an interrupt.
+/// The interval at which a wait checks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 static ANSWERS: AtomicBool = AtomicBool::new(false);
 
-/// Why there is no answer.
+/// The reason why a child process gave no answer.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum PartError {
     /// The program can't be started.
     #[error("{}: can't be started: {source}", program.display())]
     NotStarted { program: PathBuf, source: std::io::Error },
-    /// It does not know the question, or what it is about.
+    /// The program does not support the request or its subject.
     #[error("{}: it can't measure this: {reason}", program.display())]
     NotUnderstood { program: PathBuf, reason: String },
-    /// It broke a promise, so there are no numbers.
+    /// The protocol violated its guarantee, so there are no numbers.
     #[error("SAFETY VIOLATION: {reason}")]
     Unsafe { reason: String },
     #[error("{}: {reason}", program.display())]
@@ -53,7 +53,7 @@ pub enum PartError {
 }
 
 impl PartError {
-    /// What went wrong, without the name of the program.
+    /// Returns the error message without the program's name.
     pub fn reason(&self) -> String {
         match self {
             PartError::NotStarted { source, .. } => format!("its program does not start here: {source}"),
@@ -64,7 +64,7 @@ impl PartError {
     }
 }
 
-/// Notes that this program answers requests, as a suite's command line does and a test does not.
+/// Records that this program can answer requests. A suite's command-line program can, and a test cannot.
 pub fn note_that_this_program_answers() {
     ANSWERS.store(true, Relaxed);
 }
@@ -72,16 +72,17 @@ pub fn note_that_this_program_answers() {
 /// Returns this program, if it can be started as a child.
 pub fn own_program() -> Option<PathBuf> {
     let program = std::env::current_exe().ok().filter(|_| ANSWERS.load(Relaxed))?;
-    // A build may have replaced the file meanwhile. Linux keeps the former one under this name.
+    // A build may have replaced the file since the start. Linux keeps the original accessible under `/proc`.
     Some(if program.exists() { program } else { format!("/proc/{}/exe", std::process::id()).into() })
 }
 
-/// The protocols that a program knows. A program that answers can also measure.
+/// Returns the protocols that a program supports. A program that answers this request can also measure.
 pub(crate) fn protocols_of(program: &Path) -> Result<Vec<String>, PartError> {
     ask(program, &json!({ "part": "protocols" }), QUICK)
 }
 
-/// Starts a program as a child, asks it, and waits for the answer; an interrupt and the limit end the child.
+/// Starts a program as a child, sends it a request, and waits for the answer. The child is killed on an interrupt or
+/// after `limit`.
 pub fn ask<T: DeserializeOwned>(
     program: &Path,
     question: &impl Serialize,
@@ -90,7 +91,7 @@ pub fn ask<T: DeserializeOwned>(
     ask_within(Command::new(program), program, question, limit)
 }
 
-/// The same by a command that runs the program within another one, such as valgrind.
+/// Works like `ask`, but starts `command`, which may run the program inside another one such as valgrind.
 pub fn ask_within<T: DeserializeOwned>(
     mut command: Command,
     program: &Path,
@@ -99,10 +100,9 @@ pub fn ask_within<T: DeserializeOwned>(
 ) -> Result<T, PartError> {
     let failed = |reason: String| PartError::Failed { program: program.into(), reason };
     let question = serde_json::to_vec(question).map_err(|error| failed(error.to_string()))?;
-    // The environment is emptied: its size moves the stack, and with it the speed of code that has nothing to do
-    // with it.
+    // Clear the environment, because its size shifts the stack and thereby changes the speed of unrelated code.
     command.env_clear().env(VARIABLE, "1").envs(needed_to_start());
-    // A program that was kept may not look for a disk by itself.
+    // A stored program may not look for an on-disk temporary folder by itself.
     if let Some(beside) = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some()) {
         command.env("TMPDIR", beside);
     }
@@ -124,7 +124,8 @@ pub fn ask_within<T: DeserializeOwned>(
     }
 }
 
-/// What a program can't start without, or finds the folder for logs and the programs of servers by.
+/// Returns the environment variables that a program needs to start, and to find the folder for logs and the server
+/// programs.
 pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
     const NAMES: [&str; 6] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "SystemRoot", "TMPDIR", "TEMP", "PATH"];
     let is_needed = |name: &OsString| {
@@ -133,17 +134,18 @@ pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
     std::env::vars_os().filter(|(name, _)| is_needed(name)).collect()
 }
 
-/// What a child left.
+/// The exit status and output of a finished child process.
 pub struct Ended {
-    /// How it ended.
+    /// The exit status.
     pub status: ExitStatus,
-    /// What it printed.
+    /// The standard output.
     pub output: Vec<u8>,
-    /// What it printed as errors.
+    /// The standard error output.
     pub errors: Vec<u8>,
 }
 
-/// Runs a command to its end, or until someone asks to stop, or the limit. `program` is named in errors.
+/// Runs a command until it exits, an interrupt is requested, or `limit` has passed. `program` is used in error
+/// messages.
 pub fn run_to_end(
     mut command: Command,
     input: &[u8],
@@ -160,7 +162,7 @@ pub fn run_to_end(
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|source| PartError::NotStarted { program: program.into(), source })?;
-    // A child that ends without reading it says why by itself.
+    // Ignore write errors: a child that exits without reading its input reports the reason itself.
     child.stdin.take().map(|mut stdin| stdin.write_all(input).ok());
     let output = child.stdout.take().map(read_all);
     let errors = child.stderr.take().map(read_all);
@@ -185,7 +187,7 @@ pub fn run_to_end(
         }
     }
     let status = child.wait().map_err(|error| failed(error.to_string()))?;
-    // Ctrl-C reaches the children of a terminal too, and then their end says nothing of them.
+    // Ctrl-C also reaches the terminal's child processes, so their exit status is then meaningless.
     if interrupt::requested() {
         return Err(PartError::Interrupted);
     }
@@ -193,7 +195,7 @@ pub fn run_to_end(
     Ok(Ended { status, output, errors })
 }
 
-/// Reads a pipe to its end on its own thread: a child that fills one while nothing reads would never end.
+/// Reads a pipe to its end on a separate thread, because a child blocks forever on a full pipe that is not read.
 fn read_all(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
@@ -205,12 +207,12 @@ fn read_all(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
 }
 
 fn end(child: &mut Child) {
-    // It may have ended by itself.
+    // The child may already have exited.
     child.kill().ok();
     child.wait().ok();
 }
 
-/// The last line that says something; a panic ends in a hint that does not.
+/// Returns the last non-empty line, skipping the `note:` hint that ends a panic message.
 fn last_line(bytes: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(bytes);
     let says = |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ");

@@ -1,10 +1,11 @@
-//! Exit codes, the same for every way in.
+//! Exit codes, which are the same for all entry points.
 
 pub use crate::codes::*;
 use crate::files::FileError;
 use crate::store::StoreError;
 
-/// The code of an error of a file to compare with: the system failed, or what it holds is missing or unusable.
+/// Returns the exit code for an error with a file to compare with: `EXIT_TOOL` if the operating system failed, and
+/// `EXIT_BASELINE` if the content is missing or unusable.
 pub fn exit_code_of_file(error: &FileError) -> u8 {
     match error {
         FileError::Unreadable { .. } | FileError::Unwritable { .. } | FileError::NotReadableBack { .. } => {
@@ -14,8 +15,8 @@ pub fn exit_code_of_file(error: &FileError) -> u8 {
     }
 }
 
-/// The code of an error of the store: what was asked for is missing or unusable, was asked for
-/// wrongly, or the system failed.
+/// Returns the exit code for an error of the store. It distinguishes missing or unusable results, usage errors, and
+/// failures of the operating system.
 pub fn exit_code_of(error: &StoreError) -> u8 {
     match error {
         StoreError::File(error) => exit_code_of_file(error),
@@ -28,7 +29,7 @@ pub fn exit_code_of(error: &StoreError) -> u8 {
     }
 }
 
-/// Tells what a failed safety check found.
+/// Prints the violations that a safety check found.
 pub fn print_violations(what: &str, violations: &[String]) {
     eprintln!("SAFETY VIOLATION in {what}: numbers are withheld");
     violations.iter().for_each(|violation| eprintln!("  {violation}"));

@@ -1,5 +1,5 @@
-//! Files that are whole or not there: written aside, synced and renamed; and result files read back
-//! with errors that say which file, where in it, and what to do.
+//! Atomic file writes (write to a temporary file, sync, rename), and reading of result files with errors that name the
+//! file, the position and the remedy.
 //!
 //! Folders are protected by locks: a process that obtains the exclusive lock of a folder may remove its temporary files.
 
@@ -26,38 +26,38 @@ pub use name::file_name;
 pub use writing::write_atomically;
 pub use writing::{Writing, has_no_reader, is_standard_output, is_written_into};
 
-/// XXH3 of 128 bits, as `xxh128sum` prints it.
+/// Returns the 128-bit XXH3 digest, as `xxh128sum` prints it.
 pub fn digest(bytes: &[u8]) -> String {
     format!("{:032x}", xxh3_128(bytes))
 }
 
-/// Why a file was not written or not understood. One line that names the file.
+/// An error in writing, reading or parsing a file. The message is one line that names the file.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum FileError {
     #[error("{}: there is no such file", path.display())]
     Missing { path: PathBuf },
-    /// The system doesn't let us read it.
+    /// The file can't be read.
     #[error("{}: can't be read: {source}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// The system doesn't let us write it. What had that name before is untouched.
+    /// The file can't be written. A previous file with that name is unchanged.
     #[error("{}: can't be written: {source}", path.display())]
     Unwritable { path: PathBuf, source: std::io::Error },
-    /// The text ends in the middle.
+    /// The text is truncated.
     #[error("{}: truncated ({reason}); measure again, or fetch the whole file", path.display())]
     CutOff {
         path: PathBuf,
-        /// What was expected, with line and column.
+        /// The parser's message, with line and column.
         reason: String,
     },
     /// The text is not JSON.
     #[error("{}: not JSON: {reason}", path.display())]
     NotJson {
         path: PathBuf,
-        /// What and where, on one line.
+        /// The problem and its location, on one line.
         reason: String,
     },
-    /// The writer knew a schema that this version doesn't.
+    /// The file has a newer schema than this version supports.
     #[error(
         "{}: written by a later version (schema {found}, this one reads up to {known}): \
          update consensus-bench",
@@ -70,13 +70,13 @@ pub enum FileError {
         /// The latest schema that this version reads.
         known: u32,
     },
-    /// JSON, but not what the file should hold.
+    /// The text is JSON, but does not have the expected structure.
     #[error("{}: invalid {what}: {reason}", path.display())]
     WrongShape {
         path: PathBuf,
-        /// What it should hold.
+        /// The expected kind of content.
         what: &'static str,
-        /// What and where, on one line.
+        /// The problem and its location, on one line.
         reason: String,
     },
     /// These results could be written, but never read back.
@@ -84,15 +84,15 @@ pub enum FileError {
     NotReadableBack { path: PathBuf, reason: String },
 }
 
-/// Writes results as JSON, whole or not at all.
+/// Writes results as JSON, atomically.
 ///
-/// What would not read back is refused: JSON has no infinity, and a file that fails weeks
-/// later, as a baseline, costs more than an error now.
+/// Results that could not be read back are refused; JSON has no infinity, for example. An error now costs less than a
+/// baseline that fails to load weeks later.
 pub fn write_results(path: &Path, results: &RunResults) -> Result<(), FileError> {
     write_readable_results(path, results)
 }
 
-/// The same for results with whatever their file holds beside them.
+/// Writes results like `write_results`, together with the other content of their file.
 pub(crate) fn write_readable_results(path: &Path, results: &impl Serialize) -> Result<(), FileError> {
     let refused = |reason| FileError::NotReadableBack { path: path.into(), reason };
     let mut bytes = serde_json::to_vec_pretty(results).map_err(|error| refused(error.to_string()))?;
@@ -104,21 +104,21 @@ pub(crate) fn write_readable_results(path: &Path, results: &impl Serialize) -> R
     write_atomically(path, &bytes)
 }
 
-/// A kind of file that says by which version of its schema it was written, in a field `schema_version`.
+/// A kind of file that stores the version of its schema in the field `schema_version`.
 #[derive(Clone, Copy, Debug)]
 pub struct Document {
-    /// What it holds, as it follows "no" in an error.
+    /// The description of the content in error messages, where it follows "invalid".
     pub what: &'static str,
-    /// The latest version that is read.
+    /// The latest supported version.
     pub version: u32,
 }
 
 /// A run's `results.json`.
 pub(crate) const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
-/// What `receipt` writes.
+/// The file that the command `receipt` writes.
 pub const RECEIPT: Document = Document { what: "receipt", version: 2 };
 
-/// Files that people give to the wrong command: the fields that show the kind, and what to do with one.
+/// The kinds of file that users pass to the wrong command, each with the fields that identify it and a remedy.
 const MISTAKEN: [(Document, [&str; 2], &str); 2] = [
     (
         RESULTS,
@@ -135,7 +135,7 @@ impl Document {
         self.parse(path, &text_in(path)?)
     }
 
-    /// Reads the text of one; `path` names it in errors.
+    /// Parses the content of such a file. `path` is used in error messages.
     pub fn parse<T: DeserializeOwned>(self, path: &Path, text: &[u8]) -> Result<T, FileError> {
         /// The one field that every version has, to distinguish a later version from a broken file.
         #[derive(Deserialize)]
@@ -145,7 +145,7 @@ impl Document {
         self.parse_versioned(path, text, |version: Version| version.schema_version)
     }
 
-    /// Reads a file of a kind whose first files did not say their version.
+    /// Reads a file of this kind, and also accepts older files without a version.
     pub fn read_or_older<T: DeserializeOwned>(self, path: &Path) -> Result<T, FileError> {
         #[derive(Deserialize)]
         struct Version {
@@ -165,14 +165,14 @@ impl Document {
         let unread = |error| self.wrong_kind(path, text).unwrap_or_else(|| self.unread(path, text, &error));
         let found = version_in(serde_json::from_slice(text).map_err(unread)?);
         if found > u64::from(self.version) {
-            // Each kind of file counts its own versions.
+            // Each kind of file has its own version numbers, so check the kind first.
             let later = FileError::LaterVersion { path: path.into(), found, known: self.version };
             return Err(self.wrong_kind(path, text).unwrap_or(later));
         }
         serde_json::from_slice(text).map_err(unread)
     }
 
-    /// Writes what has no field for its version as a file of this kind, whole or not at all.
+    /// Writes `content` atomically as a file of this kind, adding the field `schema_version`.
     pub fn write<T: Serialize>(self, path: &Path, content: &T) -> Result<(), FileError> {
         #[derive(Serialize)]
         struct Versioned<'a, T> {
@@ -187,12 +187,12 @@ impl Document {
         write_atomically(path, &bytes)
     }
 
-    /// Something that reads as JSON and still can't be meant.
+    /// Returns the error for valid JSON with invalid content.
     pub fn wrong(self, path: &Path, reason: impl Into<String>) -> FileError {
         FileError::WrongShape { path: path.into(), what: self.what, reason: reason.into() }
     }
 
-    /// The error for a text that is of another known kind.
+    /// Returns an error if `text` is a file of another known kind.
     pub fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
         let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(text).ok()?;
         let (kind, _, remedy) =
@@ -203,7 +203,8 @@ impl Document {
     fn unread(self, path: &Path, text: &[u8], error: &serde_json::Error) -> FileError {
         // The message may quote the file, control characters included.
         let reason = printable(&error.to_string());
-        // For the parser a number that ends in its point or sign is a wrong one, also where the text ends with it.
+        // The parser reports a number that ends in a point or sign as a syntax error, even if the text is truncated
+        // there.
         let ends_in_number =
             text.last().is_some_and(|last| b".-+eE".contains(last)) && is_at_end(text, error);
         match error.classify() {
@@ -233,7 +234,7 @@ pub fn read_results(path: &Path) -> Result<RunResults, FileError> {
     RESULTS.read(path)
 }
 
-/// Reads the results of a run from text; `path` names it in errors.
+/// Parses the results of a run. `path` is used in error messages.
 pub fn parse_results(path: &Path, text: &[u8]) -> Result<RunResults, FileError> {
     RESULTS.parse(path, text)
 }
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_json_has_no_word_for_are_refused_before_they_are_written() {
+    fn non_finite_numbers_are_refused_before_writing() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("results.json");
         let mut results = sample();
@@ -366,7 +367,7 @@ mod tests {
             // All but the closing brace and the line break after it.
             let cut = (share * (SAMPLE.len() - 2) as f64) as usize;
             let error = parse_results(Path::new("r.json"), &SAMPLE[..cut]).unwrap_err();
-            // Half a number is an invalid one, wherever it stands.
+            // A cut inside a number may be reported as invalid JSON.
             let is_told = matches!(error, FileError::CutOff { .. } | FileError::NotJson { .. });
             prop_assert!(is_told, "{}", error);
         }

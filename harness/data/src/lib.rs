@@ -1,4 +1,4 @@
-//! Plans, results and their files: data, and pure functions on it.
+//! Plans, results and their file formats, with pure functions on them.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
@@ -11,7 +11,7 @@ pub mod exit;
 pub mod files;
 pub mod findings;
 pub mod machine;
-/// The keys of metrics. They are for the crates of the harness, and not exported to programs.
+/// The keys of metrics. They are internal to the harness and not exported to programs.
 pub mod metric {
     pub use crate::results::declared::{Form, Kind, Quantity};
     pub use crate::results::exact::part_of;
@@ -19,7 +19,8 @@ pub mod metric {
 }
 pub mod named_manifests;
 pub mod output;
-/// Plans: what is run, as files and flags state it. They are for the crates of the harness, and not exported to programs.
+/// Plans, which describe a run as files and flags specify it. They are internal to the harness and not exported to
+/// programs.
 pub mod plan {
     pub use crate::released::stored_work::StoredWork;
     pub use crate::results::topic::{Topic, groups_in};

@@ -1,4 +1,4 @@
-//! The machine: what it is, and what the kernel says about this process.
+//! The description of the machine, and the kernel's statistics for this process.
 
 pub mod file_system;
 
@@ -17,9 +17,9 @@ pub use consensus_bench_load::machine::{
 
 use crate::results::{FsyncCalibration, Machine};
 
-/// Flushes of one calibration.
+/// The number of flushes in one calibration.
 const CALIBRATION_FLUSHES: u64 = 40;
-/// A flush that takes longer counts as this.
+/// Longer flushes are recorded as this duration.
 const LONGEST_FLUSH_NS: u64 = 60_000_000_000;
 
 /// Describes this machine.
@@ -45,22 +45,24 @@ pub fn describe() -> Machine {
     machine
 }
 
-/// Memory that this process can still have, within a container's limit and its own (`ulimit -v` and `-d`).
+/// Returns the memory still available to this process, within a container's limit and its own limits (`ulimit -v` and
+/// `-d`).
 pub fn free_memory_bytes() -> u64 {
     let parts = RefreshKind::nothing().with_memory(MemoryRefreshKind::nothing().with_ram());
     let system = System::new_with_specifics(parts);
-    // What a group counts as used includes cached files, which give way.
+    // A cgroup's usage includes the page cache, which can be reclaimed, so only its resident memory is subtracted.
     let of_group =
         system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory.saturating_sub(limits.rss));
     system.available_memory().min(of_group).min(left_by_limits())
 }
 
-/// Memory that this process can still reserve without using it; only its own limits (`ulimit -v` and `-d`) bound that.
+/// Returns the memory that this process can still reserve without using it. Only its own limits (`ulimit -v` and `-d`)
+/// apply.
 pub fn reservable_memory_bytes() -> u64 {
     left_by_limits()
 }
 
-/// What the limits of this process on its address space and its data leave.
+/// Returns the memory that remains under this process's limits on address space and data.
 #[cfg(target_os = "linux")]
 fn left_by_limits() -> u64 {
     use rustix::process::{Resource, getrlimit};
@@ -80,7 +82,8 @@ fn left_by_limits() -> u64 {
     u64::MAX
 }
 
-/// Says what a CPU quota leaves of a machine. With another quota it is another machine, which has numbers of its own.
+/// Adjusts a machine's description for a CPU quota. A different quota counts as a different machine, with its own
+/// numbers.
 fn limit(machine: &mut Machine, quota_cores: f64) {
     if quota_cores < machine.cores as f64 {
         machine.cpu_model += &format!(", limited to {} cores", (quota_cores * 1e3).round() / 1e3);
@@ -88,12 +91,12 @@ fn limit(machine: &mut Machine, quota_cores: f64) {
     }
 }
 
-/// FNV-1a over what decides wall-clock numbers, as twelve hex digits.
+/// Hashes the properties that affect wall-clock numbers with FNV-1a, as twelve hex digits.
 fn fingerprint(machine: &Machine) -> String {
     short_digest(&format!("{}|{}|{}|{}", machine.cpu_model, machine.cores, machine.kernel, machine.rustc))
 }
 
-/// Twelve digits that distinguish texts (FNV-1a, its upper bits).
+/// Returns a digest of twelve hex digits (the upper bits of FNV-1a).
 pub fn short_digest(identity: &str) -> String {
     let digest = identity.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |digest, byte| {
         (digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -101,7 +104,7 @@ pub fn short_digest(identity: &str) -> String {
     format!("{:012x}", digest >> 16)
 }
 
-/// Times small appends with `fdatasync` in a folder, in a file that is removed again.
+/// Times small appends with `fdatasync` to a file in `folder`, and then removes the file.
 pub fn calibrate_fsync(folder: &Path) -> std::io::Result<FsyncCalibration> {
     let path = folder.join("fsync-calibration");
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
@@ -134,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cpu_quota_makes_another_machine_and_one_that_limits_nothing_does_not() {
+    fn cpu_quota_changes_the_fingerprint_only_if_it_limits() {
         let whole = Machine { cores: 64, cpu_model: "EPYC".into(), ..describe() };
         let limited = |quota| {
             let mut machine = whole.clone();
@@ -150,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_takes_longer_than_a_clock_can_tell_apart() {
+    fn fsync_calibration_measures_flushes_and_leaves_no_file() {
         let folder = tempfile::tempdir().unwrap();
         let fsync = calibrate_fsync(folder.path()).unwrap();
         // A system call alone takes longer than this.

@@ -1,14 +1,15 @@
-//! The manifests that the user named on the command line. Every process of a run has to know them, so they are in the
-//! environment. The gate's copies of this program have them in a file beside the copy instead.
+//! The manifests that the user named on the command line. Every process of a run needs them, so they are passed in the
+//! environment. The gate's copies of this program read them from a file next to the copy instead.
 //!
-//! Only the command line can name a manifest. Stored files hold the protocol's name, so that no result or receipt starts a
-//! program.
+//! Only the command line can name a manifest. Stored files hold only the protocol's name, so that a result or receipt
+//! can never start a program.
 
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// Holds the list as JSON. Child processes and other hosts inherit variables that begin with `CONSENSUS_BENCH_PROGRAM_`.
+/// The environment variable that holds the list as JSON. Child processes and other hosts inherit variables that begin
+/// with `CONSENSUS_BENCH_PROGRAM_`.
 pub const VARIABLE: &str = "CONSENSUS_BENCH_PROGRAM_MANIFESTS";
 
 /// Commands that need a manifest, although their hints name no protocol.
@@ -25,13 +26,13 @@ pub struct NamedManifest {
     pub path: PathBuf,
 }
 
-/// The meaning of a word that stands where a protocol is expected.
+/// The meaning of a command-line word in the position of a protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Referent<'a> {
-    /// A protocol of the suite. A bare name is one even if a folder has that name too, because naming a manifest runs its
-    /// commands.
+    /// A protocol of the suite. A bare name always means a protocol, even if a folder has that name, because naming a
+    /// manifest runs its commands.
     Name,
-    /// A path that does not end like a manifest. If it is a folder, its `protocol.toml` is meant.
+    /// A path without a manifest's extension. A folder stands for its `protocol.toml`.
     Path,
     /// The file of a manifest.
     Manifest {
@@ -55,19 +56,20 @@ impl Referent<'_> {
     }
 }
 
-/// The manifests of this process.
+/// Returns the manifests of this process.
 pub fn all() -> Vec<NamedManifest> {
     let beside = std::env::current_exe().and_then(|program| std::fs::read_to_string(file_beside(&program)));
     let text = beside.ok().or_else(|| std::env::var(VARIABLE).ok());
     text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
-/// The file that replaces [`VARIABLE`] for one copy of this program.
+/// Returns the path of the file that replaces [`VARIABLE`] for one copy of this program.
 pub fn file_beside(program: &Path) -> PathBuf {
     program.with_extension("manifests")
 }
 
-/// Names manifests by their paths in the commands of a hint, so that the commands work as printed.
+/// Replaces protocol names with the paths of their manifests in the commands of a hint, so that the commands work as
+/// printed.
 pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]) -> String {
     let typed = |word: &str| {
         let (name, rest) = word.split_at(word.find([' ', ',', ':', '+']).unwrap_or(word.len()));

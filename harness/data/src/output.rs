@@ -1,5 +1,5 @@
-//! What people read: standard output that may go away, for `consensus-bench list | head` must not end a run, and
-//! words of a file in an error of one line.
+//! Output for users. Writes to standard output tolerate a closed pipe, so that `consensus-bench list | head` does not
+//! end a run. Text from files is sanitised for one-line error messages.
 
 use std::fmt::Arguments;
 use std::io::{Stdout, Write};
@@ -14,8 +14,8 @@ use crate::named_manifests;
 /// Whether a command was asked to write a file to standard output.
 static HOLDS_A_FILE: AtomicBool = AtomicBool::new(false);
 
-/// Writes a line to standard output, or to standard error once the other holds a file. A line that nothing
-/// reads any more is dropped.
+/// Writes a line to standard output, or to standard error if standard output is used for a file. The line is dropped if
+/// the reader has closed the pipe.
 pub fn line(text: Arguments<'_>) {
     let write = |output: &mut dyn Write| output.write_fmt(text).and_then(|()| output.write_all(b"\n"));
     let written = match HOLDS_A_FILE.load(Relaxed) {
@@ -34,22 +34,22 @@ pub fn why_lost() -> Option<&'static str> {
     LOST.get().map(String::as_str)
 }
 
-/// Standard output for a file alone: nothing that is said may be in it.
+/// Reserves standard output for a file, so that all later messages go to standard error.
 pub(crate) fn for_a_file() -> Stdout {
     HOLDS_A_FILE.store(true, Relaxed);
     std::io::stdout()
 }
 
-/// How people call the command line of this suite, when not as usual.
+/// The command that starts this suite, if it differs from the default.
 static COMMAND: OnceLock<&str> = OnceLock::new();
 const USUAL_COMMAND: &str = "cargo consensus-bench ";
 
-/// Has hints name another command than `cargo consensus-bench`. Call it first thing in `main`.
+/// Sets the command that hints show instead of `cargo consensus-bench`. Call this at the start of `main`.
 pub fn use_command(command: &'static str) {
     COMMAND.set(command).ok();
 }
 
-/// A hint with the command that this suite is called by.
+/// Rewrites a hint to use the command that starts this suite.
 pub fn with_own_command(hint: impl Into<String>) -> String {
     let hint = hint.into();
     if !hint.contains(USUAL_COMMAND) {
@@ -62,8 +62,9 @@ pub fn with_own_command(hint: impl Into<String>) -> String {
     hint_for(&called, own, knows(&here, own), hint)
 }
 
-/// A program that was called by its mere name is installed, and can be called so again. `own` is what cargo calls it, where
-/// it knows it; elsewhere its path is what there is. Bench targets are no such program.
+/// Chooses the command for a hint. A program that was called by its bare name is installed, so that name is used.
+/// Otherwise the cargo command `own` is used if cargo knows it, and the program's path if not. Bench targets always use
+/// `own`.
 fn hint_for(called: &str, own: &str, cargo_knows_it: bool, hint: String) -> String {
     let is_installed = !called.contains(std::path::is_separator);
     let is_target = Path::new(called).parent().is_some_and(|folder| folder.ends_with("deps"));
@@ -75,7 +76,8 @@ fn hint_for(called: &str, own: &str, cargo_knows_it: bool, hint: String) -> Stri
     hint.replace(USUAL_COMMAND, &format!("{command} "))
 }
 
-/// Whether cargo has an alias for a command in a folder, as `cargo consensus-bench` is one.
+/// Returns whether a command such as `cargo consensus-bench` has a cargo alias in the folder `here`. Commands that do
+/// not use cargo always count as known.
 fn knows(here: &Path, command: &str) -> bool {
     let Some(alias) = command.strip_prefix("cargo ") else { return true };
     let is_in = |folder: &Path| {
@@ -85,22 +87,23 @@ fn knows(here: &Path, command: &str) -> bool {
     here.ancestors().any(|folder| is_in(folder).is_some())
 }
 
-/// Characters of a value that an error repeats, at most.
+/// The maximum number of characters of a value that an error message shows.
 const SHOWN_CHARACTERS: usize = 40;
-/// The same of a quotation.
+/// The maximum number of characters of a quotation.
 const QUOTED_CHARACTERS: usize = 120;
 
-/// Text on one line, whatever it is made of: a message of a parser repeats keys of its file.
+/// Replaces unprintable characters with spaces, so that the text fits on one line. Parser messages need this, because
+/// they quote keys from the file.
 pub fn printable(text: &str) -> String {
     text.chars().map(|c| if is_unseen(c) { ' ' } else { c }).collect()
 }
 
-/// Reads a text of a file as people may see it: for descriptions, which many tables and pages show.
+/// Deserializes a string and makes it printable. It is used for descriptions, which many tables and pages show.
 pub(crate) fn read_printable<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     String::deserialize(deserializer).map(|text| printable(&text))
 }
 
-/// Whether a character moves a cursor, breaks a line, turns the direction of writing, or is not one at all.
+/// Returns whether `c` is a control character, a line break, a change of writing direction, or a Unicode noncharacter.
 pub fn is_unseen(c: char) -> bool {
     let is_direction =
         matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
@@ -109,7 +112,7 @@ pub fn is_unseen(c: char) -> bool {
     c.is_control() || is_direction || is_break || is_no_character
 }
 
-/// A value of a file as far as an error repeats it, on one line whatever it is made of.
+/// Escapes and truncates a value from a file for a one-line error message.
 pub(crate) fn shown(value: &str) -> String {
     let mut shown: String = value.chars().take(SHOWN_CHARACTERS).flat_map(char::escape_debug).collect();
     if value.chars().nth(SHOWN_CHARACTERS).is_some() {
@@ -118,28 +121,28 @@ pub(crate) fn shown(value: &str) -> String {
     shown
 }
 
-/// A stranger's text within a sentence of ours: in quotation marks that it can't close, without the backticks in which we write
-/// commands, and no longer than a line.
+/// Quotes untrusted text for use in a message. The text can't close the quotation marks, loses the backticks that mark
+/// commands, and is truncated to one line.
 pub fn quoted(text: &str) -> String {
     let harmless = |c: char| if matches!(c, '"' | '`' | '“' | '”') { '\'' } else { c };
     let kept: String = printable(text).chars().take(QUOTED_CHARACTERS).map(harmless).collect();
     format!("\"{kept}{}\"", if text.chars().nth(QUOTED_CHARACTERS).is_some() { "…" } else { "" })
 }
 
-/// An argument of a command as a shell takes it.
+/// Quotes a command argument for the shell, if necessary.
 pub fn as_typed(argument: &str) -> String {
     let plain = argument.chars().all(|c| c.is_ascii_alphanumeric() || "-_./=,:~^@".contains(c));
     if plain { argument.into() } else { format!("'{}'", argument.replace('\'', "'\\''")) }
 }
 
-/// Text for a cell of a CSV file. Spreadsheets take a cell that begins with one of these signs for a formula, unless an apostrophe
-/// stands in front. Numbers do not need it, and would no longer be numbers.
+/// Escapes text for a CSV cell. Spreadsheets treat a cell that begins with one of these characters as a formula, unless
+/// an apostrophe precedes it. Do not use this for numbers, which it would turn into text.
 pub fn for_spreadsheets(text: &str) -> String {
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
     if is_formula || text.starts_with(['\t', '\r', '\n']) { format!("'{text}") } else { text.into() }
 }
 
-/// `println!` for a reader that may go away.
+/// Prints like `println!`, but tolerates a closed pipe.
 #[macro_export]
 macro_rules! say {
     ($($text:tt)*) => { $crate::output::line(format_args!($($text)*)) };
@@ -152,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_shell_would_change_is_quoted() {
+    fn shell_metacharacters_are_quoted() {
         assert_eq!(as_typed("--patch"), "--patch");
         assert_eq!(as_typed("raft=../it's mine"), "'raft=../it'\\''s mine'");
     }
@@ -173,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn cargo_knows_a_command_where_a_folder_above_gives_it_an_alias() {
+    fn cargo_alias_is_found_in_a_parent_folder() {
         let folder = tempfile::tempdir().unwrap();
         let inner = folder.path().join("package");
         std::fs::create_dir_all(folder.path().join(".cargo")).unwrap();
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_no_formula_in_a_spreadsheet() {
+    fn spreadsheet_formulas_are_escaped() {
         for formula in ["=1+1", "+1", "-A1", "@SUM(A1)", " =1", "\t1", "＝1"] {
             assert_eq!(for_spreadsheets(formula), format!("'{formula}"));
         }
@@ -193,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn words_of_a_file_stay_on_their_line() {
+    fn text_from_files_is_sanitised_to_one_line() {
         assert_eq!(printable("a\nb\u{1b}[2Jc\u{202e}d"), "a b [2Jc d");
         assert_eq!(shown("a\nb"), "a\\nb");
         assert_eq!(shown(&"x".repeat(SHOWN_CHARACTERS)), "x".repeat(SHOWN_CHARACTERS));

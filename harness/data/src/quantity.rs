@@ -1,17 +1,18 @@
-//! Numbers as people read them: three significant digits, a unit that fits, and the ends of an interval in the same unit.
+//! Formats numbers for display: three significant digits, a suitable unit, and the ends of an interval in the same
+//! unit.
 
 use consensus_bench_load::quantity::ends_as;
 pub use consensus_bench_load::quantity::{NOTHING, change, count, counted, in_unit, interval, share, spread};
 
 use crate::results::key::Key;
 
-/// A metric's value as people read it: shares in per cent, everything else in its unit.
+/// Formats a metric's value: shares in per cent, and everything else in its unit.
 pub fn of_metric(name: &str, value: f64, unit: &str) -> String {
     Key::of(name).quantity.text(value, unit)
 }
 
-/// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. They have units only where
-/// one differs from the value's. None when both round to the value.
+/// Formats the ends of an interval for display after its value, such as `356` and `546` after `451 ms`. The ends have
+/// units only if one differs from the value's unit. Returns `None` if both round to the value.
 pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
     let quantity = Key::of(name).quantity;
     ends_as(|value| quantity.text(value, unit), value, ends)

@@ -1,4 +1,4 @@
-//! Results as plain data: what `results.json` holds, and nothing that only a program can read.
+//! Results as plain data: the content of `results.json`, all of which is readable without this program.
 //!
 //! The JSON Schema of [`RunResults`] is committed as `harness/results.schema.json`.
 
@@ -59,7 +59,7 @@ pub use verdict::{Verdict, Writes, allows_loss, is_only_loss, may_lose_writes, v
 use crate::scenario::{PhaseKind, Scenario};
 use crate::topology::Topology;
 
-/// Between a metric's name and whose it is: a generator, or a host.
+/// The separator between a metric's name and the generator or host that it belongs to.
 pub const OF: char = '@';
 /// Version of the schema of [`RunResults`]. Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 3;
@@ -190,7 +190,7 @@ pub struct TimingUsed {
 }
 
 impl TimingUsed {
-    /// The times as results show them.
+    /// Converts the times to the form stored in results.
     pub fn of(timing: Timing) -> Self {
         let millis = |time: Duration| time.as_secs_f64() * 1e3;
         TimingUsed {
@@ -275,7 +275,7 @@ pub struct Interval {
     pub reached: f64,
 }
 
-/// Older runs, without the share, are not distinguished by it.
+/// Returns the default for older runs, which did not store this share and are assumed to have sent the whole load.
 fn all_of_it() -> f64 {
     1.0
 }
@@ -301,7 +301,7 @@ pub struct Metric {
     pub n: u64,
 }
 
-/// What an election window is called, at least and at most.
+/// The metric names of the minimum and the maximum of the election window.
 pub const ELECTION_WINDOW: [&str; 2] = ["election_window_ns_min", "election_window_ns_max"];
 
 /// Which way a metric is better.
@@ -342,18 +342,18 @@ pub struct FsyncCalibration {
 }
 
 impl ScenarioResult {
-    /// How a table names it: network and durability are part of the name.
+    /// Returns the row's name in tables, which includes the network and the storage.
     pub fn row_name(&self) -> String {
         format!("{} [{}, {}]", self.protocol, self.network_name(), self.scenario.storage.name())
     }
 
-    /// How messages moved.
+    /// Returns the name of the transport.
     pub fn network_name(&self) -> &'static str {
         self.scenario.network_name()
     }
 
-    /// Takes back all numbers of a run that was unsafe or did not finish. What was found
-    /// about single faults stays: it says which of them it was.
+    /// Removes all numbers of a run that was unsafe or did not finish. The entries of individual faults remain without
+    /// their metrics, because they show which fault was the cause.
     pub fn withhold(&mut self) {
         self.metrics.clear();
         self.phases.clear();
@@ -365,20 +365,21 @@ impl ScenarioResult {
         self.faults.iter_mut().for_each(|fault| fault.metrics.clear());
     }
 
-    /// Acknowledged commands that faults lost or had applied twice; none without faults, and where nobody can tell because
-    /// [reads missed some](ScenarioResult::reads_missed_writes).
+    /// Returns the number of acknowledged commands that were lost or applied twice under faults. Returns `None` if no
+    /// fault was injected, or if the number is unknown because [reads missed
+    /// some](ScenarioResult::reads_missed_writes).
     pub fn commands_lost(&self) -> Option<u64> {
         let given = self.faults.iter().filter(|fault| !fault.cycles.is_empty());
         let lost = given.map(|fault| fault.lost + fault.applied_twice).reduce(|all, one| all + one);
         lost.filter(|&lost| lost > 0 || !self.reads_missed_writes())
     }
 
-    /// Whether reads of registers missed writes that had been acknowledged: these may be late, or lost.
+    /// Returns whether register reads missed acknowledged writes. Such writes may be either late or lost.
     pub fn reads_missed_writes(&self) -> bool {
         self.safety.registers.is_some_and(|registers| registers.violated_keys > 0)
     }
 
-    /// One of the measured phase's metrics.
+    /// Returns the measured phase's metric with this name.
     pub fn metric(&self, name: &str) -> Option<&Metric> {
         self.metrics.iter().find(|metric| metric.name == name)
     }

@@ -1,14 +1,15 @@
-//! The quantities that the summary of a run shows for a protocol, and where a result keeps them. This module is for the
-//! crates of the harness, and not exported to programs.
+//! The metrics that the summary of a run shows for a protocol, and their names in results. This module is internal to
+//! the harness and not exported to programs.
 
 use crate::results::key::Part;
 use crate::results::metrics::RUNG_CPU;
 use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
 use crate::scenario::{StorageConfig, TransportKind};
 
-/// The highest rate that holds the target.
+/// The highest rate that meets the latency target.
 pub const HIGHEST_RATE: &str = "sustainable_per_s";
-/// The same on clusters that are seconds old, where the highest rate is that of an aged one.
+/// The highest rate on clusters that are seconds old. A result has it if `HIGHEST_RATE` was measured on an aged
+/// cluster.
 pub const YOUNG_RATE: &str = "young_sustainable_per_s";
 /// The commands that the aged cluster had committed.
 pub const AGED_BY: &str = "aged_by_commands";
@@ -18,15 +19,15 @@ pub const HARNESS_CPU: &str = "harness_cpu_ns_per_commit";
 pub const FIXED_COMPUTATION: &str = "fixed_computation_ns";
 /// The commands of a long life.
 pub const LIFE_COMMANDS: &str = "life_commands";
-/// The time that the replicas' clocks showed at its end.
+/// The time on the replicas' clocks at the end of a long life.
 pub const LIFE_AGE: &str = "life_age_ns";
-/// The longest time for which the replicas of a long life held up their commands.
+/// The longest time for which the replicas of a long life delayed commands.
 pub const LONGEST_PAUSE: &str = "longest_pause_ns";
 /// The commands before that pause.
 pub const PAUSE_PLACE: &str = "longest_pause_after_commands";
 /// The time per commit in the first tenth of a long life, without pauses.
 pub const YOUNG_COST: &str = "young_ns_per_commit";
-/// The same in its last tenth.
+/// The time per commit in the last tenth of a long life, without pauses.
 pub const AGED_COST: &str = "aged_ns_per_commit";
 /// [`AGED_COST`] divided by [`YOUNG_COST`].
 pub const AGEING: &str = "ageing_factor";
@@ -45,7 +46,8 @@ pub const OUTAGE: &str = "crash_leader_unavailability_ns";
 /// The share of that fault's time with commits.
 pub const AVAILABILITY: &str = "crash_leader_availability_ratio";
 
-/// Most protocols keep something of every command for a while, so memory is read after a fixed number of them.
+/// The number of commands after which memory is measured. It is fixed, because most protocols retain data for every
+/// command for a while.
 pub const MEMORY_COMMANDS: u64 = 10_000;
 
 /// Returns whether a result's replicas have sockets and a log on disk.
@@ -60,12 +62,12 @@ pub fn young_rate(result: &ScenarioResult) -> Option<Number> {
     Some(highest)
 }
 
-/// The metric with the median CPU time per commit of the probes at one rate.
+/// Returns the metric for the median CPU time per commit of the probes at one rate.
 pub fn cpu_of_rung(rate_per_s: f64, cpu_ns: f64, probes: usize) -> Metric {
     Metric::measured(&name_of_rung(rate_per_s), cpu_ns, None, probes as u64)
 }
 
-/// The CPU time per commit at a point of a result's curve, in nanoseconds.
+/// Returns the CPU time per commit at a point of a result's curve, in nanoseconds.
 pub fn cpu_at(result: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
     result.metric(&name_of_rung(point.offered_per_s)).map(|metric| metric.value)
 }
@@ -74,8 +76,8 @@ fn name_of_rung(rate_per_s: f64) -> String {
     Part::Rung(rate_per_s).name_of(RUNG_CPU)
 }
 
-/// The peak resident memory of replicas that are processes of their own. A library shares its process with the harness,
-/// whose records are most of the resident memory.
+/// Returns the peak resident memory, if the replicas are separate processes. A library shares its process with the
+/// harness, whose records make up most of the resident memory.
 pub fn resident_memory(result: &ScenarioResult) -> Option<Number> {
     // The messages of servers are not counted.
     let is_server = result.metric("messages_per_commit").is_none();

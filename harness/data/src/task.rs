@@ -1,5 +1,5 @@
-//! The one test of whether two rows did equal work. Comparisons, rankings, the history and the gate all ask here. This
-//! module is for the crates of the harness, and not exported to programs.
+//! Decides whether two rows did equal work. Comparisons, rankings, the history and the gate all use this test. This
+//! module is internal to the harness and not exported to programs.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,11 @@ use crate::scenario::plan::{Event, TIMELINE, Work};
 use crate::scenario::{Hooks, Procedure, Scenario, Target};
 use crate::topology::{self, Topology};
 
-/// What a protocol was asked to do, in a form that is equal exactly when the work is.
+/// The work that a protocol was asked to do, in a canonical form: two tasks are equal exactly when the work is equal.
 ///
-/// It leaves out what changes no load: a scenario's description, target and hooks, the folders of topology files, the
-/// order in which faults and simultaneous events are listed, and whether a time or a size is the default or written out.
+/// The form ignores details that do not change the load: a scenario's description, latency target and hooks, the
+/// folders of topology files, the order in which faults and simultaneous events are listed, and whether a default time
+/// or size is written out.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Task {
     /// The cluster, its links and its load, under the keys of scenario files.
@@ -26,14 +27,14 @@ pub struct Task {
     /// The faults, the timeline and the numbers of groups.
     events: Value,
     read_percent: f64,
-    /// The other settings of the workload, where they are not the defaults.
+    /// The other settings of the workload that differ from their defaults.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     workload: BTreeMap<&'static str, f64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_unrecorded_timeline: bool,
 }
 
-/// The first thing in which two tasks differ.
+/// The first difference between two tasks.
 #[derive(Clone, Debug, PartialEq, Error)]
 pub enum Difference {
     /// A key of the cluster, its links or its load, with both values.
@@ -48,7 +49,7 @@ pub enum Difference {
     /// A setting of the keys or the sizes of commands, with both values.
     #[error("its workload differs: {0}")]
     Workload(String),
-    /// One is from before timelines ran as they are written.
+    /// One of the rows is from a version that did not yet run timelines exactly as written.
     #[error(
         "one of the timelines ran under an earlier version, whose events could wait or replace each other"
     )]
@@ -56,7 +57,7 @@ pub enum Difference {
 }
 
 impl Row {
-    /// What its protocol was asked to do.
+    /// Returns the work that the row's protocol was asked to do.
     pub fn task(&self) -> Task {
         let has_registers = self.family == Family::Quorum.name();
         let reads = if has_registers { Operation::READ_PERCENT } else { Operation::READ_PERCENT_OF_LOG };
@@ -68,7 +69,7 @@ impl Row {
         let mut workload = BTreeMap::from_iter(
             [Operation::KEYS, Operation::SKEW, Operation::SIZES].into_iter().filter_map(changed),
         );
-        // A log without reads writes registers as soon as keys are set, even to their default.
+        // A log without reads switches to register writes as soon as keys are set, even to their default value.
         let sets_keys =
             [Operation::KEYS, Operation::SKEW].iter().any(|one| self.settings.contains_key(one.name));
         if sets_keys && !has_registers && read_percent == 0.0 {
@@ -87,25 +88,26 @@ impl Row {
         }
     }
 
-    /// Whether a timeline ran without leaving a record, as in versions that ran timelines by other rules.
+    /// Returns whether a timeline ran without leaving a record, as in versions that ran timelines by other rules.
     pub fn has_unrecorded_timeline(&self) -> bool {
         self.faults.iter().any(|fault| fault.fault == TIMELINE && !fault.cycles.is_empty())
             && self.record.cycles_of(TIMELINE).is_empty()
     }
 
-    /// Whether a timeline ran that the row's work lacks, because the result was stored without its plan. Such a row is
-    /// not known to have done the same work as any row of another run.
+    /// Returns whether the row ran a timeline that its work lacks, because the result was stored without its plan. Such
+    /// a row cannot be shown to have done the same work as any row of another run.
     pub fn has_lost_its_timeline(&self) -> bool {
         self.faults.iter().any(|fault| fault.fault == TIMELINE)
             && self.episodes().iter().all(|episode| episode.name != TIMELINE)
     }
 
-    /// What it is about, which decides its tables.
+    /// Returns the row's topic, which determines its tables.
     pub fn topic(&self) -> Topic {
         if self.has_lost_its_timeline() { Topic::Events } else { Topic::of_work(&self.work) }
     }
 
-    /// Whether the same happened to both in every episode that they share, whatever their rates, sizes and repetitions.
+    /// Returns whether both rows had the same events in every episode that they share, regardless of rates, cluster
+    /// sizes and repetitions.
     pub fn had_same_events(&self, other: &Row) -> bool {
         let events = |row: &Row| {
             let mut work = row.work.clone();
@@ -123,7 +125,8 @@ impl Row {
             && faults.all(|(name, fault)| theirs["fault"].get(name).is_none_or(|other| other == fault))
     }
 
-    /// A short name for its task, for files that hold no plans. It covers the links of topology files, which `of_file` reads.
+    /// Returns a digest of the row's task, for files that hold no plans. It includes the links of topology files, which
+    /// `of_file` reads.
     pub fn task_digest(&self, of_file: impl Fn(&str) -> Option<Topology>) -> String {
         let files = self.work.topologies().into_iter().filter(|name| topology::built_in(name).is_err());
         let links: Vec<Topology> = files.filter_map(of_file).map(|one| links_of(&one)).collect();
@@ -134,7 +137,7 @@ impl Row {
 }
 
 impl Task {
-    /// None where both are equal work.
+    /// Returns the first difference from `other`, or `None` if the work is equal.
     pub fn difference(&self, other: &Task) -> Option<Difference> {
         let (ours, theirs) = (self.read_percent, other.read_percent);
         difference(&self.scenario, &other.scenario)
@@ -148,7 +151,7 @@ impl Task {
     }
 }
 
-/// A topology without what it says about itself.
+/// Returns the topology without its name, description and source.
 pub fn links_of(topology: &Topology) -> Topology {
     Topology { name: String::new(), about: String::new(), source: String::new(), ..topology.clone() }
 }
@@ -187,7 +190,8 @@ fn events_of(work: &Work) -> Value {
     }
 }
 
-/// The first key whose values differ, with both values, as in `phase[1].rate_per_s 10 ≠ 20`; none where all are equal.
+/// Returns the first key whose values differ, with both values, as in `phase[1].rate_per_s 10 ≠ 20`. Returns `None` if
+/// all values are equal.
 pub fn difference<T: Serialize>(a: &T, b: &T) -> Option<String> {
     difference_below("", &json!(a), &json!(b))
 }
@@ -230,7 +234,7 @@ pub(crate) mod tests {
     pub(crate) const CRASH: &str = "{ kind = 'crash', target = 'leader', at_s = 0.5 }";
     const PAUSE: &str = "{ kind = 'pause', target = 'follower', at_s = 0.5 }";
 
-    /// The sample's first row under a scenario in virtual time with these keys in its `measure`.
+    /// Returns the sample's first row with a virtual-time scenario that has these keys in its `measure`.
     pub(crate) fn row(keys: &str) -> Row {
         let text = format!(
             "[[scenario]]\nname = 's'\nstorage = 'wal'\n[scenario.measure]\nkind = 'virtual_fault_tolerance'\n{keys}"
@@ -249,7 +253,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn how_events_are_listed_is_no_difference() {
+    fn event_order_and_explicit_defaults_do_not_change_the_task() {
         let fault = |kind: &str| format!("{{ kind = '{kind}', target = 'leader' }}");
         let (cut, pause) = (fault("cut"), fault("pause"));
         for (a, b) in [
@@ -286,7 +290,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn reads_are_work_whether_they_are_set_or_the_default() {
+    fn default_and_explicit_read_shares_are_compared_by_value() {
         let reading = |family: Family, percent: Option<f64>| {
             let mut row = row(&format!("event = [{CRASH}]"));
             row.family = family.name().into();
@@ -300,15 +304,15 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_result_alone_has_lost_its_timeline() {
+    fn result_without_its_plan_loses_its_timeline() {
         let mut planned = row(&format!("event = [{CRASH}]"));
         planned.faults = vec![FaultResult::empty(TIMELINE.into(), true)];
         assert!(!planned.has_lost_its_timeline() && Row::from(planned.result).has_lost_its_timeline());
     }
 
-    /// Users commit digests: another one for the same task makes their gates ask for new counts.
+    /// Users commit digests, so a changed digest for the same task would make their gates ask for new counts.
     #[test]
-    fn the_digest_stays_what_it_is_and_covers_the_links_of_files() {
+    fn task_digest_is_stable_and_covers_topology_links() {
         let mut row = row(&format!("event = [{CRASH}]"));
         assert_eq!(row.task_digest(|_| None), "9d11c8fdb678ad9a6dc14456d5ac2e23");
         *row.work.topologies_mut()[0] = "maps/ours.toml".into();

@@ -1,29 +1,29 @@
-//! Whether a measured value keeps a threshold, as far as its interval shows.
+//! Decides from its confidence interval whether a measured value meets a threshold.
 
 use crate::results::{Metric, NumberKind, ScenarioResult};
 
-/// Wall-clock numbers are not to be trusted when a generator sent less than this share of the offered load,
+/// Wall-clock numbers are unreliable if a generator sent less than this share of the offered load.
 pub const ACHIEVED_AT_LEAST: f64 = 0.995;
-/// or when threads waited for a core for more than this share of the time.
+/// Wall-clock numbers are unreliable if threads waited for a core for more than this share of the time.
 pub const RUN_DELAY_AT_MOST: f64 = 0.02;
 
-/// What became of a threshold, from best to worst.
+/// The outcome of checking a threshold, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kept {
-    /// The whole interval keeps it.
+    /// The whole interval meets the threshold.
     Yes,
-    /// The interval has the threshold in it, or something disturbed the measurement.
+    /// The interval contains the threshold, or the measurement was disturbed.
     Unknown,
-    /// The whole interval breaks it.
+    /// The whole interval violates the threshold.
     No,
 }
 
-/// Whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval stands for
-/// itself, and a bound can only break a threshold on its own side.
+/// Returns whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval is
+/// treated as a point. A bound is treated as an interval that is open on its other side.
 pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Kept {
     let number = result.number_of(metric);
-    // A rate that was only offered is judged as it is, because the scenario asks for no more. Samples that are too few for
-    // the value of a percentile still show on which side of a limit it lies.
+    // A throughput that is limited by the offered rate is judged as measured, because the scenario asks for no more.
+    // Samples that are too few to estimate a percentile still show on which side of a limit it lies.
     let is_offered = number.kind == NumberKind::AtLeast && metric.name == "throughput_per_s";
     let (lower, upper) = match is_offered || number.kind == NumberKind::Absent {
         true => (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value)),
@@ -48,7 +48,7 @@ mod tests {
     use crate::files;
 
     #[test]
-    fn an_interval_with_the_threshold_in_it_is_inconclusive_and_so_is_what_was_disturbed() {
+    fn overlapping_interval_or_disturbed_run_is_inconclusive() {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         result.disturbed.clear();
         let like = result.metric("cpu_ns_per_commit").unwrap();

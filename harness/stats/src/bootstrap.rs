@@ -1,19 +1,20 @@
-//! The bootstrap (Efron 1979): an interval for any statistic, from the sample alone.
+//! The bootstrap (Efron 1979), which estimates a confidence interval for any statistic from the sample alone.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::student::{Z, t_quantile};
 
-/// Share of repetitions in which the interval holds the true value, if blocks are independent.
+/// The confidence level: the share of repetitions in which the interval contains the true value, if blocks are
+/// independent.
 pub const INTERVAL_LEVEL: f64 = 0.95;
 
-/// The 95 % interval of `statistic` from resamples of `blocks`, drawn with replacement: the percentile interval, widened
-/// for the small number of blocks as Student's t widens a normal interval (Hesterberg 2015).
+/// Returns the 95 % interval of `statistic` from resamples of `blocks`, drawn with replacement. It is the percentile
+/// interval, widened for a small number of blocks as Student's t widens a normal interval (Hesterberg 2015).
 ///
-/// Give it blocks of time (an interval's histogram, an interval's count) and not single requests:
-/// neighbouring requests share their queue, so resampling them would promise too much. None with
-/// fewer than two blocks. The seed makes it repeatable.
+/// Pass blocks of time (an interval's histogram or count) rather than single requests. Neighbouring requests share a
+/// queue, so resampling them would make the interval too narrow. Returns `None` with fewer than two blocks. The seed
+/// makes the result reproducible.
 pub fn bootstrap_interval<T>(
     blocks: &[T],
     resamples: usize,
@@ -34,8 +35,8 @@ pub fn bootstrap_interval<T>(
     widened_interval(estimates, blocks.len())
 }
 
-/// The interval from the estimates of all resamples of so many blocks; none without any. Estimates that are all positive
-/// are widened as logarithms, so that no end is negative.
+/// Returns the interval from the estimates of all resamples of `blocks` blocks, or `None` if there are no estimates. If
+/// all estimates are positive, they are widened on a log scale so that no end is negative.
 pub(super) fn widened_interval(mut estimates: Vec<f64>, blocks: usize) -> Option<(f64, f64)> {
     let last = estimates.len().checked_sub(1)?;
     estimates.sort_by(f64::total_cmp);
@@ -69,11 +70,11 @@ mod tests {
     }
 
     #[test]
-    fn covers_the_mean_of_normal_samples_about_as_often_as_it_says() {
+    fn interval_of_a_normal_mean_has_nominal_coverage() {
         let mut random = ChaCha8Rng::seed_from_u64(5);
         let covered = (0..400u64)
             .filter(|&seed| {
-                // Twelve uniforms less six: a normal with mean 0 and variance 1.
+                // The sum of twelve uniforms minus six approximates a normal with mean 0 and variance 1.
                 let sample: Vec<f64> =
                     (0..40).map(|_| (0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0).collect();
                 let (low, high) = bootstrap_interval(&sample, 400, seed, mean).unwrap();

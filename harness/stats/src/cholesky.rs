@@ -1,11 +1,11 @@
-//! Solves the normal equations of least squares. The fits have a handful of unknowns, for which a library of linear algebra would
-//! take longer to compile than all of this crate.
+//! Solves the normal equations of least squares. The fits have only a few unknowns, and a linear algebra library would
+//! take longer to compile than this whole crate.
 
 /// The lower triangle L of a symmetric, positive definite matrix A = L Lᵀ.
 pub(crate) struct Cholesky(Vec<Vec<f64>>);
 
 impl Cholesky {
-    /// Factors the matrix with these entries, by row and column; none if it is not positive definite.
+    /// Factors the matrix whose entries `entry` gives by row and column. Returns `None` if it is not positive definite.
     pub(crate) fn new(size: usize, entry: impl Fn(usize, usize) -> f64) -> Option<Self> {
         let mut lower: Vec<Vec<f64>> = Vec::with_capacity(size);
         for row in 0..size {
@@ -20,7 +20,7 @@ impl Cholesky {
         Some(Cholesky(lower))
     }
 
-    /// The x with A x = `target`.
+    /// Solves A x = `target` for x.
     pub(crate) fn solve(&self, target: &[f64]) -> Vec<f64> {
         let mut solution = Vec::with_capacity(target.len());
         for (index, (row, value)) in self.0.iter().zip(target).enumerate() {
@@ -36,7 +36,7 @@ impl Cholesky {
     }
 }
 
-/// Over the length of the shorter one.
+/// Returns the dot product over the length of the shorter slice.
 pub(crate) fn dot(a: &[f64], b: &[f64]) -> f64 {
     a.iter().zip(b).map(|(a, b)| a * b).sum()
 }

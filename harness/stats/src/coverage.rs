@@ -1,4 +1,4 @@
-//! How often each kind of 95 % interval holds the true value, by simulation at the sample sizes that runs have.
+//! Checks by simulation how often each kind of 95 % interval contains the true value, at the sample sizes of real runs.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -8,13 +8,13 @@ use super::*;
 const TRIALS: u64 = 1_000;
 const AT_LEAST: f64 = 0.93;
 
-/// Box and Muller's transformation.
+/// Draws a standard normal value with the Box–Muller transform.
 fn normal(random: &mut ChaCha8Rng) -> f64 {
     let (radius, angle) = (1.0 - random.random::<f64>(), random.random::<f64>());
     (-2.0 * radius.ln()).sqrt() * (std::f64::consts::TAU * angle).cos()
 }
 
-/// Skewed like times, with the median 1.
+/// Draws log-normal values with median 1, which are skewed like measured times.
 fn log_normal(random: &mut ChaCha8Rng, sigma: f64, count: usize) -> Vec<f64> {
     (0..count).map(|_| (sigma * normal(random)).exp()).collect()
 }
@@ -45,7 +45,7 @@ fn means_of_blocks() {
 
 #[test]
 fn percentiles_of_blocks() {
-    // Each block has a level of its own, as a machine has slow and fast moments. The spreads add to 0.5.
+    // Each block has its own level, as a machine has slow and fast periods. The two deviations combine to 0.5.
     let (of_blocks, within) = (0.14, 0.48);
     for (quantile, z, per_block) in [(0.5f64, 0.0f64, 10), (0.95, 1.644_854, 25), (0.99, 2.326_348, 125)] {
         assert_covers(&format!("quantile {quantile} of 12 blocks"), (0.5 * z).exp(), |random, seed| {

@@ -1,11 +1,10 @@
-//! The harmonic mean: the rate over several stretches of equal work.
+//! The harmonic mean, which is the overall rate of several periods with equal work.
 
-/// The harmonic mean of rates.
+/// Returns the harmonic mean of rates.
 ///
-/// When each stretch does the same amount of work, the work of all over the time of all is the
-/// harmonic mean of their rates; the arithmetic mean would weigh the quick ones too much. A rate of
-/// zero is a stretch that never ended, and makes the mean zero. None without rates, or with one that
-/// is negative or not a number.
+/// If each period does the same amount of work, total work over total time is the harmonic mean of their rates. The
+/// arithmetic mean would give fast periods too much weight. A rate of zero stands for a period that never ended, and
+/// makes the mean zero. Returns `None` if there are no rates, or if one is negative or not finite.
 pub fn harmonic_mean(rates: &[f64]) -> Option<f64> {
     if rates.is_empty() || !rates.iter().all(|rate| *rate >= 0.0 && rate.is_finite()) {
         return None;
@@ -27,7 +26,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_none_of_nothing_or_of_what_is_not_a_rate() {
+    fn empty_or_invalid_rates_have_no_mean() {
         for odd in [&[][..], &[1.0, -1.0], &[f64::NAN], &[f64::INFINITY, 1.0]] {
             assert_eq!(harmonic_mean(odd), None, "{odd:?}");
         }

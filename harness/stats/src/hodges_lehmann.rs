@@ -1,27 +1,27 @@
-//! The Hodges-Lehmann estimate: by how much paired differences are shifted, whatever their distribution.
+//! The Hodges-Lehmann estimate of the shift of paired differences, which assumes no particular distribution.
 
 use super::bootstrap::INTERVAL_LEVEL;
 use super::median::median;
 use super::paired::{EXACT_UP_TO, ways_to_sign};
 
-/// The quantile of the normal distribution that leaves out what [`INTERVAL_LEVEL`] leaves out above.
+/// The normal quantile for a two-sided interval at [`INTERVAL_LEVEL`].
 const Z_OF_LEVEL: f64 = 1.959_963_985;
 
-/// The median of the means of all pairs of differences, each with itself included (Hodges and Lehmann 1963):
-/// the shift that fits the signed-rank test. One wild difference in thirty moves it hardly at all. None
-/// without differences.
+/// Returns the median of the means of all pairs of differences, including each difference paired with itself (Hodges
+/// and Lehmann 1963). This is the estimate of the shift that corresponds to the signed-rank test. One outlier in thirty
+/// hardly moves it. Returns `None` without differences.
 pub fn hodges_lehmann(differences: &[f64]) -> Option<f64> {
     median(&mut walsh_averages(differences))
 }
 
-/// The interval around [`hodges_lehmann`] that holds every shift which the signed-rank test does not reject
-/// (Hollander, Wolfe and Chicken, 3.3): for symmetric differences it holds the true one in at least 95 of 100
-/// cases, however few they are. Up to 25 differences by counting, above by the normal approximation. None with
-/// fewer than six, where no interval is that sure.
+/// Returns the interval around [`hodges_lehmann`] that contains every shift which the signed-rank test does not reject
+/// (Hollander, Wolfe and Chicken, 3.3). For symmetric differences its coverage is at least 95 %, however few they are.
+/// It is exact for up to 25 differences, and uses the normal approximation for more. Returns `None` with fewer than
+/// six, for which no interval reaches that level.
 pub fn hodges_lehmann_interval(differences: &[f64]) -> Option<(f64, f64)> {
     let count = differences.len();
     let tail = (1.0 - INTERVAL_LEVEL) / 2.0;
-    // As many averages at either end are left out as sums of positive ranks are too rare.
+    // The number of sums of positive ranks in the rejection tail determines the rank of each end.
     let left_out = if count <= EXACT_UP_TO {
         let ranks: Vec<usize> = (1..=count).collect();
         let all = (1u64 << count) as f64;
@@ -42,7 +42,7 @@ pub fn hodges_lehmann_interval(differences: &[f64]) -> Option<(f64, f64)> {
     Some((means[from_the_end], means[means.len() - 1 - from_the_end]))
 }
 
-/// The means of all pairs, each with itself included.
+/// Returns the means of all pairs, including each value paired with itself.
 fn walsh_averages(differences: &[f64]) -> Vec<f64> {
     let mut means = Vec::with_capacity(differences.len() * (differences.len() + 1) / 2);
     for (index, &one) in differences.iter().enumerate() {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn it_holds_the_shift_as_often_as_it_says_with_few_and_with_many() {
+    fn interval_has_nominal_coverage_for_small_and_large_samples() {
         let mut random = ChaCha8Rng::seed_from_u64(4);
         for count in [6, 8, 12, 40] {
             let held = (0..400)
@@ -117,14 +117,14 @@ mod tests {
                     (low..=high).contains(&0.5)
                 })
                 .count();
-            // 95 of 100, less three standard errors.
+            // 95 % minus three standard errors.
             assert!(held >= 367, "{held} of 400 with {count}");
         }
     }
 
     proptest! {
         #[test]
-        fn it_moves_with_the_sample_and_not_with_its_order(
+        fn estimate_follows_shifts_and_ignores_order(
             values in proptest::collection::vec(-1e6f64..1e6, 1..30), by in -1e6f64..1e6,
         ) {
             let found = hodges_lehmann(&values).unwrap();

@@ -1,7 +1,7 @@
-//! Several tests at once: a bound on the chance that even one of them errs.
+//! A correction for multiple tests, which bounds the probability of even one false rejection.
 
-/// The p values adjusted by Holm's step-down procedure (Holm 1979), in the order given: what is at most α
-/// after it may be rejected, and the chance that any of those rejections is wrong is at most α.
+/// Returns the p values adjusted by Holm's step-down procedure (Holm 1979), in the given order. If all hypotheses with
+/// an adjusted value of at most α are rejected, the probability of any false rejection is at most α.
 pub fn holm(p_values: &[f64]) -> Vec<f64> {
     let mut order: Vec<usize> = (0..p_values.len()).collect();
     order.sort_by(|&a, &b| p_values[a].total_cmp(&p_values[b]));

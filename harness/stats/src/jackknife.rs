@@ -1,18 +1,18 @@
-//! The jackknife: what leaving out one observation after the other says of a law that was fitted to all.
+//! The jackknife, which estimates the uncertainty of a fit by leaving out one observation at a time.
 
 use super::Interval;
 use super::student::t_quantile;
 
-/// Two-sided share of the intervals that does not hold the truth.
+/// The share of two-sided intervals that miss the true value.
 const MISSED: f64 = 0.05;
 
-/// The jackknife+ interval of a prediction (Barber, Candès, Ramdas and Tibshirani, *Predictive inference with
+/// Returns the jackknife+ interval of a prediction (Barber, Candès, Ramdas and Tibshirani, *Predictive inference with
 /// the jackknife+*, Annals of Statistics 2021).
 ///
-/// Each pair is what the law that was fitted without observation i predicts here, and by how much it missed
-/// observation i. Whatever the law and the noise, the interval holds a new observation with at least 90 %
-/// probability if it comes from where the others come from, and in practice with about 95 %. Fewer than 19
-/// pairs can't promise that: then it spans all of them. None without any.
+/// Each pair holds the prediction of the model fitted without observation i, and that model's error on observation i.
+/// For any model and noise, the interval contains a new observation from the same distribution with a probability of at
+/// least 90 %, and in practice about 95 %. Fewer than 19 pairs can't guarantee this, and the interval then spans all of
+/// them. Returns `None` without pairs.
 pub fn jackknife_plus(without_each: &[(f64, f64)]) -> Option<Interval> {
     let ends = |sign: f64| {
         let mut ends: Vec<f64> =
@@ -26,8 +26,8 @@ pub fn jackknife_plus(without_each: &[(f64, f64)]) -> Option<Interval> {
     Some((ends(-1.0)[rank], ends(1.0)[last - rank]))
 }
 
-/// The 95 % interval of a parameter from its values without each observation: its value ± Student's t times the
-/// standard error of the jackknife (Tukey 1958). None with less than two.
+/// Returns the 95 % interval of a parameter from its leave-one-out values: `value` ± Student's t times the jackknife
+/// standard error (Tukey 1958). Returns `None` with fewer than two values.
 pub fn jackknife_interval(value: f64, without_each: &[f64]) -> Option<Interval> {
     let count = without_each.len() as f64;
     if count < 2.0 {
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_observation_is_held_about_as_often_as_promised() {
+    fn prediction_interval_has_about_nominal_coverage() {
         let mut random = ChaCha8Rng::seed_from_u64(7);
         let held = (0..1_000).filter(|_| {
             let sample: Vec<f64> = (0..30).map(|_| normal(&mut random)).collect();

@@ -4,7 +4,7 @@
 
 use crate::cholesky::{Cholesky, dot};
 
-/// Fits end long before; this bounds those whose parameters drift along a flat valley.
+/// The maximum number of steps. Most fits converge long before; the limit stops those that drift along a flat valley.
 const MOST_STEPS: usize = 400;
 
 /// A step that is shorter than this share of the parameters' length changes only their last digits.
@@ -13,7 +13,8 @@ const SHORTEST_STEP: f64 = 1e-14;
 /// A deviation from one measured value, and its derivative by each parameter.
 pub(crate) type Residual<const N: usize> = (f64, [f64; N]);
 
-/// The parameters near `start` with the least sum of squared deviations, and that sum. The parameters should have similar scales.
+/// Returns the parameters near `start` with the least sum of squared deviations, and that sum. The parameters should
+/// have similar scales.
 pub(crate) fn minimise<const N: usize, R: Iterator<Item = Residual<N>>>(
     start: [f64; N],
     residuals: impl Fn([f64; N]) -> R,

@@ -1,4 +1,4 @@
-//! Statistics: pure functions over samples, in one place.
+//! Statistics, as pure functions over samples.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

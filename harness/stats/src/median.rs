@@ -1,6 +1,6 @@
-//! The middle of a sample.
+//! The median and its confidence interval.
 
-/// The middle value, or the mean of the two middle ones; none without values. Reorders them.
+/// Returns the middle value or the mean of the two middle values, or `None` if there are none. Reorders `values`.
 pub fn median(values: &mut [f64]) -> Option<f64> {
     let middle = values.len() / 2;
     if values.is_empty() {
@@ -14,11 +14,11 @@ pub fn median(values: &mut [f64]) -> Option<f64> {
     below.iter().copied().max_by(f64::total_cmp).map(|lower| f64::midpoint(lower, upper))
 }
 
-/// With fewer values even their whole range holds the true median in less than 95 of 100 cases.
+/// The minimum number of values for an interval. With fewer, even the whole range has less than 95 % coverage.
 pub const FEWEST_FOR_MEDIAN: usize = 6;
 
-/// The 95 % interval of the median from order statistics, which holds for any distribution; none with fewer than
-/// [`FEWEST_FOR_MEDIAN`] values. Sorts them.
+/// Returns the 95 % interval of the median from order statistics, which is valid for any distribution. Returns `None`
+/// with fewer than [`FEWEST_FOR_MEDIAN`] values. Sorts `values`.
 pub fn median_interval(values: &mut [f64]) -> Option<(f64, f64)> {
     values.sort_by(f64::total_cmp);
     let count = values.len();

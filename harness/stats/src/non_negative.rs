@@ -1,16 +1,16 @@
-//! Least squares with coefficients that can't be negative, by relative deviations: what each of several
-//! kinds of work costs, from totals of mixed work.
+//! Non-negative least squares on relative deviations. It estimates the cost of each kind of work from the totals of
+//! mixed workloads.
 
 use crate::cholesky::{Cholesky, dot};
 
-/// Columns of [`fit_non_negative`], at most.
+/// The maximum number of columns of [`fit_non_negative`].
 pub const MOST_COLUMNS: usize = 12;
 
-/// Added to the diagonal of the normal equations, whose columns have length 1: what can't be distinguished
-/// shares its part instead of growing without end.
+/// The ridge term for the diagonal of the normal equations, whose columns have length 1. It keeps the coefficients of
+/// indistinguishable columns bounded.
 const RIDGE: f64 = 1e-9;
 
-/// A column that would lower the sum of squares by less than this slope stays out.
+/// A column is not added if its slope in the sum of squares is below this tolerance.
 const SLOPE_TOLERANCE: f64 = 1e-8;
 
 /// The best fit.
@@ -24,11 +24,11 @@ pub struct NonNegativeFit {
 
 /// Finds coefficients ≥ 0 that minimise the sum of (fitted ÷ measured − 1)² over all rows.
 ///
-/// Deviations are relative, so that work of half and of double the size weighs the same. Of columns that can't be
-/// distinguished, one may get the cost of all.
+/// Deviations are relative, so that small and large workloads have the same weight. If columns can't be distinguished,
+/// one of them may get the whole cost.
 ///
-/// None without rows, with rows of different lengths, with more than [`MOST_COLUMNS`] columns, or when
-/// a total is not positive or any number not finite.
+/// Returns `None` if there are no rows, the rows differ in length, there are more than [`MOST_COLUMNS`] columns, a
+/// total is not positive, or any number is not finite.
 pub fn fit_non_negative(rows: &[Vec<f64>], measured: &[f64]) -> Option<NonNegativeFit> {
     if rows.first()?.len() > MOST_COLUMNS {
         return None;
@@ -40,8 +40,10 @@ pub fn fit_non_negative(rows: &[Vec<f64>], measured: &[f64]) -> Option<NonNegati
     Some(NonNegativeFit { coefficients, deviations })
 }
 
-/// The coefficients alone, of any number of columns: the active-set method of Lawson and Hanson, *Solving Least Squares
-/// Problems* (1974), chapter 23, on normal equations of scaled columns.
+/// Returns only the coefficients, for any number of columns.
+///
+/// Applies the active-set method of Lawson and Hanson, *Solving Least Squares Problems* (1974), chapter 23, to the
+/// normal equations of scaled columns.
 pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) -> Option<Vec<f64>> {
     let columns = rows.first()?.len();
     let usable = rows.len() == measured.len()
@@ -53,7 +55,7 @@ pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) ->
     let (normal, target, scales) = normal_equations(rows, measured);
     let mut solution = vec![0.0; columns];
     let mut active = vec![false; columns];
-    // Each round takes in a column; the method ends long before, and this bounds what rounding could do.
+    // Each round adds a column. The method normally ends well before the limit, which guards against rounding errors.
     for _ in 0..3 * columns {
         let Some(best) = steepest(&normal, &target, &solution, &active) else { break };
         active[best] = true;
@@ -63,7 +65,7 @@ pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) ->
     Some(unscaled.map(|(value, scale)| if *scale > 0.0 { value / scale } else { 0.0 }).collect())
 }
 
-/// AᵀA and Aᵀ1 for columns of length 1, and the lengths that they had.
+/// Returns AᵀA and Aᵀ1 for columns scaled to length 1, and the columns' original lengths.
 fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (Vec<Vec<f64>>, Vec<f64>, Vec<f64>) {
     let columns = rows[0].len();
     let mut normal = vec![vec![0.0; columns]; columns];
@@ -90,7 +92,7 @@ fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (Vec<Vec<f64>>, Vec<
     (normal, target, scales)
 }
 
-/// The column outside that would lower the sum of squares most; none when none would.
+/// Returns the inactive column that would lower the sum of squares most, or `None` if no column would.
 fn steepest(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active: &[bool]) -> Option<usize> {
     let slope = |column: usize| target[column] - dot(&normal[column], solution);
     let outside = (0..solution.len()).filter(|&column| !active[column]).map(|column| (column, slope(column)));
@@ -98,7 +100,7 @@ fn steepest(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active: &[boo
     (best.1 > SLOPE_TOLERANCE).then_some(best.0)
 }
 
-/// Solves for the active columns, and takes out those that would become negative on the way there.
+/// Solves for the active columns, and deactivates those whose coefficients would become negative.
 fn settle(normal: &[Vec<f64>], target: &[f64], solution: &mut [f64], active: &mut [bool]) -> Option<()> {
     loop {
         let chosen: Vec<usize> = (0..solution.len()).filter(|&column| active[column]).collect();
@@ -107,10 +109,10 @@ fn settle(normal: &[Vec<f64>], target: &[f64], solution: &mut [f64], active: &mu
         }
         let solver = Cholesky::new(chosen.len(), |row, column| normal[chosen[row]][chosen[column]])?;
         let mut free = solver.solve(&Vec::from_iter(chosen.iter().map(|&column| target[column])));
-        // The ridge has made the solution smaller; one step gives that back where the rows determine it.
+        // The ridge term shrinks the solution. One refinement step undoes this where the rows determine the solution.
         let lost = solver.solve(&free);
         free.iter_mut().zip(lost).for_each(|(value, lost)| *value += RIDGE * lost);
-        // How far the way goes until the first column would leave the allowed side.
+        // The longest step before the first coefficient would become negative.
         let mut step = 1.0;
         for (index, &column) in chosen.iter().enumerate() {
             if free[index] <= 0.0 {
@@ -160,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cost_that_would_be_negative_is_none() {
+    fn negative_cost_becomes_zero() {
         // y = 2 a − b exactly; without b the relative least squares give Σ(a/y) / Σ(a/y)².
         let rows: Vec<Vec<f64>> = [[1.0, 1.0], [2.0, 1.0], [3.0, 4.0]].map(|row| row.to_vec()).into();
         let totals = [1.0, 3.0, 2.0];
@@ -196,7 +198,8 @@ mod tests {
             let totals = &totals[..rows.len()];
             let fit = fit_non_negative(&rows, totals).unwrap();
             for column in 0..4 {
-                // The slope of the sum of squares along this coefficient: zero inside, rising at the edge.
+                // The slope of the sum of squares along this coefficient is zero if it is positive, and non-negative if
+                // it is zero.
                 let share = |row: usize| rows[row][column] / totals[row];
                 let slope: f64 = (0..rows.len()).map(|row| share(row) * fit.deviations[row]).sum();
                 let size: f64 = (0..rows.len()).map(|row| share(row).abs()).sum::<f64>().max(1.0);

@@ -1,39 +1,37 @@
-//! Two series measured block by block under the same conditions: their ratio, and whether the
-//! blocks leave room for chance.
+//! Compares two series that were measured block by block under the same conditions: their ratio, and whether it is
+//! statistically significant.
 
 use super::bootstrap::bootstrap_interval;
 
-/// With fewer pairs there is no verdict.
+/// The minimum number of pairs for a verdict.
 pub const FEWEST_PAIRS: usize = 5;
 
-/// Up to this many differences the signed-rank test counts all ways in which their signs could have
-/// come out.
+/// The maximum number of differences for which the signed-rank test is computed exactly, over all assignments of signs.
 pub(super) const EXACT_UP_TO: usize = 25;
 
-/// One series against another.
+/// The result of comparing two paired series.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PairedRatio {
     /// Pairs that were used.
     pub pairs: usize,
-    /// Second over first: the geometric mean of the pairs' ratios.
+    /// The ratio of the second series to the first: the geometric mean of the pairs' ratios.
     pub ratio: f64,
     /// Lower end of the ratio's 95 % interval.
     pub lower: f64,
     /// Upper end.
     pub upper: f64,
-    /// Two-sided p of the signed-rank test on the logarithms of the ratios: how often signs that
-    /// fall by chance lie as far from balance.
+    /// The two-sided p value of the signed-rank test on the logarithms of the ratios: the probability that random signs
+    /// are at least as unbalanced.
     pub p: f64,
     /// Whether the interval includes 1: the series do not differ significantly.
     pub tie: bool,
 }
 
-/// The ratio of the second value to the first over pairs of positive values, as
-/// exp(mean of ln ratios), with the bootstrap interval over the pairs.
+/// Returns the ratio of the second value to the first as exp(mean of ln ratios), with a bootstrap interval over the
+/// pairs.
 ///
-/// Blocks of a pair share what the conditions do to both, so it cancels; that is why pairs and not
-/// the two series are resampled. Pairs without two positive finite values are left out. None with
-/// fewer than [`FEWEST_PAIRS`].
+/// Conditions that affect both blocks of a pair cancel out, which is why pairs are resampled rather than the two
+/// series. Pairs without two positive finite values are ignored. Returns `None` with fewer than [`FEWEST_PAIRS`] pairs.
 pub fn paired_ratio(pairs: &[(f64, f64)], resamples: usize, seed: u64) -> Option<PairedRatio> {
     let logs = log_ratios(pairs);
     if logs.len() < FEWEST_PAIRS {
@@ -52,31 +50,31 @@ pub fn paired_ratio(pairs: &[(f64, f64)], resamples: usize, seed: u64) -> Option
     })
 }
 
-/// The logarithm of second over first, of pairs of two positive finite values; others are left out.
+/// Returns ln(second / first) for each pair of positive finite values, and skips the other pairs.
 pub fn log_ratios(pairs: &[(f64, f64)]) -> Vec<f64> {
     let usable = |value: f64| value > 0.0 && value.is_finite();
     pairs
         .iter()
         .filter(|(first, second)| usable(*first) && usable(*second))
-        // Not the logarithm of the quotient, which may be beyond floating point.
+        // Subtract the logarithms, because the quotient may overflow or underflow.
         .map(|(first, second)| second.ln() - first.ln())
         .collect()
 }
 
-/// The two-sided p of Wilcoxon's signed-rank test (Wilcoxon 1945) that differences are symmetric
-/// about zero.
+/// Returns the two-sided p value of Wilcoxon's signed-rank test (Wilcoxon 1945) that differences are symmetric about
+/// zero.
 ///
-/// Differences of zero are left out, equal ones share the mean of their ranks. Up to 25 differences
-/// p is exact for the ranks at hand, ties included, by counting; above it is the normal
-/// approximation with the corrections for ties and for continuity (Hollander, Wolfe and Chicken,
-/// *Nonparametric Statistical Methods*, 3.1). 1 when nothing differs.
+/// Zero differences are ignored, and equal differences share the mean of their ranks. For up to 25 differences p is
+/// exact for the given ranks, including ties. For more it uses the normal approximation with corrections for ties and
+/// continuity (Hollander, Wolfe and Chicken, *Nonparametric Statistical Methods*, 3.1). Returns 1 if all differences
+/// are zero.
 pub fn signed_rank_p(differences: &[f64]) -> f64 {
     let mut differing: Vec<f64> = differences.iter().copied().filter(|value| value.abs() > 0.0).collect();
     differing.sort_by(|a, b| a.abs().total_cmp(&b.abs()));
     if differing.is_empty() {
         return 1.0;
     }
-    // Twice the ranks: ties share half ones.
+    // The ranks are doubled, because ties can have half-integer ranks.
     let mut ranks: Vec<usize> = Vec::with_capacity(differing.len());
     let mut tie_correction = 0.0;
     for tied in differing.chunk_by(|a, b| a.abs() == b.abs()) {
@@ -93,8 +91,7 @@ pub fn signed_rank_p(differences: &[f64]) -> f64 {
     }
 }
 
-/// Of all ways to sign the ranks, the share whose positive ranks add up to at most or at least as
-/// much, whichever is rarer, twice.
+/// Returns twice the smaller tail probability of the sum of positive ranks, over all assignments of signs.
 fn exact_p(ranks: &[usize], positive: usize) -> f64 {
     let ways = ways_to_sign(ranks);
     // The sums are symmetric about the middle.
@@ -103,7 +100,7 @@ fn exact_p(ranks: &[usize], positive: usize) -> f64 {
     (2.0 * at_most as f64 / (1u64 << ranks.len()) as f64).min(1.0)
 }
 
-/// In how many ways ranks can be signed, by the sum of those that are positive.
+/// Returns the number of assignments of signs for each possible sum of the positive ranks.
 pub(super) fn ways_to_sign(ranks: &[usize]) -> Vec<u64> {
     let total: usize = ranks.iter().sum();
     let mut ways = vec![0u64; total + 1];
@@ -131,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    /// Differences 1 to n, of which those listed are positive: their sum is the statistic.
+    /// Returns the differences ±1 to ±n. The listed ones are positive, and their sum is the test statistic.
     fn signed(n: usize, positive: &[usize]) -> Vec<f64> {
         (1..=n).map(|rank| if positive.contains(&rank) { rank as f64 } else { -(rank as f64) }).collect()
     }
@@ -149,7 +146,7 @@ mod tests {
             let p = signed_rank_p(&signed(n, &positive));
             assert!((p - 2.0 * one_sided).abs() < 1e-12, "{n} {positive:?}: {p}");
         }
-        // Critical values of the two-sided 5 % test: the value is within it, the next is not.
+        // Critical values of the two-sided 5 % test: each is significant, and the next higher value is not.
         for (n, critical) in [(6, 0), (10, 8), (15, 25), (20, 52), (25, 89)] {
             let with_sum = |sum: usize| {
                 let mut left = sum;
@@ -204,7 +201,7 @@ mod tests {
 
     #[test]
     fn the_ratio_is_the_geometric_mean_and_what_is_shared_cancels() {
-        // The blocks differ a thousandfold, their ratios by nothing.
+        // The blocks differ a thousandfold, but their ratios are equal.
         let pairs: Vec<(f64, f64)> =
             (0..8).map(|block| 10f64.powi(block % 4)).map(|first| (first, 1.25 * first)).collect();
         let found = paired_ratio(&pairs, 200, 1).unwrap();
@@ -230,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_covers_the_ratio_about_as_often_as_it_says() {
+    fn ratio_interval_has_about_nominal_coverage() {
         let mut random = ChaCha8Rng::seed_from_u64(9);
         let mut covered = |blocks: usize| {
             (0..400u64)
@@ -247,7 +244,7 @@ mod tests {
                 })
                 .count()
         };
-        // From 93 to 99 of 100.
+        // A coverage between 93 % and 99 %.
         let (few, many) = (covered(5), covered(20));
         assert!((372..=396).contains(&few), "{few} of 400");
         assert!((372..=396).contains(&many), "{many} of 400");

@@ -1,4 +1,5 @@
-//! Posynomials: sums of terms with positive weights, and how sharply one term gives way to the next.
+//! Posynomials: sums of terms with non-negative weights, with a sharpness that controls the transition from one term to
+//! the next.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +7,8 @@ use super::non_negative::non_negative_least_squares;
 
 /// y = (Σ wⱼ tⱼ^m)^(1/m), with every weight at least 0.
 ///
-/// With sharpness m = 1 the terms add up, as times do that are spent one after the other. As m grows the
-/// largest term alone decides, as of times that are spent side by side: y → max wⱼ^(1/m) tⱼ.
+/// With sharpness m = 1 the terms add up, like the times of sequential steps. As m grows, the largest term dominates,
+/// like the times of parallel steps: y → max wⱼ^(1/m) tⱼ.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Posynomial {
@@ -18,10 +19,10 @@ pub struct Posynomial {
 }
 
 impl Posynomial {
-    /// Fits the weights to values at rows of terms, by least squares of the relative deviations of y^m. None
-    /// when there is nothing to fit, or a value that is not positive.
+    /// Fits the weights to `values` at the given rows of terms, by least squares of the relative deviations of y^m.
+    /// Returns `None` if there is nothing to fit or a value is not positive.
     pub fn fit(rows: &[Vec<f64>], values: &[f64], sharpness: f64) -> Option<Posynomial> {
-        // Values of about one, so that powers of them stay within what floating point can hold.
+        // Scale the values to about 1, so that their powers do not overflow.
         let size = values.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
         let raised: Vec<f64> = values.iter().map(|value| (value / size).powf(sharpness)).collect();
         let rows: Vec<Vec<f64>> =
@@ -32,14 +33,14 @@ impl Posynomial {
         weights.iter().all(|weight| weight.is_finite()).then_some(Posynomial { sharpness, weights })
     }
 
-    /// Its value at a row of terms, as many as weights.
+    /// Evaluates the posynomial at a row of terms, which has one term per weight.
     pub fn at(&self, row: &[f64]) -> f64 {
         let sum: f64 =
             row.iter().zip(&self.weights).map(|(term, weight)| weight * term.powf(self.sharpness)).sum();
         sum.powf(self.sharpness.recip())
     }
 
-    /// Whether weights and sharpness are such as a posynomial has.
+    /// Returns whether the weights and the sharpness are finite and within their ranges.
     pub fn is_valid(&self) -> bool {
         self.sharpness >= 1.0
             && self.sharpness.is_finite()
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sharp_one_is_the_larger_of_its_terms() {
+    fn high_sharpness_approximates_the_maximum() {
         let loads: Vec<f64> = (0..12).map(|power| 2f64.powi(power)).collect();
         let values: Vec<f64> = loads.iter().map(|&c| 5e5_f64.max(2e3 * c)).collect();
         let rows: Vec<Vec<f64>> = loads.iter().map(|load| vec![1.0, *load]).collect();

@@ -1,20 +1,20 @@
-//! A power law through points: how fast a cost grows with the size of a cluster.
+//! Fits a power law, to show how fast a cost grows with the size of a cluster.
 
 /// y = factor · x^exponent.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PowerLaw {
-    /// How fast y grows: 1 is in proportion to x, 2 with its square.
+    /// The growth of y: 1 means proportional to x, and 2 means quadratic.
     pub exponent: f64,
     /// y where x is 1.
     pub factor: f64,
-    /// Share of the variance of ln y that the law explains; 1 when there is none to explain.
+    /// The share of the variance of ln y that the law explains, or 1 if there is no variance.
     pub r_squared: f64,
 }
 
-/// The law through `points` (x, y) by ordinary least squares on (ln x, ln y), so that deviations are
-/// relative: half and double weigh the same.
+/// Fits the law to `points` (x, y) by ordinary least squares on (ln x, ln y). Deviations are therefore relative: half
+/// and double have the same weight.
 ///
-/// None unless all values are positive and finite and two points differ in x.
+/// Returns `None` unless all values are positive and finite and two points differ in x.
 pub fn power_law(points: &[(f64, f64)]) -> Option<PowerLaw> {
     let usable = |value: f64| value > 0.0 && value.is_finite();
     if !points.iter().all(|&(x, y)| usable(x) && usable(y)) {
@@ -28,7 +28,7 @@ pub fn power_law(points: &[(f64, f64)]) -> Option<PowerLaw> {
         |of: &dyn Fn(f64, f64) -> f64| -> f64 { logs.iter().map(|(x, y)| of(x - mean_x, y - mean_y)).sum() };
     let (xx, xy, yy) = (sum(&|x, _| x * x), sum(&|x, y| x * y), sum(&|_, y| y * y));
     let exponent = xy / xx;
-    // What rounding leaves of equal values is not variance.
+    // Rounding errors among equal values do not count as variance.
     let flat = yy <= count * (f64::EPSILON * mean_y.abs().max(1.0)).powi(2);
     let r_squared = if flat { 1.0 } else { xy * xy / (xx * yy) };
     (xx > 0.0).then(|| PowerLaw { exponent, factor: (mean_y - exponent * mean_x).exp(), r_squared })
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_grow_has_no_exponent_and_nonsense_has_no_law() {
+    fn constant_data_has_exponent_zero_and_invalid_data_no_fit() {
         let law = power_law(&[(3.0, 7.3), (5.0, 7.3), (9.0, 7.3)]).unwrap();
         assert!(law.exponent.abs() < 1e-12 && law.r_squared == 1.0, "{law:?}");
         for points in [

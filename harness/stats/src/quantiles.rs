@@ -1,17 +1,17 @@
-//! A distribution kept as a few of its quantiles, and times drawn from it again.
+//! A distribution of times that is stored as a few quantiles, from which times can be generated again.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where distributions are kept: finer towards the tail.
+/// The probabilities whose quantiles are stored. They are denser towards the tail.
 const KEPT: [f64; 16] =
     [0.0, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 0.99, 0.995, 1.0];
 
-/// Of waits, this share is the machine's own. What goes beyond was held up by other programs, and how often that happens
-/// does not depend on the load.
+/// The share of waits that is attributed to the machine itself. Longer waits were caused by other programs, at a
+/// frequency that does not depend on the load.
 const OWN_SHARE: f64 = 0.98;
 
-/// The nearest-rank quantile of ascending values; none when there are none.
+/// Returns the nearest-rank quantile of ascending values, or `None` if there are none.
 pub fn nearest_rank(ascending: &[u64], quantile: f64) -> Option<u64> {
     let rank = ((quantile * ascending.len() as f64).ceil() as usize).max(1);
     ascending.get(rank - 1).copied()
@@ -29,14 +29,14 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// The spread of some times; all zero without any.
+    /// Builds the distribution of `times`. All quantiles are zero if there are no times.
     pub fn of(mut times: Vec<u64>) -> Spread {
         times.sort_unstable();
         let at = |probability| (probability, nearest_rank(&times, probability).unwrap_or(0) as f64);
         Spread { n: times.len() as u64, quantiles_ns: KEPT.map(at).into() }
     }
 
-    /// Whether probabilities and times are such as a spread has.
+    /// Returns whether the probabilities ascend from 0 to 1, and the times are finite, non-negative and in order.
     pub fn is_valid(&self) -> bool {
         let ascends = |pair: &[(f64, f64)]| pair[0].0 < pair[1].0 && pair[0].1 <= pair[1].1;
         let ends = self.quantiles_ns.first().zip(self.quantiles_ns.last());
@@ -45,7 +45,7 @@ impl Spread {
             && self.quantiles_ns.iter().all(|(_, time)| time.is_finite())
     }
 
-    /// The time that is not exceeded with this probability, in nanoseconds.
+    /// Returns the quantile for this probability, in nanoseconds.
     pub fn at(&self, probability: f64) -> f64 {
         let above = self.quantiles_ns.partition_point(|&(known, _)| known < probability);
         match (
@@ -60,28 +60,28 @@ impl Spread {
         }
     }
 
-    /// The same among the times that no other program made long.
+    /// Returns the quantile among the times that no other program prolonged.
     pub fn undisturbed_at(&self, probability: f64) -> f64 {
         self.at(OWN_SHARE * probability)
     }
 
-    /// The median in nanoseconds.
+    /// Returns the median in nanoseconds.
     pub fn median(&self) -> f64 {
         self.at(0.5)
     }
 
-    /// So many times, each as likely, that spread like this, in nanoseconds.
+    /// Returns `count` equally likely times that follow this distribution, in nanoseconds.
     pub fn times(&self, count: usize) -> Vec<u64> {
         (0..count).map(|index| self.at((index as f64 + 0.5) / count as f64) as u64).collect()
     }
 
-    /// The same spread, every time that much longer.
+    /// Returns the distribution with every time multiplied by `times`.
     pub fn longer(&self, times: f64) -> Spread {
         let longer = |&(probability, time): &(f64, f64)| (probability, time * times);
         Spread { n: self.n, quantiles_ns: self.quantiles_ns.iter().map(longer).collect() }
     }
 
-    /// The same spread, every time shorter by `ns` but none below zero.
+    /// Returns the distribution with every time reduced by `ns`, but not below zero.
     pub fn less(&self, ns: f64) -> Spread {
         let shorter = |&(probability, time): &(f64, f64)| (probability, (time - ns).max(0.0));
         Spread { n: self.n, quantiles_ns: self.quantiles_ns.iter().map(shorter).collect() }
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_descends_or_has_no_ends_is_not_a_spread() {
+    fn descending_or_incomplete_quantiles_are_invalid() {
         let spread = |quantiles_ns: &[(f64, f64)]| Spread { n: 1, quantiles_ns: quantiles_ns.into() };
         assert!(!spread(&[]).is_valid() && !spread(&[(0.0, 1.0), (0.5, 2.0)]).is_valid());
         assert!(!spread(&[(0.0, 2.0), (1.0, 1.0)]).is_valid());

@@ -1,10 +1,10 @@
-//! Queues in equilibrium: how long work takes at a server that is busy for a share of the time.
+//! Queues in equilibrium: waiting and response times at a server with a given utilisation.
 //!
 //! L. Kleinrock, *Queueing Systems*, volume 1 (Wiley 1975), chapters 3 and 5.
 
-/// Quantile of the response time of an M/M/1 queue, in the unit of the service time: Poisson arrivals,
-/// exponential service of this mean, utilisation from 0 to below 1. The response time is exponential with
-/// mean service ÷ (1 − ρ). Infinite from 1 on.
+/// Returns a quantile of the response time of an M/M/1 queue, in the unit of the service time. Arrivals are Poisson,
+/// and service times are exponential with the mean `service`. The response time is exponential with mean service ÷ (1 −
+/// ρ), and infinite for a utilisation ρ ≥ 1.
 pub fn mm1_response_quantile(service: f64, utilisation: f64, quantile: f64) -> f64 {
     if utilisation >= 1.0 {
         return f64::INFINITY;
@@ -12,8 +12,8 @@ pub fn mm1_response_quantile(service: f64, utilisation: f64, quantile: f64) -> f
     -(1.0 - quantile).ln() * service / (1.0 - utilisation)
 }
 
-/// Mean wait of an M/G/1 queue, in the unit of the service time (Pollaczek and Khinchine): ρ/(1 − ρ) · s ·
-/// (1 + cv²)/2, with cv the coefficient of variation of the service time. Infinite from ρ = 1 on.
+/// Returns the mean wait of an M/G/1 queue, in the unit of the service time (Pollaczek and Khinchine): ρ/(1 − ρ) · s ·
+/// (1 + cv²)/2, where cv is the coefficient of variation of the service time. It is infinite for ρ ≥ 1.
 pub fn mg1_mean_wait(service: f64, service_cv: f64, utilisation: f64) -> f64 {
     if utilisation >= 1.0 {
         return f64::INFINITY;
@@ -21,9 +21,9 @@ pub fn mg1_mean_wait(service: f64, service_cv: f64, utilisation: f64) -> f64 {
     congestion(utilisation, 1.0) * service * (1.0 + service_cv * service_cv) / 2.0
 }
 
-/// ρ^k/(1 − ρ), which every wait above is in proportion to for k = 1. A larger k keeps waits short until
-/// close to saturation, as of many servers (Sakasegawa 1977: k = √(2(m + 1)) − 1 of m) or of a server that
-/// takes all that waits as one batch. Infinite from ρ = 1 on.
+/// Returns ρ^k/(1 − ρ), where k is `sharpness`. The waits above are proportional to it for k = 1. A larger k keeps
+/// waits short until close to saturation, as with m servers (Sakasegawa 1977: k = √(2(m + 1)) − 1) or with a server
+/// that handles its whole queue as one batch. It is infinite for ρ ≥ 1.
 pub fn congestion(utilisation: f64, sharpness: f64) -> f64 {
     if utilisation >= 1.0 { f64::INFINITY } else { utilisation.powf(sharpness) / (1.0 - utilisation) }
 }

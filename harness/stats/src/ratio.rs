@@ -1,6 +1,6 @@
 //! The ratio of two estimates, with an interval from the intervals of both.
 
-/// A number with its interval, as far as there is one.
+/// A number with an optional confidence interval.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
     /// The estimate.
@@ -9,14 +9,14 @@ pub struct Estimate {
     pub interval: Option<(f64, f64)>,
 }
 
-/// The interval of the relative change from `a` to `b`: 0.1 is ten per cent more. It has the level
-/// that both intervals have.
+/// Returns the interval of the relative change from `a` to `b`, where 0.1 means ten per cent more. It has the
+/// confidence level of the two given intervals.
 ///
-/// The method of variance estimates recovery (Zou and Donner 2008) on the log scale: the distance from each estimate
-/// to each end of its interval is taken apart, and distances that push the change the same way add in squares. So an
-/// interval with a long upper tail makes one with a long tail, and no end is a change that can't be.
+/// It uses the method of variance estimates recovery (Zou and Donner 2008) on the log scale. The distances from each
+/// estimate to the two ends of its interval are kept separate, and distances that move the change in the same direction
+/// are added in quadrature. Skewed intervals thus give a skewed result, and no end is an impossible change.
 ///
-/// None without both intervals, or with a value or an end that has no logarithm.
+/// Returns `None` if an interval is missing, or if a value or an end has no finite logarithm.
 pub fn relative_change(a: Estimate, b: Estimate) -> Option<(f64, f64)> {
     let ratio = ratio(a.value, b.value).filter(|ratio| *ratio > 0.0)?;
     let ((a_below, a_above), (b_below, b_above)) = (log_distances(a)?, log_distances(b)?);
@@ -25,13 +25,13 @@ pub fn relative_change(a: Estimate, b: Estimate) -> Option<(f64, f64)> {
     Some((ratio * (-below).exp() - 1.0, ratio * above.exp() - 1.0))
 }
 
-/// `b` over `a`; none when there is no such number.
+/// Returns `b / a`, or `None` if that is not finite.
 pub fn ratio(a: f64, b: f64) -> Option<f64> {
     Some(b / a).filter(|ratio| ratio.is_finite())
 }
 
-/// How far the ends of the interval are from the estimate, as logarithms of their ratios. An end on the wrong side of
-/// its estimate, which the bootstrap may give, counts as none.
+/// Returns the distances from the estimate to the ends of its interval on the log scale. An end on the wrong side of
+/// the estimate, which the bootstrap may produce, has distance 0.
 fn log_distances(estimate: Estimate) -> Option<(f64, f64)> {
     let (lower, upper) = estimate.interval?;
     let (below, above) = ((estimate.value / lower).ln(), (upper / estimate.value).ln());
@@ -59,13 +59,13 @@ mod tests {
         assert!((low - (1.1 * 0.951_229_424_500_714 - 1.0)).abs() < 1e-12, "{low}");
         assert!((high - (1.1 * 1.051_271_096_376_024 - 1.0)).abs() < 1e-12, "{high}");
 
-        // One side is exact: the ends are the other's, over it.
+        // If one side is exact, the ends are the other side's ends divided by the exact value.
         let (low, high) = relative_change(estimate(8.0, 8.0, 8.0), estimate(4.0, 3.6, 4.4)).unwrap();
         assert!((low + 0.55).abs() < 1e-12 && (high + 0.45).abs() < 1e-12, "{low} {high}");
     }
 
     #[test]
-    fn a_long_tail_on_one_side_gives_a_change_that_can_be() {
+    fn skewed_interval_gives_a_possible_change() {
         // A median whose interval reaches a stall of the machine.
         let stalled = estimate(60.7e-6, 45.6e-6, 14.4e-3);
         let (low, high) = relative_change(stalled, estimate(82.6e-6, 80.0e-6, 85.0e-6)).unwrap();
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_none_without_both_intervals_or_without_a_logarithm() {
+    fn change_needs_both_intervals_and_positive_values() {
         let sure = estimate(2.0, 1.0, 3.0);
         for odd in [
             Estimate { value: 2.0, interval: None },
@@ -95,9 +95,9 @@ mod tests {
     }
 
     #[test]
-    fn covers_the_true_change_about_as_often_as_it_says() {
+    fn change_interval_has_about_nominal_coverage() {
         let mut random = ChaCha8Rng::seed_from_u64(7);
-        // Twelve uniforms less six: a normal with mean 0 and variance 1.
+        // The sum of twelve uniforms minus six approximates a normal with mean 0 and variance 1.
         let mut measured = |truth: f64, error: f64| {
             let normal = (0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0;
             let value = truth + error * normal;
@@ -115,7 +115,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_interval_holds_the_estimate_and_turns_around_with_the_sides(
+        fn interval_contains_the_estimate_and_inverts_with_the_sides(
             a in 1e-6f64..1e12, b in 1e-6f64..1e12, wa in 0.0f64..0.5, wb in 0.0f64..0.5,
         ) {
             let (a, b) = (

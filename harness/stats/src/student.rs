@@ -1,4 +1,4 @@
-//! Student's t distribution, as far as 95 % intervals of few observations need it.
+//! The quantiles of Student's t distribution that 95 % intervals of small samples need.
 
 /// The quantile of the normal distribution that leaves 2.5 % above it.
 pub(super) const Z: f64 = 1.959_963_984_540_054;
@@ -6,7 +6,7 @@ pub(super) const Z: f64 = 1.959_963_984_540_054;
 /// The quantiles for one to four degrees of freedom, where the series below is not accurate.
 const OF_FEW: [f64; 4] = [12.706_205, 4.302_653, 3.182_446, 2.776_445];
 
-/// The quantile that leaves 2.5 % above it, for the mean of `count` observations (Abramowitz and Stegun 26.7.5).
+/// Returns the 97.5 % quantile for the mean of `count` observations (Abramowitz and Stegun 26.7.5).
 pub(super) fn t_quantile(count: usize) -> f64 {
     if let Some(&quantile) = OF_FEW.get(count.saturating_sub(2)) {
         return quantile;

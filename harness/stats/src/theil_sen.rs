@@ -1,4 +1,4 @@
-//! The Theil–Sen estimate of a slope, with Sen's interval: a trend that a few wild points do not bend.
+//! The Theil–Sen estimate of a slope, with Sen's interval. It is robust against a few outliers.
 
 use super::Estimate;
 use super::median::median;
@@ -6,24 +6,23 @@ use super::median::median;
 /// The quantile of the normal distribution that leaves 2.5 % above it: for intervals of 95 %.
 const Z: f64 = 1.959_963_984_540_054;
 
-/// The slope of `points` (x, y): the median of the slopes between all pairs of different x.
+/// Returns the slope of `points` (x, y): the median of the slopes between all pairs with different x.
 ///
-/// The 95 % interval is that of Sen (*Estimates of the regression coefficient based on Kendall's tau*,
-/// JASA 63, 1968, eq. 2.6): the pairwise slopes of the ranks that lie as far from the median as
-/// Kendall's statistic strays without a trend, with his correction for ties in x and y; the same as
-/// `scipy.stats.theilslopes`. Fewer than five points give none: with all their slopes inside, it would
-/// still hold the true one less often than it says.
+/// The 95 % interval is Sen's (*Estimates of the regression coefficient based on Kendall's tau*, JASA 63, 1968, eq.
+/// 2.6), with his correction for ties in x and y, as in `scipy.stats.theilslopes`. Its ends are the pairwise slopes
+/// whose ranks differ from the median's by as much as Kendall's statistic varies without a trend. Fewer than five
+/// points give no interval, because even the range of all slopes would have less than 95 % coverage.
 ///
-/// The interval takes the points' deviations from the line as independent. Samples of a slow level are
-/// not: give means over stretches of time.
+/// The interval assumes that the deviations from the line are independent. Samples of a slowly changing level are not,
+/// so pass means over periods of time.
 ///
-/// None when no two points differ in x. Quadratic in the number of points, in time and memory.
+/// Returns `None` if no two points differ in x. Time and memory are quadratic in the number of points.
 pub fn theil_sen(points: &[(f64, f64)]) -> Option<Estimate> {
     let mut slopes = pairwise_slopes(points);
     let value = median(&mut slopes)?;
     let spread = Z * kendall_sigma(points);
     let count = slopes.len() as f64;
-    // Halves go to the even rank, as numpy rounds.
+    // Round halves to even, as numpy does.
     let lower = ((count - spread) / 2.0).round_ties_even() - 1.0;
     let upper = ((count + spread) / 2.0).round_ties_even();
     let interval = (lower >= 0.0 && upper < count)
@@ -43,7 +42,7 @@ fn pairwise_slopes(points: &[(f64, f64)]) -> Vec<f64> {
     slopes
 }
 
-/// Standard deviation of Kendall's statistic when there is no trend.
+/// Returns the standard deviation of Kendall's statistic when there is no trend.
 fn kendall_sigma(points: &[(f64, f64)]) -> f64 {
     let term = |count: usize| {
         let count = count as f64;
@@ -86,7 +85,7 @@ mod tests {
         let x = [1.0, 2.0, 3.0, 4.0, 10.0, 12.0, 18.0];
         let y = [9.0, 15.0, 19.0, 20.0, 45.0, 55.0, 78.0];
         let points: Vec<_> = x.into_iter().zip(y).collect();
-        // The paper's ends, 3.71 and 4.38, as the fractions that they are.
+        // The paper's ends, 3.71 and 4.38, as exact fractions.
         check(&points, 4.0, Some((26.0 / 7.0, 35.0 / 8.0)));
     }
 
@@ -119,19 +118,19 @@ mod tests {
     }
 
     #[test]
-    fn a_level_that_does_not_move_grows_by_nothing() {
+    fn constant_series_has_slope_zero() {
         let flat: Vec<_> = (0..30).map(|x| (f64::from(x), 7.0)).collect();
         check(&flat, 0.0, Some((0.0, 0.0)));
     }
 
     #[test]
-    fn covers_the_true_slope_about_as_often_as_it_says() {
+    fn slope_interval_has_about_nominal_coverage() {
         let mut random = ChaCha8Rng::seed_from_u64(11);
         let covered = (0..2_000)
             .filter(|_| {
                 let points: Vec<_> = (0..12)
                     .map(|x| {
-                        // Twelve uniforms less six: a normal with mean 0 and variance 1.
+                        // The sum of twelve uniforms minus six approximates a normal with mean 0 and variance 1.
                         let noise = (0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0;
                         (f64::from(x), 0.3 * f64::from(x) + noise)
                     })
@@ -155,12 +154,12 @@ mod tests {
             let tilted: Vec<_> = points.iter().map(|(x, y)| (*x, y + tilt * x)).collect();
             let tilted = theil_sen(&tilted).unwrap();
             prop_assert!((tilted.value - found.value - tilt).abs() < 1e-6);
-            // Tilting may make or break ties only by rounding, which random reals do not meet.
+            // Tilting could create or break ties only through rounding, which does not happen with random reals.
             prop_assert!((tilted.interval.unwrap().0 - low - tilt).abs() < 1e-6);
         }
 
         #[test]
-        fn one_wild_point_does_not_bend_the_line(
+        fn one_outlier_does_not_change_the_slope(
             wild in 0usize..30, height in -1e12f64..1e12, slope in -1e3f64..1e3,
         ) {
             let mut points: Vec<_> = (0..30).map(|x| (f64::from(x), slope * f64::from(x))).collect();

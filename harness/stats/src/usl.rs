@@ -11,42 +11,41 @@ use super::bootstrap::widened_interval;
 use super::harmonic::harmonic_mean;
 use super::levenberg_marquardt::{Residual, minimise};
 
-/// How far beyond the data the law is believed: a peak at more than this many times the largest
-/// load measured is not a peak, and a limit of more than this many times the highest throughput
-/// measured is not a limit. Either is then a guess from a curve that was still rising.
+/// The limit of extrapolation. A peak beyond this multiple of the largest measured load is not reported, and neither is
+/// a maximum beyond this multiple of the highest measured throughput. Either would be a guess from a curve that was
+/// still rising.
 pub const BEYOND_DATA: f64 = 100.0;
 
 /// Three parameters need three different loads.
 const FEWEST_LOADS: usize = 3;
 
-/// A term that changes the throughput at the largest load by less than this share is none.
+/// A term that changes the throughput at the largest load by less than this share is treated as zero.
 const WITHOUT_EFFECT: f64 = 1e-9;
 
-/// κ is at most this. Two clients then do a thousandth of what one does; beyond it, loads that are
-/// all far from 1 would only determine λ over κ, and both could grow without end.
+/// The maximum κ, at which two clients achieve a thousandth of the throughput of one. Without a limit, loads that are
+/// all far from 1 would determine only λ/κ, and both could grow without bound.
 const LARGEST_KAPPA: f64 = 1e3;
 
-/// Where fits start: σ, and κ times the square of the largest load. They range from nearly linear
-/// to falling. At the far ends of its scale a parameter has no slope left to come back by, so no
-/// start is there.
+/// The starting points of the fits: σ, and κ times the square of the largest load. They range from nearly linear to
+/// falling curves. No start is at the extremes of a parameter's scale, where its gradient vanishes.
 const STARTS: [(f64, f64); 7] =
     [(0.01, 0.01), (0.01, 1.0), (0.1, 0.1), (0.1, 10.0), (0.5, 1.0), (0.9, 0.1), (0.9, 100.0)];
 
-/// The logistic scale of a start's σ stays within ± this.
+/// The logit of a starting σ is clamped to ± this value.
 const START_SCALE: f64 = 7.0;
 
 /// The law with its parameters: X(c) = λc / (1 + σ(c − 1) + κc(c − 1)).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Usl {
-    /// λ, throughput of a load of one; above 0.
+    /// λ, the throughput at a load of one. It is positive.
     pub lambda: f64,
     /// σ, the share of work that is serial (contention); from 0 to 1.
     pub sigma: f64,
-    /// κ, the cost of every pair's agreement (coherency); from 0 to 1,000.
+    /// κ, the cost of keeping each pair coherent (coherency); from 0 to 1,000.
     pub kappa: f64,
 }
 
-/// What was measured at one load.
+/// The measurements at one load.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LoadPoint<'a> {
     /// The load: clients; 1 or more.
@@ -56,54 +55,54 @@ pub struct LoadPoint<'a> {
     pub rates: &'a [f64],
 }
 
-/// The law that fits best, and what follows from it.
+/// The best fit of the law, and the values derived from it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct UslFit {
     /// The parameters.
     pub law: Usl,
-    /// The load at which throughput peaks, 1 or more; none when it rises as far as the law is to be
-    /// believed (see [`BEYOND_DATA`]).
+    /// The load at which throughput peaks, which is at least 1. It is `None` if throughput keeps rising up to the limit
+    /// of extrapolation (see [`BEYOND_DATA`]).
     pub peak_clients: Option<f64>,
-    /// Throughput at the peak, or what it rises towards; none when that is not to be believed
-    /// either, as with throughput that is proportional to the load.
+    /// The throughput at the peak, or its asymptote. It is `None` beyond the limit of extrapolation, as when throughput
+    /// is proportional to the load.
     pub highest: Option<f64>,
-    /// Share of the variance of the loads' throughputs that the law explains; negative when the
-    /// mean would do better. Where throughput is constant it is 1 if the law says so, and 0 if not.
+    /// The share of the variance of the throughputs that the law explains, which is negative if the mean fits better.
+    /// For constant throughput it is 1 if the law matches, and 0 otherwise.
     pub r_squared: f64,
-    /// 95 % intervals; none when a load has less than two rounds.
+    /// The 95 % intervals, or `None` if a load has fewer than two rounds.
     pub intervals: Option<UslIntervals>,
 }
 
 /// Lower and upper end.
 pub type Interval = (f64, f64);
 
-/// 95 % intervals from refits of resampled rounds. A resample whose throughput has no peak or no
-/// limit counts as an infinite one.
+/// The 95 % intervals from fits to resampled rounds. A resample without a peak or a maximum counts as having an
+/// infinite one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct UslIntervals {
-    /// Of λ.
+    /// The interval of λ.
     pub lambda: Interval,
-    /// Of σ.
+    /// The interval of σ.
     pub sigma: Interval,
-    /// Of κ.
+    /// The interval of κ.
     pub kappa: Interval,
-    /// Of the peak's load.
+    /// The interval of the load at the peak.
     pub peak_clients: Interval,
-    /// Of the highest throughput.
+    /// The interval of the highest throughput.
     pub highest: Interval,
 }
 
-/// Why there is no fit.
+/// The reason why the law could not be fitted.
 #[derive(Clone, Copy, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
 pub enum UslError {
-    /// Not enough to fit to.
+    /// There are too few different loads.
     #[error("{distinct} different loads were measured; the law has three parameters and needs three")]
     TooFewLoads { distinct: usize },
-    /// The law knows no load below one and no throughput of zero.
+    /// The law is undefined for a load below one or a throughput of zero.
     #[error("the load of {clients} clients has a round with zero throughput, or has less than one client")]
     NotPositive { clients: f64 },
-    /// The numbers are beyond what floating point can hold the squares of.
+    /// The squares of the numbers overflow floating point.
     #[error(
         "the fit failed from every starting point: the loads or throughputs are too large for floating point"
     )]
@@ -111,13 +110,13 @@ pub enum UslError {
 }
 
 impl Usl {
-    /// Throughput at a load.
+    /// Returns the throughput at a load.
     pub fn throughput(&self, clients: f64) -> f64 {
         let more = clients - 1.0;
         self.lambda * clients / (1.0 + self.sigma * more + self.kappa * clients * more)
     }
 
-    /// The load at which throughput is highest, at least 1; none when it rises for ever.
+    /// Returns the load at which throughput is highest (at least 1), or `None` if throughput rises forever.
     fn top(&self) -> Option<f64> {
         if self.sigma >= 1.0 {
             // All work is serial: no load does better than one.
@@ -127,8 +126,8 @@ impl Usl {
         }
     }
 
-    /// Takes out the terms that make no difference up to this load, so that rounding is not
-    /// mistaken for a peak far away.
+    /// Removes the terms that have no effect up to the load `largest`, so that a rounding error is not mistaken for a
+    /// distant peak.
     fn simplified(mut self, largest: f64) -> Self {
         let more = largest - 1.0;
         if 1.0 - self.sigma < WITHOUT_EFFECT {
@@ -145,15 +144,14 @@ impl Usl {
 
 /// Fits the law by least squares of relative deviations, with bootstrap intervals.
 ///
-/// Levenberg–Marquardt on ln λ, the logit of σ and ln κ, which keeps λ and κ positive and σ between
-/// 0 and 1: the law holds for no others. From several starts, of which the best end counts.
-/// Deviations are relative because the error of a rate grows with it; absolute ones would let the
-/// largest loads decide alone. They are taken as ln(law / measured), so that half and double weigh
-/// the same: with law / measured − 1, one load at which throughput collapses would pull all of the
-/// law down to it.
+/// The fit runs Levenberg–Marquardt on ln λ, the logit of σ and ln κ. This keeps λ and κ positive and σ between 0 and
+/// 1, as the law requires. It tries several starts and keeps the best result. Deviations are relative because the error
+/// of a rate grows with the rate; with absolute deviations the largest loads would dominate. They are computed as
+/// ln(law / measured), so that half and double have the same weight. With law / measured − 1, a single load with
+/// collapsed throughput would pull the whole curve down.
 ///
-/// Intervals: rounds are drawn anew within each load, `resamples` times, and the law is fitted to
-/// each. They cover what varied between rounds, and not that the law itself may be wrong.
+/// For the intervals, the rounds of each load are resampled `resamples` times, and the law is fitted to each resample.
+/// The intervals cover the variation between rounds, but not the possibility that the law itself is wrong.
 pub fn fit_usl(points: &[LoadPoint], resamples: usize, seed: u64) -> Result<UslFit, UslError> {
     let measured = points.iter().map(|point| throughput(point)).collect::<Result<Vec<_>, _>>()?;
     let mut loads: Vec<f64> = points.iter().map(|point| point.clients).collect();
@@ -190,7 +188,7 @@ fn intervals(
     if points.iter().any(|point| point.rates.len() < 2) {
         return None;
     }
-    // Resamples are near the data and so are their fits; the second start is for those that aren't.
+    // Most resamples have a fit close to the original one. The second start is for the others.
     let largest = data.largest();
     let starts = [Start::new(law.sigma, law.kappa * largest * largest), Start::new(0.1, 0.1)];
     let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -211,7 +209,7 @@ fn intervals(
     let rounds = points.iter().map(|point| point.rates.len()).min()?;
     let over = |of: fn(&(Usl, f64, f64)) -> f64| widened_interval(fits.iter().map(of).collect(), rounds);
     Some(UslIntervals {
-        // Rates that differ by hundreds of orders of magnitude widen an interval beyond any number.
+        // Rates that differ by hundreds of orders of magnitude can widen an interval to infinity.
         lambda: over(|fit| fit.0.lambda).filter(|(_, upper)| upper.is_finite())?,
         sigma: over(|fit| fit.0.sigma).map(|(lower, upper)| (lower, upper.min(1.0)))?,
         kappa: over(|fit| fit.0.kappa).filter(|(_, upper)| upper.is_finite())?,
@@ -220,11 +218,11 @@ fn intervals(
     })
 }
 
-/// Where a fit starts; λ follows from the data.
+/// The starting point of a fit. λ is derived from the data.
 #[derive(Clone, Copy)]
 struct Start {
     logit_sigma: f64,
-    /// κ times the square of the largest load, which is about what it costs there.
+    /// κ times the square of the largest load, which is roughly the size of the κ term at that load.
     kappa_at_largest: f64,
 }
 
@@ -246,7 +244,7 @@ impl Data {
         self.clients.iter().copied().fold(1.0, f64::max)
     }
 
-    /// The best of the fits from all starts; none when no start leads to a number.
+    /// Returns the best fit over all starts, or `None` if no start gives a finite result.
     fn fit(&self, starts: &[Start]) -> Option<Usl> {
         let ends = starts.iter().map(|start| {
             let (parameters, cost) = minimise(self.parameters(start), |at| self.residuals(law_of(at)));
@@ -258,7 +256,7 @@ impl Data {
         best.map(|(_, law)| law.simplified(self.largest()))
     }
 
-    /// Parameters of a start, with λ such that the first point is met.
+    /// Returns the parameters of a start, with λ chosen so that the law passes through the first point.
     fn parameters(&self, start: &Start) -> [f64; 3] {
         let ln_kappa = start.kappa_at_largest.ln() - 2.0 * self.largest().ln();
         let unscaled = law_of([0.0, start.logit_sigma, ln_kappa]);
@@ -269,7 +267,7 @@ impl Data {
         [lambda.ln(), start.logit_sigma, ln_kappa]
     }
 
-    /// ln(law / measured) at each load, with its derivatives by the parameters of [`law_of`].
+    /// Returns ln(law / measured) at each load, with its derivatives by the parameters of [`law_of`].
     fn residuals(&self, law: Usl) -> impl Iterator<Item = Residual<3>> {
         self.clients.iter().zip(&self.throughput).map(move |(&clients, measured)| {
             let more = clients - 1.0;
@@ -286,7 +284,7 @@ impl Data {
 
     fn highest(&self, law: &Usl) -> Option<f64> {
         let most = self.throughput.iter().copied().fold(0.0, f64::max);
-        // Without a top the law rises towards λ/σ, which is infinite when both of its terms are zero.
+        // Without a peak the law rises towards λ/σ, which is infinite if σ and κ are both zero.
         let highest = law.top().map_or(law.lambda / law.sigma, |top| law.throughput(top));
         (highest <= BEYOND_DATA * most).then_some(highest)
     }
@@ -298,13 +296,13 @@ impl Data {
         let pairs = || self.clients.iter().zip(&self.throughput);
         let left: f64 = pairs().map(|(&clients, value)| square(value - law.throughput(clients))).sum();
         let total: f64 = pairs().map(|(_, value)| square(value - mean)).sum();
-        // Below this, what varies is the last digits.
+        // Below this, the variation is only rounding error.
         let nothing = n * WITHOUT_EFFECT.powi(2);
         if total > nothing { 1.0 - left / total } else { f64::from(u8::from(left <= nothing)) }
     }
 }
 
-/// The law of ln λ, logit σ and ln κ.
+/// Builds the law from ln λ, logit σ and ln κ.
 fn law_of(parameters: [f64; 3]) -> Usl {
     Usl {
         lambda: parameters[0].exp(),

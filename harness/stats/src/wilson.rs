@@ -1,11 +1,11 @@
-//! Wilson's interval for a share (E. B. Wilson, JASA 1927): how far a share of this many samples can be from
-//! the true one. It stays within 0 and 1, and says something even of none out of n.
+//! Wilson's confidence interval for a proportion (E. B. Wilson, JASA 1927). It stays between 0 and 1, and is
+//! informative even for zero successes.
 
 /// Quantile of the normal distribution that leaves 2.5 % above it.
 const Z: f64 = 1.959_963_984_540_054;
 
-/// The 95 % interval of `successes` out of `trials`, without continuity correction; all there is, 0 to 1,
-/// without trials.
+/// Returns the 95 % interval of `successes` out of `trials`, without continuity correction. Without trials it is 0 to
+/// 1.
 pub fn wilson_interval(successes: u64, trials: u64) -> (f64, f64) {
     if trials == 0 {
         return (0.0, 1.0);
@@ -15,7 +15,7 @@ pub fn wilson_interval(successes: u64, trials: u64) -> (f64, f64) {
     let centre = share + squared / (2.0 * n);
     let half_width = Z * (share * (1.0 - share) / n + squared / (4.0 * n * n)).sqrt();
     let scale = 1.0 + squared / n;
-    // At the ends the two terms are equal but for rounding.
+    // With no successes or no failures, the ends are exactly 0 or 1 except for rounding.
     let lower = if successes == 0 { 0.0 } else { ((centre - half_width) / scale).max(0.0) };
     let upper = if successes >= trials { 1.0 } else { ((centre + half_width) / scale).min(1.0) };
     (lower, upper)
@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_seen_says_nothing() {
+    fn no_trials_give_the_full_interval() {
         assert_eq!(wilson_interval(0, 0), (0.0, 1.0));
     }
 

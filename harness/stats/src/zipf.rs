@@ -1,11 +1,11 @@
-//! How uneven things are used, by Zipf's law.
+//! Estimates the skew of a usage distribution by Zipf's law.
 
 /// Steps of the search; each halves the interval.
 const STEPS: usize = 30;
 const HIGHEST: f64 = 3.0;
 
-/// The exponent of Zipf's law under which these counts are most likely: 0 where all are used alike, up to 3. Counts that
-/// differ by chance alone give a little more than 0.
+/// Returns the maximum-likelihood exponent of Zipf's law for these counts, from 0 (uniform use) up to 3. Counts that
+/// differ only by chance give slightly more than 0.
 pub fn zipf_exponent(mut counts: Vec<u64>) -> f64 {
     counts.retain(|&count| count > 0);
     counts.sort_unstable_by(|a, b| b.cmp(a));
@@ -17,7 +17,8 @@ pub fn zipf_exponent(mut counts: Vec<u64>) -> f64 {
         });
         sums.0 / sums.1
     };
-    // Of the likeliest law, ranks have the same mean logarithm as what was seen; steeper laws have a lower one.
+    // Under the most likely law, the mean logarithm of the rank equals the observed one. Steeper laws have a lower
+    // mean.
     let seen = mean(&|index| counts[index] as f64);
     let (mut low, mut high) = (0.0, HIGHEST);
     for _ in 0..STEPS {

@@ -1,14 +1,14 @@
-//! Blocks of two rows that were measured under the same load: the pairs of a paired comparison.
+//! Pairs the blocks of two rows that were measured under the same load, for a paired comparison.
 
 use crate::results::{Interval, ScenarioResult};
 
-/// With more than this share of the blocks left out, for a value that is zero or missing, the rest
-/// does not speak for the phase: a row that stood still for a while would be judged by when it ran.
+/// The maximum share of blocks that may be dropped for a zero or missing value. Beyond it the rest no longer represents
+/// the phase: a row that stalled for a while would be judged only by the time in which it ran.
 const LEFT_OUT_AT_MOST: f64 = 0.1;
 
-/// The metric's values in the blocks of the measured phase, of both rows at the same offset. None
-/// when blocks don't know the metric, or when the rows did not run under the same load: after an
-/// adaptive ramp went different ways, or when they have different blocks.
+/// Returns the metric's values in the blocks of the measured phase, pairing the blocks of both rows by offset. Returns
+/// `None` if blocks don't have the metric, or if the rows did not run under the same load, for example because an
+/// adaptive ramp diverged or the blocks differ.
 pub(super) fn pairs(
     first: &ScenarioResult,
     second: &ScenarioResult,
@@ -34,7 +34,7 @@ fn measured_blocks(row: &ScenarioResult) -> Option<&[Interval]> {
     Some(&phase.intervals)
 }
 
-/// How a block shows a metric; none when it doesn't.
+/// Returns the function that computes a metric from a block, or `None` if blocks don't have the metric.
 fn value_of(metric: &str) -> Option<fn(&Interval) -> Option<f64>> {
     Some(match metric {
         "throughput_per_s" => |block| Some(block.succeeded as f64 / block.duration_s),

@@ -1,20 +1,21 @@
-//! Latency against offered rate: which of two protocols is lower, and where that changes.
+//! Compares curves of latency against offered rate: which of two protocols has the lower latency, and where the curves
+//! cross.
 
 use super::Group;
 use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint, ScenarioResult};
 
-/// Curves closer than this share count as equal. A single probe's percentile is hardly more exact,
-/// and curves that run side by side would cross at every one.
+/// Curves that differ by less than this share count as equal. A single probe's percentile is hardly more precise, and
+/// nearly equal curves would otherwise cross at every probe.
 const ALIKE_WITHIN: f64 = 0.05;
 
-/// Where a probe has a latency, in nanoseconds.
+/// A function that extracts a latency from a probe, in nanoseconds.
 type Latency = fn(&CurvePoint) -> u64;
 
 /// The latencies that are compared.
 const LATENCIES: [(&str, Latency); 2] =
     [("response_ns_p50", |point| point.p50_ns), ("response_ns_p99", |point| point.p99_ns)];
 
-/// Every pair of the group's rows that have curves, in every latency.
+/// Compares every pair of the group's rows that have curves, for each latency.
 pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
     let rows: Vec<(&ScenarioResult, &[CurvePoint])> = group
         .rows
@@ -47,16 +48,16 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
     comparisons
 }
 
-/// The logarithm of a latency by rate, with straight lines between the probes: latency spans orders
-/// of magnitude from idle to saturated, and grows by factors.
+/// The logarithm of latency as a function of rate, interpolated linearly between the probes. The logarithm is used
+/// because latency spans orders of magnitude from idle to saturated, and grows multiplicatively.
 struct Curve {
-    /// Rate and ln latency, rates ascending, each once.
+    /// Pairs of rate and ln latency, with distinct rates in ascending order.
     points: Vec<(f64, f64)>,
 }
 
 impl Curve {
-    /// Probes where the generator did not keep up show the generator. Probes of one rate count
-    /// together, by the mean of their logarithms.
+    /// Builds a curve from probes. Probes in which the generator fell behind are skipped, because they measure the
+    /// generator. Probes of the same rate are combined by the mean of their logarithms.
     fn of(probes: &[CurvePoint], latency: Latency) -> Self {
         let mut points: Vec<(f64, f64)> = probes
             .iter()
@@ -70,13 +71,13 @@ impl Curve {
         Curve { points: points.chunk_by(|a, b| a.0 == b.0).map(of_one_rate).collect() }
     }
 
-    /// Ends of the rates, when there are two.
+    /// Returns the lowest and the highest rate, if the curve has at least two.
     fn range(&self) -> Option<(f64, f64)> {
         let (first, last) = (self.points.first()?.0, self.points.last()?.0);
         (first < last).then_some((first, last))
     }
 
-    /// ln latency at a rate within the range.
+    /// Returns ln latency at a rate within the range.
     fn at(&self, rate: f64) -> f64 {
         let after = self.points.partition_point(|point| point.0 < rate).clamp(1, self.points.len() - 1);
         let ((low, below), (high, above)) = (self.points[after - 1], self.points[after]);
@@ -84,7 +85,7 @@ impl Curve {
     }
 }
 
-/// The common range and what is seen in it; names are those of `a` and `b`.
+/// Returns the common range of rates and the outcome within it. `names` are the names of `a` and `b`.
 fn compare(a: &Curve, b: &Curve, names: [&str; 2]) -> (f64, f64, CurveOutcome) {
     let (Some(range_a), Some(range_b)) = (a.range(), b.range()) else {
         return (0.0, 0.0, CurveOutcome::NotComparable);
@@ -93,7 +94,7 @@ fn compare(a: &Curve, b: &Curve, names: [&str; 2]) -> (f64, f64, CurveOutcome) {
     if from >= to {
         return (0.0, 0.0, CurveOutcome::NotComparable);
     }
-    // Between the probes of either curve the difference is a straight line, so these rates show all.
+    // The difference is linear between the probes of both curves, so it is enough to evaluate it at these rates.
     let within = |point: &(f64, f64)| Some(point.0).filter(|rate| (from..=to).contains(rate));
     let mut rates: Vec<f64> = a.points.iter().chain(&b.points).filter_map(within).chain([from, to]).collect();
     rates.sort_by(f64::total_cmp);
@@ -102,7 +103,7 @@ fn compare(a: &Curve, b: &Curve, names: [&str; 2]) -> (f64, f64, CurveOutcome) {
     (from, to, outcome(&difference, names))
 }
 
-/// Reads the outcome off ln(a / b) by rate.
+/// Derives the outcome from ln(a / b) as a function of rate.
 fn outcome(difference: &[(f64, f64)], names: [&str; 2]) -> CurveOutcome {
     let clear = ALIKE_WITHIN.ln_1p();
     // Above zero a's latency is higher, so b is the lower one.
@@ -124,7 +125,7 @@ fn outcome(difference: &[(f64, f64)], names: [&str; 2]) -> CurveOutcome {
     }
 }
 
-/// Where a broken line whose ends have opposite signs first reaches zero.
+/// Returns the first zero of a piecewise linear function whose ends have opposite signs.
 fn first_zero(line: &[(f64, f64)]) -> f64 {
     let reaches = |pair: &&[(f64, f64)]| pair[0].1 * pair[1].1 <= 0.0;
     let crossing = line.windows(2).find(reaches).map(|pair| {
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn curves_that_cross_say_where_and_who_is_lower_on_either_side() {
+    fn crossing_has_its_rate_and_the_lower_curve_on_each_side() {
         // ln a rises from 0 by ln 100 over 1,000/s; ln b stays at ln 10: they meet half way.
         let (from, to, outcome) =
             compared(&[(1_000.0, 1_000), (2_000.0, 100_000)], &[(500.0, 10_000), (4_000.0, 10_000)]);
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn every_crossing_counts_also_one_at_a_probe() {
+    fn all_crossings_are_found_including_those_at_probes() {
         let a = [(1.0, 100), (2.0, 200), (3.0, 400), (4.0, 200), (5.0, 100)];
         let b = [(1.0, 200), (5.0, 200)];
         let (_, _, outcome) = compared(&a, &b);
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_common_range_or_shows_the_generator_is_not_compared() {
+    fn disjoint_or_generator_limited_curves_are_not_compared() {
         let flat = [(1.0, 10_000), (9.0, 10_000)];
         for other in [&[][..], &[(5.0, 1)], &[(9.0, 1), (20.0, 1)], &[(1.0, 0), (9.0, 0)]] {
             assert_eq!(compared(&flat, other).2, CurveOutcome::NotComparable, "{other:?}");
@@ -215,7 +216,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn crossings_lie_in_the_common_range_and_take_turns(
+        fn crossings_lie_in_the_common_range_and_alternate(
             a in proptest::collection::vec((1u32..100, 1u64..1_000_000), 0..12),
             b in proptest::collection::vec((1u32..100, 1u64..1_000_000), 0..12),
         ) {

@@ -1,16 +1,16 @@
-//! Work that settings decide and protocols do not: rows that do different amounts of it are not set against each other.
+//! Work that depends on settings rather than on the protocol. Rows that differ in such work are not compared.
 
 use protocol_core::{Family, Seal, StorageSpec};
 
 use crate::results::ScenarioResult;
 use crate::scenario::StorageConfig;
 
-/// What a row does beside agreeing.
+/// The extra work that a row does besides reaching agreement.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Effort {
     /// Whether every replica checks a signature on every command.
     clients_sign: bool,
-    /// None without a log on disk.
+    /// The compaction interval, or `None` without a log on disk.
     compaction_mib: Option<f64>,
 }
 
@@ -27,7 +27,7 @@ impl Effort {
         }
     }
 
-    /// How this differs from what another row does, as a sentence about this one; none where it does not.
+    /// Returns a sentence that describes how this row's extra work differs from `other`, or `None` if it is the same.
     pub(super) fn beside(self, other: Effort) -> Option<String> {
         let clients = (self.clients_sign != other.clients_sign).then(|| {
             let (own, others) = if self.clients_sign { ("sign", "do not") } else { ("do not sign", "do") };

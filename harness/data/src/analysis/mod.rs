@@ -1,5 +1,5 @@
-//! What several measurements say together: throughput by size and clients, and protocols against
-//! each other.
+//! Analyses that combine several measurements: throughput by cluster size and clients, and comparisons between
+//! protocols.
 
 use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, ScenarioResult};
 use crate::row::Row;
@@ -19,7 +19,7 @@ use effort::Effort;
 pub use released::{are_peers, compare_protocols, is_same_scenario, rankings};
 pub use scalability::{Rounds, scalability};
 
-/// What a commit costs, as metrics name it.
+/// The names of the metrics for costs per commit.
 const COSTS: [&str; 5] = [
     "cpu_ns_per_commit",
     "messages_per_commit",
@@ -28,8 +28,7 @@ const COSTS: [&str; 5] = [
     "allocations_per_commit",
 ];
 
-/// Sets the protocols of a run against each other, scenario by scenario. A scenario with one row has
-/// nothing to compare.
+/// Compares the protocols of a run, scenario by scenario. Scenarios with only one row are skipped.
 pub fn analysis_of(rows: &[Row]) -> Analysis {
     let mut analysis = Analysis::default();
     for group in groups(rows) {
@@ -40,13 +39,13 @@ pub fn analysis_of(rows: &[Row]) -> Analysis {
     analysis
 }
 
-/// The rankings alone, of rows that one or several runs made.
+/// Returns only the rankings. The rows may come from one or several runs.
 pub fn rankings_of<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ranking> {
     groups(rows).iter().flat_map(ranking::rankings).collect()
 }
 
-/// Whether two rows may be set against each other: they did equal work under the same target, and have the same promise,
-/// the same authentication of clients, and the same compaction of logs.
+/// Returns whether two rows are comparable: they have the same work, latency target, guarantee, client authentication
+/// and log compaction.
 pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
     have_one_aim(a, b) && Effort::of(a) == Effort::of(b) && a.task() == b.task()
 }
@@ -55,14 +54,13 @@ fn have_one_aim(a: &Row, b: &Row) -> bool {
     a.scenario.name == b.scenario.name && a.promise == b.promise && a.scenario.target == b.scenario.target
 }
 
-/// The rows of one scenario, as it ran, that promise the same: same load, same cluster, same network,
-/// same storage.
+/// The rows of one scenario that have the same guarantee and ran with the same load, cluster, network and storage.
 struct Group<'a> {
-    /// The row that came first; all others are its peers.
+    /// The first row. All other rows are comparable with it.
     first: &'a Row,
     /// Rows with numbers that may be compared.
     rows: Vec<&'a Row>,
-    /// The others.
+    /// The rows that cannot be ranked.
     not_ranked: Vec<NotRanked>,
 }
 
@@ -84,7 +82,7 @@ impl Group<'_> {
     }
 }
 
-/// Groups of at least two rows, in the order in which their scenarios first appear.
+/// Returns the groups of at least two rows, in the order in which their scenarios first appear.
 fn groups<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
     let mut groups: Vec<Group> = Vec::new();
     for row in rows {
@@ -102,8 +100,8 @@ fn groups<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
     groups
 }
 
-/// A row that has no peers only because it does other work is named, with the reason, in the first of the largest groups of
-/// its cluster and load.
+/// Reports rows that have no peers only because their work differs. Each such row is listed as not ranked, with the
+/// reason, in the largest group with its cluster and load (the first one, if there is a tie).
 fn name_unequal_work(groups: &mut [Group]) {
     let rows: Vec<usize> = groups.iter().map(|group| group.rows.len()).collect();
     let alone: Vec<usize> = (0..groups.len()).filter(|&index| groups[index].size() == 1).collect();

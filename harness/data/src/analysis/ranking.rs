@@ -1,5 +1,4 @@
-//! The order of protocols in every metric that has a better side, and which of them do not
-//! differ significantly.
+//! Ranks protocols by every metric that has a better direction, and finds those that do not differ significantly.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +10,7 @@ use crate::results::{
     Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult, THROUGH_PIPE,
 };
 
-/// What is ranked, in this order.
+/// The ranked metrics, in order.
 const RANKED: [&str; 10] = [
     "throughput_per_s",
     SUSTAINABLE,
@@ -25,20 +24,21 @@ const RANKED: [&str; 10] = [
     "allocations_per_commit",
 ];
 
-/// The highest rate that held a target. Its bounds are the brackets of the searches.
+/// The metric of the highest rate that met the latency target. Its bounds are the brackets of the searches.
 const SUSTAINABLE: &str = "sustainable_per_s";
 
 const RESAMPLES: usize = 1_000;
 
-/// Ranges of fewer observations are widened: two ranges of three from one distribution are apart in one case of ten.
+/// Ranges of fewer observations are widened, because two ranges of three observations from the same distribution are
+/// disjoint in one case out of ten.
 const ENOUGH_FOR_A_RANGE: u64 = 4;
 
-/// The rankings of one scenario.
+/// Returns the rankings of one scenario.
 pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
     ranked_names(group).iter().filter_map(|name| ranking(group, name)).collect()
 }
 
-/// Names that at least one row has.
+/// Returns the names of the ranked metrics that at least one row has.
 fn ranked_names(group: &Group) -> Vec<String> {
     let has = |name: &&str| group.rows.iter().any(|row| entry(row, name).is_ok());
     let mut names: Vec<String> =
@@ -53,24 +53,24 @@ fn ranked_names(group: &Group) -> Vec<String> {
     names
 }
 
-/// A row's value in a metric, and what is known of its error.
+/// A row's value for a metric, with its uncertainty.
 struct Entry<'a> {
     row: &'a ScenarioResult,
     metric: Metric,
-    /// The interval is a bracket: its lower end held, its upper end did not.
+    /// Whether the interval is a bracket, whose lower end met the latency target and whose upper end did not.
     bracket: bool,
-    /// By how much its ends are moved outwards before they are compared.
+    /// The amount by which each end is moved outwards before a comparison.
     margin: f64,
 }
 
 impl Entry<'_> {
-    /// Ends of the interval; without an upper end it is open. None without a lower one.
+    /// Returns the widened ends of the interval, or `None` if it has no lower end. A missing upper end is infinite.
     fn ends(&self) -> Option<(f64, f64)> {
         Some((self.metric.lower? - self.margin, self.metric.upper.unwrap_or(f64::INFINITY) + self.margin))
     }
 }
 
-/// The row's value; an error says why it has none.
+/// Returns the row's value for a metric, or the reason why it has no value that can be ranked.
 fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     let missing = || {
         let part = Key::of(name).part;
@@ -98,7 +98,8 @@ fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     Ok(Entry { row, metric, bracket: knee.is_some(), margin: if is_narrow { upper - lower } else { 0.0 } })
 }
 
-/// Takes out the outages of rows whose election time-outs are not those of most rows: the time-out decides the outage.
+/// Excludes the outages of rows whose election timeouts differ from those of most rows, because the timeout determines
+/// the outage.
 fn keep_equal_time_outs(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
     let timings = Vec::from_iter(entries.iter().map(|entry| entry.row.timing));
     let usual = timings.iter().rev().max_by_key(|one| timings.iter().filter(|other| other == one).count());
@@ -150,8 +151,8 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
     })
 }
 
-/// Places of entries in their order. A new place begins only where every row before differs from every row after, so
-/// no order is stated between rows that overlap.
+/// Assigns places to sorted entries. A new place begins only where every earlier row differs from every later row, so
+/// overlapping rows are never ordered.
 fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     let mut basis = Basis::Paired;
     let mut compared = |a: &Entry, b: &Entry| {
@@ -183,7 +184,7 @@ fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     (places, basis)
 }
 
-/// One row against one that is better, or equal.
+/// The result of comparing a row with a better or equal one.
 struct Compared {
     tied: bool,
     ratio: Option<Ratio>,
@@ -204,11 +205,10 @@ fn compare(better: &Entry, other: &Entry, seed: u64) -> Compared {
 }
 
 fn by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compared> {
-    // A latency outside the machine's stalls has its own name, which blocks don't know: theirs have the
-    // stalls.
+    // Blocks include the machine's stalls. A latency outside stalls has a different name, so it is never paired.
     let pairs = blocks::pairs(better.row, other.row, &better.metric.name)?;
     let found = stats::paired_ratio(&pairs, RESAMPLES, seed)?;
-    // The order is that of the totals. Blocks that say the opposite don't support it.
+    // The order comes from the totals. If the blocks show the opposite order, the rows count as tied.
     let opposite = match better.metric.better {
         Better::Higher => found.lower > 1.0,
         _ => found.upper < 1.0,
@@ -228,12 +228,12 @@ fn by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compared> {
 fn by_intervals(better: &Entry, other: &Entry) -> Option<Compared> {
     let ((lower, upper), (other_lower, other_upper)) = (better.ends()?, other.ends()?);
     let tied = if better.bracket || other.bracket {
-        // A rate that held on one side and broke on the other separates them.
+        // The rows differ if some rate was sustained by one and not by the other.
         lower < other_upper && other_lower < upper
     } else {
         lower <= other_upper && other_lower <= upper
     };
-    // The ratio that the ends allow: its interval includes 1 just when the intervals overlap.
+    // The interval of the ratio follows from the ends, and includes 1 exactly when the two intervals overlap.
     let end = |of_other: f64, of_better: f64| {
         stats::ratio(of_better, of_other.max(0.0)).filter(|_| of_better.is_finite() && of_better > 0.0)
     };
@@ -246,10 +246,10 @@ fn by_intervals(better: &Entry, other: &Entry) -> Option<Compared> {
     Some(Compared { tied, ratio, basis: Basis::Intervals })
 }
 
-/// What makes the order uncertain.
+/// Returns a note on anything that makes the order uncertain.
 fn note(entries: &[Entry]) -> Option<String> {
     let mut notes = Vec::new();
-    // By name, so that every metric of a scenario says the same.
+    // Sorted by name, so that all metrics of a scenario get the same note.
     let disturbed: BTreeSet<String> = entries
         .iter()
         .filter(|entry| !entry.row.disturbed.is_empty())

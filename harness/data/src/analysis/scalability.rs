@@ -1,4 +1,5 @@
-//! From rounds of closed loops to throughput by size and clients, with the law that fits it.
+//! Computes throughput by cluster size and clients from the rounds of closed loops, and fits the Universal Scalability
+//! Law.
 
 use std::collections::BTreeMap;
 
@@ -20,19 +21,18 @@ pub struct Rounds {
     pub rounds_per_s: Vec<f64>,
 }
 
-/// Rates of rounds by size, and within it by clients: the order of the cells.
+/// The rates of the rounds, keyed by size and then by clients, which is the order of the cells.
 type Rates = BTreeMap<(usize, usize), Vec<f64>>;
 
-/// What the rounds of all combinations say together, and the same as metrics: throughput of every
-/// cell, and the best cell and the fitted peak of every size. Names of metrics start with the size, and with the clients
-/// where there is more than one number of them, so each occurs once.
+/// Summarises the rounds of all combinations, and also returns the summary as metrics: the throughput of every cell,
+/// and the best cell and the fitted peak of every size. Metric names start with the size, and those of cells also with
+/// the clients, so each name is unique.
 ///
-/// Rounds of the same size and clients are one cell; a cell without a round is none, and a round that
-/// is not a rate is left out. The seed makes the intervals repeatable.
+/// Rounds with the same size and clients form one cell. Rates that are negative or not finite are ignored, and so are
+/// cells without rounds. The seed makes the intervals reproducible.
 ///
-/// The throughput of a cell is the harmonic mean of its rounds: as each commits the same number of
-/// commands, it is all commits over all time. A median would be steadier, but hide that every tenth
-/// round stalls.
+/// The throughput of a cell is the harmonic mean of its rounds. Each round commits the same number of commands, so this
+/// equals total commits over total time. A median would be more stable, but would hide a stall in every tenth round.
 pub fn scalability(measured: &[Rounds], seed: u64) -> (Scalability, Vec<Metric>) {
     let mut rates = Rates::new();
     for rounds in measured {
@@ -83,7 +83,7 @@ fn metric(part: Part, name: &str, Estimate { value, lower, upper }: Estimate, ro
     Metric { lower, upper, ..Key::new(name).at(part).measured(value, None, rounds as u64) }
 }
 
-/// All work over all time. Rounds are kept only when there is at least one and all are rates.
+/// Returns total commits over total time. Cells always have at least one round, and only valid rates.
 fn throughput(rounds: &[f64]) -> f64 {
     stats::harmonic_mean(rounds).unwrap_or(0.0)
 }
@@ -94,7 +94,7 @@ fn cell((replicas, clients): (usize, usize), rates: &Rates, seed: u64) -> Scalab
     let value = throughput(own);
     let interval = stats::bootstrap_interval(own, RESAMPLES, seed, of);
     let over = |base: &[f64]| stats::ratio(throughput(base), value);
-    // Its own cell is among those looked through, so both are always found.
+    // Both searches include this cell itself, so they always succeed.
     let fewest_clients = rates.iter().find(|((size, _), _)| *size == replicas);
     let smallest = rates.iter().find(|((_, as_many), _)| *as_many == clients);
     let speed_up = fewest_clients.and_then(|(_, base)| over(base));
@@ -132,7 +132,7 @@ fn fit(replicas: usize, rates: &Rates, seed: u64) -> Result<UslFit, String> {
     })
 }
 
-/// An end that is infinite has no place in a file, and is open.
+/// Builds an estimate. An infinite end can't be stored in a file, so it becomes an open end.
 fn estimate(value: f64, interval: Option<Interval>) -> Estimate {
     let finite = |end: f64| Some(end).filter(|end| end.is_finite());
     Estimate {
@@ -156,7 +156,7 @@ mod tests {
         Rounds { replicas, clients, rounds_per_s: rounds.into() }
     }
 
-    /// X = 1000 c / (1 + 0.05 (c − 1) + 0.001 c (c − 1)), on five replicas 20 % less.
+    /// Returns rounds with X = 1000 c / (1 + 0.05 (c − 1) + 0.001 c (c − 1)), and 20 % less on five replicas.
     fn sample() -> Vec<Rounds> {
         let mut cells = Vec::new();
         for (replicas, share) in [(5, 0.8), (3, 1.0)] {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_stand_by_size_and_clients_and_against_the_least_of_both() {
+    fn cells_are_sorted_and_compared_with_the_smallest_configuration() {
         let (found, _) = scalability(&sample(), 1);
         let order: Vec<(usize, usize)> =
             found.cells.iter().map(|cell| (cell.replicas, cell.clients)).collect();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_there_is_no_number_for_is_none_and_said() {
+    fn undefined_values_are_none_and_missing_fits_are_explained() {
         let cells = [
             cell_of(3, 1, &[0.0]),
             cell_of(3, 4, &[40.0]),
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_size_that_rises_on_has_no_peak_to_report() {
+    fn throughput_that_keeps_rising_has_no_peak() {
         let cells: Vec<Rounds> = [1usize, 2, 4, 8]
             .map(|clients| cell_of(3, clients, &[10.0, 10.0].map(|rate| rate * clients as f64)))
             .into();
@@ -267,7 +267,7 @@ mod tests {
         );
     }
 
-    /// What a clock can give, and what it can't.
+    /// Generates both plausible and impossible rates.
     fn any_rate() -> impl Strategy<Value = f64> {
         prop_oneof![1e-6f64..1e12, Just(0.0), Just(-1.0), Just(f64::NAN), Just(f64::INFINITY)]
     }

@@ -7,7 +7,7 @@ use crate::results::{
     Place, Ranking, ThroughputSummary,
 };
 
-/// A row with neither metrics nor blocks.
+/// Returns a row with neither metrics nor blocks.
 fn row(protocol: &str) -> ScenarioResult {
     let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
     result.protocol = protocol.into();
@@ -32,7 +32,7 @@ fn with(mut result: ScenarioResult, name: &str, value: f64, ends: Option<(f64, f
     result
 }
 
-/// The same with blocks at one offered rate, of these medians.
+/// Gives a row blocks at one offered rate, with these median latencies.
 fn with_blocks(mut result: ScenarioResult, p50_ns: &[u64]) -> ScenarioResult {
     let block = |(index, p50_ns): (usize, &u64)| Interval {
         start_s: index as f64,
@@ -55,7 +55,7 @@ fn with_blocks(mut result: ScenarioResult, p50_ns: &[u64]) -> ScenarioResult {
     result
 }
 
-/// Ten blocks that differ among themselves by more than 10 %, all shifted by a factor.
+/// Returns ten block values that differ from each other by more than 10 %, all scaled by `factor`.
 fn blocks(factor: f64) -> Vec<u64> {
     [100, 130, 90, 160, 110, 210, 95, 140, 120, 180]
         .map(|value| (1_000.0 * factor * f64::from(value)) as u64)
@@ -66,14 +66,14 @@ fn latency(protocol: &str, value: f64, ends: (f64, f64)) -> ScenarioResult {
     with(row(protocol), "response_ns_p50", value, Some(ends))
 }
 
-/// The one ranking of rows.
+/// Returns the ranking of `rows`, and asserts that there is exactly one.
 fn ranking(rows: &[ScenarioResult]) -> Ranking {
     let mut analysis = compare_protocols(rows);
     assert_eq!(analysis.rankings.len(), 1, "{analysis:?}");
     analysis.rankings.remove(0)
 }
 
-/// Name, place, and whether it is tied with the row before.
+/// Returns each row's name, its place, and whether it is tied with the previous row.
 fn order(ranking: &Ranking) -> Vec<(&str, usize, bool)> {
     let short = |place: &Place| place.protocol.len() - " [channel, memory]".len();
     ranking
@@ -96,7 +96,7 @@ fn blocks_tell_rows_apart_whose_intervals_overlap() {
 }
 
 #[test]
-fn blocks_that_go_either_way_are_a_tie_and_so_are_those_that_contradict_the_totals() {
+fn mixed_or_contradicting_blocks_are_a_tie() {
     let mixed: Vec<u64> = blocks(1.0)
         .iter()
         .enumerate()
@@ -193,7 +193,7 @@ fn rows_that_overlap_never_have_different_places() {
     // c is known to be worse than a, but b may be the first or the last of the three.
     let expected = vec![("a", 1, false), ("b", 1, true), ("c", 1, true), ("d", 4, false)];
     assert_eq!((order(&found), found.basis), (expected, Basis::Intervals));
-    // What the intervals leave possible: 13 / 12 to 15 / 10.
+    // The intervals allow ratios from 13 / 12 to 15 / 10.
     let ratio = found.places[2].ratio_to_best.unwrap();
     assert!((ratio.lower.unwrap() - 13.0 / 12.0).abs() < 1e-12 && (ratio.upper.unwrap() - 1.5).abs() < 1e-12);
     assert_eq!(ratio.p, None);
@@ -208,7 +208,7 @@ fn without_intervals_only_equal_values_tie() {
     let ratio = found.places[1].ratio_to_best.unwrap();
     assert_eq!((ratio.value, ratio.lower, ratio.upper), (10.0 / 12.0, None, None));
 
-    // The weakest basis counts for all.
+    // The ranking reports the weakest basis of any comparison.
     let sure = with(row("d"), "throughput_per_s", 11.0, Some((10.5, 11.5)));
     let other = with(row("e"), "throughput_per_s", 13.0, Some((12.5, 13.5)));
     assert_eq!(ranking(&[sure.clone(), other.clone()]).basis, Basis::Intervals);
@@ -216,7 +216,7 @@ fn without_intervals_only_equal_values_tie() {
 }
 
 #[test]
-fn rows_without_a_place_say_why() {
+fn unranked_rows_have_a_reason() {
     let base = latency("a", 10.0, (9.0, 11.0));
     let mut failed = latency("failed", 1.0, (1.0, 1.0));
     failed.outcome = Outcome::Failed { reason: "no leader".into() };
@@ -246,7 +246,7 @@ fn rows_without_a_place_say_why() {
 }
 
 #[test]
-fn only_rows_of_one_scenario_stand_against_each_other() {
+fn only_rows_of_the_same_scenario_are_compared() {
     let a = latency("a", 10.0, (9.0, 11.0));
     assert_eq!(compare_protocols(std::slice::from_ref(&a)), Analysis::default());
     let mut larger = latency("b", 20.0, (19.0, 21.0));
@@ -265,7 +265,7 @@ fn only_rows_of_one_scenario_stand_against_each_other() {
 }
 
 #[test]
-fn what_stands_against_the_order_is_noted() {
+fn disturbed_rows_are_noted_and_other_timeouts_excluded() {
     let of = |name: &str, value| with(row(name), "crash_leader_unavailability_ns", value, None);
     let a = of("a", 10.0);
     let mut b = of("b", 20.0);
@@ -279,7 +279,7 @@ fn what_stands_against_the_order_is_noted() {
 }
 
 #[test]
-fn rows_that_promise_something_else_are_ranked_apart() {
+fn rows_with_different_guarantees_are_ranked_separately() {
     let of = |name: &str, promise: &str| {
         let row = with(row(name), "crash_leader_unavailability_ns", 10.0, None);
         ScenarioResult { promise: promise.into(), ..row }
@@ -330,7 +330,7 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
 }
 
 #[test]
-fn what_is_0_for_all_or_has_no_better_side_is_not_ranked() {
+fn all_zero_and_directionless_metrics_are_not_ranked() {
     let of = |name: &str, syncs: f64| {
         let mut result = with(row(name), "syncs_per_commit", syncs, Some((syncs, syncs)));
         result = with(result, "replicas_3_best_per_s", 10.0, None);
@@ -368,7 +368,7 @@ fn with_knee(protocol: &str, held: Option<f64>, broke: Option<f64>, limit: KneeL
 fn sustainable_rates_are_distinguished_by_their_brackets() {
     let found = ranking(&[
         with_knee("a", Some(100.0), Some(105.0), KneeLimit::Target),
-        // It held where a broke.
+        // b sustained the rate at which a failed.
         with_knee("b", Some(105.0), Some(110.0), KneeLimit::Target),
         with_knee("c", Some(102.0), Some(107.0), KneeLimit::Target),
         with_knee("none", None, Some(1.0), KneeLimit::Target),
@@ -378,7 +378,7 @@ fn sustainable_rates_are_distinguished_by_their_brackets() {
     assert_eq!((found.places[0].lower, found.places[0].upper), (Some(105.0), Some(110.0)));
     assert_eq!(found.not_ranked[0].reason, "no rate met the target");
 
-    // Nobody knows where the generator's limit hides it.
+    // The generator's limit hides the true rate of `open`.
     let found = ranking(&[
         with_knee("a", Some(200.0), Some(210.0), KneeLimit::Target),
         with_knee("open", Some(150.0), None, KneeLimit::Generator),
@@ -389,7 +389,7 @@ fn sustainable_rates_are_distinguished_by_their_brackets() {
 }
 
 #[test]
-fn faults_and_peaks_are_ranked_by_their_endings() {
+fn outages_and_best_rates_are_ranked_per_part() {
     let fault = |fault: &str, not_measured: Option<&str>| FaultResult {
         fault: fault.into(),
         tolerated: true,
@@ -421,7 +421,7 @@ fn faults_and_peaks_are_ranked_by_their_endings() {
 }
 
 #[test]
-fn costs_are_given_as_they_are_and_against_the_cheapest() {
+fn costs_are_absolute_and_relative_to_the_cheapest() {
     let of = |name: &str, cpu: f64, syncs: f64| {
         let result = with(row(name), "syncs_per_commit", syncs, None);
         with(result, "cpu_ns_per_commit", cpu, Some((cpu - 1.0, cpu + 1.0)))
@@ -434,12 +434,12 @@ fn costs_are_given_as_they_are_and_against_the_cheapest() {
         ("cpu_ns_per_commit", 9_000.0, Some(1.5))
     );
     assert_eq!((a[0].lower, b[0].ratio_to_cheapest), (Some(8_999.0), Some(1.0)));
-    // Nothing is a multiple of nothing.
+    // There is no ratio to a cost of zero.
     assert_eq!((a[1].metric.as_str(), a[1].ratio_to_cheapest), ("syncs_per_commit", None));
 }
 
 #[test]
-fn curves_are_compared_pair_by_pair_and_all_can_be_written_and_read_again() {
+fn curves_are_compared_pairwise_and_the_analysis_round_trips() {
     let probe = |offered_per_s: f64, p50_ns: u64, p99_ns: u64| CurvePoint {
         offered_per_s,
         achieved_per_s: offered_per_s,

@@ -1,7 +1,8 @@
-//! What killed processes leave: temporary files, and folders of logs.
+//! Cleans up the temporary files and log folders that killed processes leave behind.
 //!
-//! A process holds the folders that it works in by a shared lock, which the system takes back whatever ends the
-//! process. Who gets such a folder for itself alone knows that nothing temporary in it is of use any more.
+//! A process holds a shared lock on each folder that it works in, and the operating system releases the lock however
+//! the process ends. A process that gets the exclusive lock therefore knows that the folder's temporary files are
+//! unused.
 
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
@@ -11,19 +12,19 @@ use std::time::Duration;
 
 use protocol_core::locked;
 
-/// What names of temporary files and folders begin with; `tempfile` adds random letters and digits.
+/// The prefixes of temporary files and folders. `tempfile` appends random letters and digits.
 const PREFIXES: [&str; 2] = [".tmp", ".side-by-side-"];
 const RANDOM_CHARACTERS: usize = 6;
 
-/// Cleaning up takes a moment, in which others wait: so often, and so long each time.
+/// The number of attempts to get the shared lock, which is briefly unavailable while another process cleans up.
 const ATTEMPTS: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The folders that this process holds until it ends.
 static HELD: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
 
-/// Keeps a folder from being cleaned up as long as the value lives. None where folders can't be locked: there
-/// nobody cleans up either.
+/// Protects a folder from cleanup until the returned file is dropped. Returns `None` if the folder can't be locked. On
+/// systems without folder locks, no process cleans up either.
 pub fn hold(folder: &Path) -> Option<File> {
     let opened = File::open(folder).ok()?;
     for _ in 0..ATTEMPTS {
@@ -36,7 +37,7 @@ pub fn hold(folder: &Path) -> Option<File> {
     None
 }
 
-/// Holds a folder until this process ends, and cleans it up first if nobody else holds it.
+/// Holds a folder until this process exits, and cleans it up first if no other process holds it.
 pub fn hold_until_the_end(folder: &Path) {
     let mut held = locked(&HELD);
     if !held.contains_key(folder) {
@@ -45,8 +46,8 @@ pub fn hold_until_the_end(folder: &Path) {
     }
 }
 
-/// Removes what killed processes left in a folder, unless a living one holds it. What can't be removed stays: it is in
-/// nobody's way but takes space.
+/// Removes the leftovers of killed processes from a folder, unless a running process holds it. Errors are ignored,
+/// because leftovers only waste space.
 pub fn remove_leftovers(folder: &Path) {
     let Ok(opened) = File::open(folder) else { return };
     if opened.try_lock().is_err() {
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leftovers_go_unless_someone_holds_their_folder() {
+    fn leftovers_are_removed_unless_the_folder_is_held() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path();
         let names = [".tmpAb12Cd", ".side-by-side-Ab12Cd", ".tmp-notes", "logs-server", "results.json"];
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn who_works_in_a_folder_finds_it_clean_and_keeps_it() {
+    fn holding_a_folder_cleans_it_once_and_then_protects_it() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(".tmpAb12Cd");
         std::fs::write(&file, "x").unwrap();

@@ -1,16 +1,16 @@
-//! How the name of a scenario or a protocol becomes part of a file's name: one rule for all files.
+//! Converts the name of a scenario or protocol to a file name, by the same rule for all files.
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes of a file's name that are used at most. File systems take 255, and some take a few of these for themselves.
+/// The maximum length of a file name in bytes. File systems allow 255, and some reserve a few of these.
 const LONGEST: usize = 240;
-/// What is left of a name that can't stay as it is, so that people still know the file.
+/// The number of characters kept from a name that has to be changed, so that the file stays recognisable.
 const KEPT: usize = 100;
 
-/// The name of a file for `name`, with its ending.
+/// Returns a file name for `name`, with the extension `ending`.
 ///
-/// A name of letters, digits, `.`, `_` and `-` stays as it is. Any other, and one that is too long, ends in a digest
-/// of the whole, so that two names never share a file, and none leads out of its folder.
+/// A name of letters, digits, `.`, `_` and `-` is unchanged. Any other name, or one that is too long, is sanitised and
+/// gets a digest of the original appended. Two names thus never share a file, and no name can escape its folder.
 pub fn file_name(name: &str, ending: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let fits = !name.is_empty() && name.len() + 1 + ending.len() <= LONGEST;
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn usual_names_stay_and_others_keep_apart() {
+    fn plain_names_are_unchanged_and_others_stay_distinct() {
         assert_eq!(file_name("high_load.raft-rs.0-load", "hlog"), "high_load.raft-rs.0-load.hlog");
         let long = "n".repeat(240);
         let (one, other) = (file_name(&format!("{long}.a"), "hlog"), file_name(&format!("{long}.b"), "hlog"));
@@ -40,7 +40,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_name_makes_one_of_a_file_in_its_folder(name in any::<String>()) {
+        fn every_name_yields_a_safe_file_name(name in any::<String>()) {
             let file = file_name(&name, "json");
             prop_assert!(file.len() <= LONGEST && !file.starts_with('.') && !file.contains(['/', '\\', ':']));
             prop_assert!(file.ends_with(".json"));

@@ -1,5 +1,4 @@
-//! How everything is written that has a path: whole under its name or not there, and into what is not a
-//! regular file.
+//! Writes output to a path: atomically for regular files, and directly for pipes and devices.
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{ErrorKind, Result as IoResult, Stdout, Write};
@@ -11,16 +10,16 @@ use super::FileError;
 use super::leftovers::hold;
 use crate::output::for_a_file;
 
-/// Paths that mean standard output. The second one would otherwise be replaced by a file where it leads to one.
+/// The paths that mean standard output. `/dev/stdout` would otherwise be replaced if it points to a regular file.
 const STANDARD_OUTPUT: [&str; 2] = ["-", "/dev/stdout"];
 
-/// Writes a file that is whole under its name, or not there: never half.
+/// Writes a file atomically, so that its name never refers to a partial file.
 ///
-/// The bytes go to a temporary file in the same folder, are synced, and take the name by a rename;
-/// then the folder is synced, so that the name survives a power cut too. The folder must exist.
+/// The bytes are written to a temporary file in the same folder, which is synced and renamed. The folder is then
+/// synced, so that the name also survives a power failure. The folder must exist.
 ///
-/// What is there and can't be replaced by a file is written into: a pipe, a terminal, `/dev/null`. A link stays one, and
-/// what it leads to is written. `-` is standard output; `./-` is a file of that name.
+/// Special files such as pipes, terminals and `/dev/null` are written directly. A symbolic link is kept, and its target
+/// is written. `-` means standard output, and `./-` is a file of that name.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     let mut writing = Writing::start(path)?;
     match writing.add(bytes).and_then(|()| writing.finish()) {
@@ -29,48 +28,49 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     }
 }
 
-/// Whether a path is written into as it is: then it takes one file, and its name is not that file's.
+/// Returns whether a path is written directly instead of being replaced. Such a path accepts only one file's content,
+/// and its name is not the name of that file.
 pub fn is_written_into(path: &Path) -> bool {
     is_standard_output(path) || path.metadata().is_ok_and(|there| !there.is_file() && !there.is_dir())
 }
 
-/// Whether a path means standard output.
+/// Returns whether a path means standard output.
 pub fn is_standard_output(path: &Path) -> bool {
     STANDARD_OUTPUT.iter().any(|name| path.as_os_str() == *name)
 }
 
-/// Whether writing failed because the reader closed the pipe, as `head` does: that is not a failure.
+/// Returns whether a write failed because the reader closed the pipe, as `head` does. This does not count as a failure.
 pub fn has_no_reader(error: &FileError) -> bool {
     matches!(error, FileError::Unwritable { source, .. } if source.kind() == ErrorKind::BrokenPipe)
 }
 
-/// A file being written, for what is too large to hold in memory. As [`write_atomically`] otherwise; dropped
-/// before its end it leaves nothing.
+/// A file that is written incrementally, for content too large to hold in memory. It otherwise behaves like
+/// [`write_atomically`]. Dropping it before `finish` leaves no file behind.
 pub struct Writing {
     path: PathBuf,
     to: Target,
 }
 
 enum Target {
-    /// Takes the name at the end. Its folder is held until then.
+    /// A temporary file that is renamed at the end. Its folder is held until then.
     Aside {
         file: NamedTempFile,
         name: PathBuf,
         _held: Option<File>,
     },
-    /// What is there and stays what it is.
+    /// An existing special file that is written directly.
     There(File),
     Standard(Stdout),
 }
 
 impl Writing {
-    /// Begins a file.
+    /// Starts writing to `path`.
     pub fn start(path: &Path) -> Result<Writing, FileError> {
         let to = Target::of(path).map_err(|source| FileError::Unwritable { path: path.into(), source })?;
         Ok(Writing { path: path.into(), to })
     }
 
-    /// Adds to it.
+    /// Appends bytes.
     pub fn add(&mut self, bytes: &[u8]) -> Result<(), FileError> {
         let written = match &mut self.to {
             Target::Aside { file, .. } => file.write_all(bytes),
@@ -80,7 +80,7 @@ impl Writing {
         written.map_err(|source| FileError::Unwritable { path: self.path.clone(), source })
     }
 
-    /// Ends it: only now it has its name.
+    /// Completes the file and gives it its final name.
     pub fn finish(self) -> Result<(), FileError> {
         let Writing { path, to } = self;
         to.finish().map_err(|source| FileError::Unwritable { path, source })
@@ -95,7 +95,7 @@ impl Target {
         if is_written_into(path) {
             return OpenOptions::new().write(true).open(path).map(Target::There);
         }
-        // A link to nothing yet has no other end to be written.
+        // A dangling link has no target to write, so the link itself is replaced.
         let name =
             if path.is_symlink() { path.canonicalize().unwrap_or_else(|_| path.into()) } else { path.into() };
         let folder = folder_of(&name);
@@ -127,7 +127,8 @@ fn folder_of(path: &Path) -> &Path {
     }
 }
 
-/// Temporary files are private by default; results are for others too, as far as the umask allows.
+/// Returns the permissions of an ordinary new file, which the umask restricts. Temporary files are private by default,
+/// but results are meant to be shared.
 #[cfg(unix)]
 fn permissions_of_a_plain_file() -> Option<Permissions> {
     Some(std::os::unix::fs::PermissionsExt::from_mode(0o666))
@@ -138,7 +139,7 @@ fn permissions_of_a_plain_file() -> Option<Permissions> {
     None
 }
 
-/// Makes a rename last. Where folders can't be opened or synced there is nothing more to do.
+/// Makes a rename durable. It does nothing on systems that can't open or sync folders.
 fn sync_folder(folder: &Path) -> IoResult<()> {
     if cfg!(not(unix)) {
         return Ok(());

@@ -1,5 +1,5 @@
-//! Everything that the rules look at, taken from results as they are on disk: one set of facts for the measured
-//! phase of real time, and one for each combination of virtual time.
+//! The input of the rules, extracted from stored results: one set of facts for the measured phase in real time, and one
+//! for each cell in virtual time.
 
 use std::collections::BTreeMap;
 
@@ -16,61 +16,63 @@ use crate::row::Row;
 use crate::scenario::StorageConfig;
 use crate::scenario::plan::{Clock, EventLoad, Work};
 
-/// What the rules look at. A rule whose numbers are not known finds nothing.
+/// The measurements that the rules examine. A rule finds nothing if a value that it needs is unknown.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Facts {
-    /// Which numbers these are, as evidence names them: `steady phase`, `lan, 3 replicas, 64 clients`.
+    /// The origin of these numbers, as shown in evidence: `steady phase`, `lan, 3 replicas, 64 clients`.
     pub source: String,
-    /// The combination of a plan of virtual time that they are of; none in real time.
+    /// The virtual-time cell that the facts describe, or `None` in real time.
     pub cell: Option<Cell>,
     /// The library behind the protocol.
     pub implementation: String,
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// Bytes of a command's payload.
     pub payload_bytes: f64,
     /// Whether replicas keep logs that they flush.
     pub has_log: bool,
-    /// What replicas agree on; none of a protocol that is not registered.
+    /// The kind of order that replicas agree on, or `None` for a protocol that is not registered.
     pub order: Option<Order>,
     /// The protocol's tunables with their values.
     pub knobs: Vec<Knob>,
-    /// Failure-detection times in force.
+    /// The effective failure-detection times.
     pub timing: Option<TimingUsed>,
-    /// Whether that is not the scenario's.
+    /// Whether the protocol uses its own times instead of the scenario's.
     pub keeps_own_timing: bool,
-    /// Why no command was served, of a run that failed because none was.
+    /// The failure reason, if the run failed because no command was served.
     pub not_served: Option<String>,
-    /// There and back over the slowest link, in nanoseconds; 0 where no delay is set, none where it is not known.
+    /// The round-trip time of the slowest link, in nanoseconds. It is 0 if no delay is set, and `None` if it is
+    /// unknown.
     pub round_trip_ns_max: Option<f64>,
     /// See [`ClusterConduct::consensus_floor_ns`].
     pub consensus_floor_ns: Option<f64>,
-    /// There and back between clients and the leader.
+    /// The round-trip time between clients and the leader.
     pub client_round_trip_ns: f64,
     /// Commits per second.
     pub commits_per_s: Option<f64>,
-    /// Requests under way at once: the clients of a closed loop; of an open one rate times response, by Little's
-    /// law.
+    /// The number of requests in flight: the clients of a closed loop, or rate times response time in an open loop
+    /// (Little's law).
     pub in_flight: Option<f64>,
-    /// Whether requests come when they are due, whatever was answered.
+    /// Whether requests are sent on schedule, regardless of responses.
     pub is_open_loop: bool,
-    /// Length of what was measured, in seconds.
+    /// The duration of the measurement, in seconds.
     pub measured_s: Option<f64>,
     /// Median response at clients, in nanoseconds.
     pub response_ns_p50: Option<f64>,
-    /// 99th percentile of the same.
+    /// The 99th percentile of the response time.
     pub response_ns_p99: Option<f64>,
-    /// From a replica taking a command up until it knew of its commit: the mean in real time, the median in virtual.
+    /// The time from when a replica accepted a command until it learnt of the commit: the mean in real time, the median
+    /// in virtual time.
     pub consensus_ns: Option<f64>,
-    /// Mean time from the client until a replica took the command up.
+    /// The mean time from the client's send until a replica accepted the command.
     pub submission_ns: Option<f64>,
     /// Mean time of a flush that a commit waits for.
     pub fsync_ns: Option<f64>,
-    /// Commands in a proposal, mean.
+    /// The mean number of commands per proposal.
     pub commands_per_proposal: Option<f64>,
     /// Protocol messages per commit.
     pub messages_per_commit: Option<f64>,
-    /// The same over the least that any protocol of its kind can do with such proposals.
+    /// Messages per commit divided by the theoretical minimum for this kind of protocol and proposal size.
     pub messages_over_floor: Option<f64>,
     /// Flushes of all replicas per commit.
     pub syncs_per_commit: Option<f64>,
@@ -78,61 +80,61 @@ pub struct Facts {
     pub heartbeats_per_s: Option<f64>,
     /// Heap allocations per commit.
     pub allocations_per_commit: Option<f64>,
-    /// What earlier runs of the same took, as a median; none without a history of it.
+    /// The median allocations per commit of earlier runs of the same protocol and scenario, or `None` without a
+    /// history.
     pub allocations_usual: Option<f64>,
-    /// From the leader's loss until a command sent then was committed.
+    /// The time from the loss of the leader until a command sent then was committed.
     pub recovery_ns: Option<f64>,
-    /// How the cluster behaved.
+    /// Observations of the cluster's behaviour.
     pub conduct: Option<ClusterConduct>,
     /// Share of all cores that were busy.
     pub cpu_machine_share: Option<f64>,
-    /// CPU time of this process over time.
+    /// The CPU use of this process, in cores.
     pub cpu_process_cores: Option<f64>,
-    /// CPU time of the cluster's thread over time.
+    /// The CPU use of the cluster's thread, in cores.
     pub cluster_thread_cores: Option<f64>,
-    /// Lower end of the interval of memory's growth, in bytes per second.
+    /// The lower end of the confidence interval of memory growth, in bytes per second.
     pub memory_growth_lower_bytes_per_s: Option<f64>,
-    /// What one link can carry, in bytes per second; none without a limit.
+    /// The bandwidth of one link in bytes per second, or `None` if it is unlimited.
     pub bandwidth_bytes_per_s: Option<f64>,
-    /// Time that threads of this process waited for a core, over time.
+    /// The time that this process's threads waited for a core, divided by the elapsed time.
     pub run_delay_share: Option<f64>,
     /// Share of the offered load that the generator sent.
     pub achieved_over_offered: Option<f64>,
     /// Commits per second in the best interval of a rising load.
     pub maximum_per_s: Option<f64>,
-    /// The same among intervals that held the target.
+    /// The highest commit rate that met the latency target.
     pub optimal_per_s: Option<f64>,
     /// Shares of CPU time by kind of work, from a profile; empty without one.
     pub work_shares: BTreeMap<String, f64>,
-    /// Where in the code that is.
+    /// The functions that the profiles point to.
     pub places: Places,
 }
 
-/// Where in the code something is done: of each the first few functions, as profiles name them. Empty without a
-/// profile.
+/// The top few functions for each kind of work, as profiles name them. The lists are empty without a profile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Places {
-    /// Where the protocol's own CPU time goes.
+    /// The functions with the most of the protocol's own CPU time.
     pub protocol: Vec<Evidence>,
-    /// Where messages are encoded and decoded.
+    /// The functions that encode and decode messages.
     pub encoding: Vec<Evidence>,
-    /// Where memory is taken.
+    /// The functions that allocate memory.
     pub allocations: Vec<Evidence>,
 }
 
-/// What is known beside the results of a run.
+/// Information beyond the results of a run: its profiles and the history.
 #[derive(Clone, Debug, Default)]
 pub struct Background {
     /// Shares of CPU time by kind of work, by protocol and scenario, from the profiles in the run's folder.
     pub work_shares: BTreeMap<(String, String), BTreeMap<String, f64>>,
-    /// Where in the code that is, by protocol and scenario.
+    /// The functions that the profiles point to, by protocol and scenario.
     pub places: BTreeMap<(String, String), Places>,
     /// Medians of earlier runs' metrics, by protocol and scenario.
     pub usual: BTreeMap<(String, String), BTreeMap<String, f64>>,
 }
 
 impl Facts {
-    /// All sets of facts of a result. `descriptor` is the protocol's; without it nothing is known of its tunables.
+    /// Returns all sets of facts of a result. Without the protocol's `descriptor`, the facts include no tunables.
     pub fn of_result(
         result: &ScenarioResult,
         descriptor: Option<&Descriptor>,
@@ -163,7 +165,7 @@ impl Facts {
         }
     }
 
-    /// What is the same for all combinations.
+    /// Returns the facts that all cells share.
     fn of_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
         let (result, scenario) = (&row.result, &row.scenario);
         Facts {
@@ -182,7 +184,7 @@ impl Facts {
         }
     }
 
-    /// Links as the scenario sets them, for a run that does not report how its cluster behaved.
+    /// Adds the link delays from the scenario, for a run that does not report its cluster's behaviour.
     fn with_links_of(self, row: &Row) -> Facts {
         let scenario = &row.scenario;
         let round_trip_ns_max = match &row.work {
@@ -197,7 +199,7 @@ impl Facts {
         Facts { round_trip_ns_max, ..self }
     }
 
-    /// What is known of links and timing by how the cluster behaved.
+    /// Adds the link delays and timing that the cluster reported.
     fn with_conduct(self, conduct: &ClusterConduct) -> Facts {
         Facts {
             timing: Some(conduct.timing),
@@ -267,9 +269,9 @@ impl Facts {
             memory_growth_lower_bytes_per_s: result
                 .metric("memory_growth_bytes_per_s")
                 .and_then(|metric| metric.lower),
-            // The phase's own is exact over the phase; samples cover what lies within it.
-            // Where the machine's stalls are left out of the numbers, waits for a core are not a symptom. Those for the next
-            // period of a CPU quota are one of their own.
+            // Prefer the phase's own run delay, which is exact; samples cover only the periods that lie within the
+            // phase. Waiting for a core is not a symptom if the machine's stalls are excluded from the numbers. Waiting
+            // for the next period of a CPU quota is a separate symptom.
             run_delay_share: match result.left_out_share().or(result.throttled_share()) {
                 Some(_) if result.disturbed.is_empty() => None,
                 _ => value("run_delay_ratio").or_else(|| value("run_delay_share")),
@@ -282,7 +284,7 @@ impl Facts {
         }
     }
 
-    /// What real and virtual time count alike.
+    /// Adds the costs that real and virtual time both count.
     fn with_costs(self, metrics: &[Metric]) -> Facts {
         let value = value_in(metrics);
         Facts {
@@ -296,20 +298,20 @@ impl Facts {
         }
     }
 
-    /// The tunables of a role.
+    /// Returns the tunables with this role.
     pub fn knobs_of(&self, role: Role) -> impl Iterator<Item = &Knob> {
         self.knobs.iter().filter(move |knob| knob.role == role)
     }
 
-    /// Response at least, over these links: consensus and the way to the leader and back. None when no delay is
-    /// set: then whatever a response takes is work.
+    /// Returns the minimum response time over these links: consensus plus the round trip to the leader. Returns `None`
+    /// if no delay is set, in which case the whole response time is processing.
     pub fn response_floor_ns(&self) -> Option<f64> {
         self.consensus_floor_ns.map(|floor| floor + self.client_round_trip_ns)
     }
 
-    /// Bytes per second over the busiest link: the replica that sent most, over its links to all others. It takes
-    /// replicas to send alike to each of their peers, as leaders do; one that favours a peer has a busier link
-    /// than this says.
+    /// Estimates the bytes per second on the busiest link by dividing the traffic of the busiest sender among its
+    /// links. This assumes that a replica sends equally to all peers, as leaders do. If a replica favours one peer, the
+    /// estimate is too low.
     pub fn busiest_link_bytes_per_s(&self) -> Option<f64> {
         let links = self.replicas.checked_sub(1).filter(|&links| links > 0)? as f64;
         let seconds = self.measured_s.filter(|&seconds| seconds > 0.0)?;
@@ -318,7 +320,7 @@ impl Facts {
     }
 }
 
-/// Metrics by name; NaN counts as absent.
+/// Returns a function that looks up metrics by name. Values that are not finite count as absent.
 fn value_in(metrics: &[Metric]) -> impl Fn(&str) -> Option<f64> {
     move |name| {
         let found = metrics.iter().find(|metric| metric.name == name)?;
@@ -330,14 +332,14 @@ fn little(rate_per_s: Option<f64>, response_ns: Option<f64>) -> Option<f64> {
     Some(rate_per_s? * response_ns? / 1e9)
 }
 
-/// The best rate that held the target, in the ramp or in the search for the knee.
+/// Returns the highest rate that met the latency target, in the ramp or in the search for the knee.
 fn best_that_held(summary: &ThroughputSummary) -> Option<f64> {
     let rates = summary.optimal_per_s.into_iter().chain(summary.knee.sustainable_per_s);
     rates.max_by(f64::total_cmp)
 }
 
-/// The combination of a plan whose time-outs are the first that can be too short: the place with the slowest links,
-/// the largest cluster and the most clients. None of other work.
+/// Returns the cell in which timeouts are the first to be too short: the topology with the slowest links, the largest
+/// cluster and the most clients. Returns `None` unless the work is `Work::Exact`.
 fn slowest_cell(work: &Work) -> Option<Cell> {
     let Work::Exact(plan) = work else { return None };
     let replicas = *plan.replicas.iter().max()?;
@@ -347,8 +349,8 @@ fn slowest_cell(work: &Work) -> Option<Cell> {
     Some(Cell { topology: topology.clone(), replicas, load })
 }
 
-/// There and back over the slowest link of a built-in topology, in nanoseconds; none for one of a file, which is not
-/// read here.
+/// Returns the round-trip time of the slowest link of a built-in topology, in nanoseconds. Returns `None` for a
+/// topology file, which is not read here.
 fn slowest_round_trip_ns(topology: &str, replicas: usize) -> Option<f64> {
     let topology = crate::topology::built_in(topology).ok()?;
     Some(2.0 * topology.largest_one_way(replicas).as_nanos() as f64)

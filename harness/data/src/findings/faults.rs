@@ -1,4 +1,4 @@
-//! What single faults did to a cluster, whether each had its own cluster or they shared a timeline.
+//! The effects of individual faults, whether each had its own cluster or they shared a timeline.
 
 use crate::results::FaultResult;
 use crate::row::Row;
@@ -11,11 +11,11 @@ pub(super) struct LeaderFault<'a> {
     pub(super) episode: &'a FaultResult,
     pub(super) lasted_ns: Option<f64>,
     pub(super) outage_ns: f64,
-    /// Of a fault of the disk, whether another replica led before it ended.
+    /// For a disk fault, whether another replica became leader before the fault ended.
     pub(super) is_replaced: Option<bool>,
 }
 
-/// The episodes of a row, each with its results.
+/// Returns the episodes of a row, each with its results.
 pub(super) fn measured(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult)> {
     let with_results = |episode: Episode| {
         let found = row.faults.iter().find(|fault| fault.fault == episode.name)?;
@@ -24,18 +24,18 @@ pub(super) fn measured(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult
     row.episodes().into_iter().filter_map(with_results)
 }
 
-/// A metric of an episode; NaN counts as absent.
+/// Returns a metric of an episode. A value that is not finite counts as absent.
 pub(super) fn metric(fault: &FaultResult, name: &str) -> Option<f64> {
     let found = fault.metrics.iter().find(|metric| metric.name == name)?;
     Some(found.value).filter(|value| value.is_finite())
 }
 
-/// How long no request was served after the leader's first crash, in the median cycle.
+/// Returns the outage after the first crash of the leader, in the median cycle.
 pub(super) fn outage_after_crash(row: &Row) -> Option<f64> {
     Some(at_leader(row, EventKind::Fault(FaultKind::Crash)).first()?.outage_ns)
 }
 
-/// The faults of one kind that hit a leader.
+/// Returns the faults of one kind that hit the leader and were the only event of their episode.
 pub(super) fn at_leader(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> {
     let mut all = Vec::new();
     for (episode, found) in measured(row) {

@@ -1,40 +1,40 @@
-//! What a rule found.
+//! The findings that rules produce.
 
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
 use crate::results::{Bottleneck, Cell, Change, Confidence, Effect, Evidence, Resource, Severity};
 
-/// What a rule found in one set of facts.
+/// A problem that a rule found in one set of facts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Finding {
-    /// The rule, which has a page of explanation.
+    /// The name of the rule, which has a page of explanation.
     pub rule: &'static str,
-    /// The combination that it was found in; see [`Facts::cell`].
+    /// The cell in which the problem was found; see [`Facts::cell`].
     pub cell: Option<Cell>,
-    /// Of what there was not enough.
+    /// The resource that was scarce.
     pub resource: Resource,
-    /// How much it matters.
+    /// The importance of the problem.
     pub severity: Severity,
-    /// Which share of the throughput, the response or the cost that it is about it takes, 0 to 1: what fixing
-    /// it could bring at most.
+    /// The share (0 to 1) of the throughput, response time or cost that the problem accounts for. A fix can gain at
+    /// most this much.
     pub impact: f64,
-    /// How sure the rule is of the cause.
+    /// The rule's confidence in the cause.
     pub confidence: Confidence,
-    /// What was seen and what it means, in a sentence.
+    /// A sentence with the observation and its meaning.
     pub reason: String,
-    /// Numbers that the reason rests on, the one with a threshold first.
+    /// The numbers that support the reason. The number with a threshold comes first.
     pub evidence: Vec<Evidence>,
-    /// What to do; none for a symptom, whose cause another rule has to find.
+    /// The recommended change. It is `None` for a symptom, whose cause another rule has to find.
     pub change: Option<Change>,
-    /// Other settings that have to change with it.
+    /// Other settings that have to change together with the recommended one.
     pub with: BTreeMap<String, f64>,
-    /// What it should bring, where simple arithmetic says so.
+    /// The expected effect of the change, if simple arithmetic predicts it.
     pub expected: Option<Effect>,
 }
 
 impl Finding {
-    /// A symptom: more is added by the rules that know more.
+    /// Creates a finding without a change, which is a symptom. Rules add details with the builder methods.
     pub fn new(rule: &'static str, resource: Resource, severity: Severity, reason: String) -> Self {
         Finding {
             rule,
@@ -51,47 +51,47 @@ impl Finding {
         }
     }
 
-    /// With what it takes, as a share.
+    /// Sets the impact, clamped to a share from 0 to 1.
     pub fn impact(self, share: f64) -> Self {
         Finding { impact: if share.is_finite() { share.clamp(0.0, 1.0) } else { 0.0 }, ..self }
     }
 
-    /// With how sure the rule is.
+    /// Sets the confidence.
     pub fn confidence(self, confidence: Confidence) -> Self {
         Finding { confidence, ..self }
     }
 
-    /// With what to do.
+    /// Sets the recommended change.
     pub fn change(self, change: Change) -> Self {
         Finding { change: Some(change), ..self }
     }
 
-    /// With what it should bring.
+    /// Sets the expected effect.
     pub fn expected(self, expected: Option<Effect>) -> Self {
         Finding { expected, ..self }
     }
 
-    /// With a number from these facts; `threshold` is its limit.
+    /// Adds a value from `facts` as evidence, with the threshold that it was compared with.
     pub fn seen(mut self, facts: &Facts, what: &str, value: f64, threshold: Option<f64>, unit: &str) -> Self {
         let source = facts.source.clone();
         self.evidence.push(Evidence { what: what.into(), value, threshold, unit: unit.into(), source });
         self
     }
 
-    /// With functions of a profile as evidence.
+    /// Adds functions from a profile as evidence.
     pub fn functions(mut self, functions: &[Evidence]) -> Self {
         self.evidence.extend_from_slice(functions);
         self
     }
 
-    /// With a setting as evidence.
+    /// Adds a setting as evidence.
     pub fn set(mut self, name: &str, value: f64) -> Self {
         let (unit, source) = (name.rsplit('_').next().unwrap_or_default().into(), "settings".into());
         self.evidence.push(Evidence { what: name.into(), value, threshold: None, unit, source });
         self
     }
 
-    /// As results keep it.
+    /// Converts the finding to the form that results store.
     pub fn bottleneck(&self) -> Bottleneck {
         let first = self.evidence.first();
         Bottleneck {
@@ -107,21 +107,21 @@ impl Finding {
     }
 }
 
-/// An effect by arithmetic on what was measured.
+/// Returns an effect whose ratio was calculated from measurements, or `None` unless both ends are positive and finite.
 pub fn by_arithmetic(metric: &str, (lower, upper): (f64, f64), basis: &str) -> Option<Effect> {
     let (lower, upper) = (lower.min(upper), lower.max(upper));
-    // The middle of a ratio is that of its logarithm.
+    // The midpoint of two ratios is their geometric mean.
     let ratio = (lower * upper).sqrt();
     let is_one = [lower, upper, ratio].iter().all(|number| number.is_finite() && *number > 0.0);
     is_one.then(|| Effect { metric: metric.into(), ratio, lower, upper, basis: basis.into() })
 }
 
-/// The most that a change can bring. How much of it comes true is for a trial to say.
+/// Returns the best possible effect of a change. Only a trial can show how much of it is achieved.
 pub fn at_best(metric: &str, ratio: f64, condition: &str) -> Option<Effect> {
     by_arithmetic(metric, (ratio, ratio), &format!("the best case, in which {condition}"))
 }
 
-/// A time as people read it.
+/// Formats a time given in nanoseconds for display.
 pub fn time(ns: f64) -> String {
     match ns {
         ns if ns >= 1e9 => format!("{:.2} s", ns / 1e9),

@@ -1,7 +1,8 @@
-//! What held a result back: rules look at its facts, and each finds a bottleneck or nothing. Pure.
+//! Finds the bottlenecks of a result. Each rule is a pure function that examines the result's facts and finds a
+//! bottleneck or nothing.
 //!
-//! The rules are in the core because every result stores its bottlenecks. Advice, which ranks and tries the changes that they
-//! suggest, is a tool.
+//! The rules are in the core because every result stores its bottlenecks. The tool `advise` ranks and tries the changes
+//! that the rules suggest.
 
 mod facts;
 mod faults;
@@ -27,18 +28,19 @@ use rules::{idle_after_failure, is_affordable_linger, long_life, quota, stalled_
 use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
 use crate::row::Row;
 
-/// What held a result back, the gravest first. If the generator fell behind, only that is reported.
+/// Returns the bottlenecks of a result, the most severe first. If the generator fell behind, only that is reported.
 pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
     let mut found: Vec<Bottleneck> = findings(&result.clone().into(), descriptor, &Background::default())
         .iter()
         .map(Finding::bottleneck)
         .collect();
-    // Stable: within a severity, in the order of the rules.
+    // The sort is stable, so findings of equal severity stay in the order of the rules.
     found.sort_by_key(|found| Reverse(found.severity));
     found
 }
 
-/// What the rules find in a row: of each rule and change once, where it matters most.
+/// Returns the findings for a row. Of several findings with the same rule and change, only the one with the highest
+/// impact is kept.
 pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::new();
     let facts = Facts::of_row(row, descriptor, background);
@@ -52,7 +54,7 @@ pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Backgro
             None => kept.push(found),
         }
     }
-    // A guess is left out next to a certain cause of the same shortage.
+    // Drop low-confidence findings for a resource that already has a high-confidence cause.
     let sure: Vec<_> = kept
         .iter()
         .filter(|found| found.change.is_some() && found.confidence == Confidence::High)
@@ -62,7 +64,7 @@ pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Backgro
     kept
 }
 
-/// Whether two findings are of the same rule, about the same.
+/// Returns whether two findings have the same rule, resource and tunable.
 fn is_same(a: &Finding, b: &Finding) -> bool {
     let tunable = |found: &Finding| match &found.change {
         Some(Change::Setting { name, .. }) => Some(name.clone()),

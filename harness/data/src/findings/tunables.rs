@@ -1,4 +1,4 @@
-//! Tunables of a protocol with their values, in the units that rules count in.
+//! The tunables of a protocol with their values, and conversions to the units that the rules use.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,14 @@ use protocol_core::{Descriptor, Role, Settings};
 
 use crate::results::Change;
 
-/// A tunable as it was set.
+/// A protocol's tunable with its current value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Knob {
-    /// Name, its unit at the end.
+    /// The name, which ends in the unit.
     pub name: String,
-    /// What it is for.
+    /// The purpose of the tunable.
     pub role: Role,
-    /// Value in force.
+    /// The effective value.
     pub value: f64,
     /// Value when it is not set.
     pub default: f64,
@@ -21,7 +21,8 @@ pub struct Knob {
     pub range: (f64, f64),
 }
 
-/// The tunables of a protocol under these settings; none where the settings are not the protocol's.
+/// Returns the tunables of a protocol under these settings. The list is empty if the settings are invalid for the
+/// protocol.
 pub fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<Knob> {
     let Ok(settings) = Settings::checked(values.clone(), descriptor) else { return Vec::new() };
     let knob = |tunable: &protocol_core::Tunable| Knob {
@@ -35,7 +36,7 @@ pub fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<Kno
 }
 
 impl Knob {
-    /// How many commands it lets through at once, of a tunable that limits batches.
+    /// Returns the number of commands that fit in a batch, for a tunable that limits batches.
     pub fn commands(&self, payload_bytes: f64) -> f64 {
         if self.name.ends_with("_bytes") {
             (self.value / payload_bytes.max(1.0)).floor().max(1.0)
@@ -44,7 +45,7 @@ impl Knob {
         }
     }
 
-    /// Its value as a time in nanoseconds; none when its unit is not a unit of time.
+    /// Returns the value in nanoseconds, or `None` if its unit is not a unit of time.
     pub fn nanoseconds(&self) -> Option<f64> {
         let unit = self.name.rsplit('_').next()?;
         let scale = match unit {
@@ -57,18 +58,19 @@ impl Knob {
         Some(self.value * scale)
     }
 
-    /// A time in this tunable's unit, in whole units that its range allows; none when its unit is none of time.
+    /// Converts a time to this tunable's unit, rounded up and clamped to its range. Returns `None` if the unit is not a
+    /// unit of time.
     pub fn of_nanoseconds(&self, ns: f64) -> Option<f64> {
         let one = Knob { value: 1.0, ..self.clone() }.nanoseconds()?;
         Some(self.within((ns / one).ceil()))
     }
 
-    /// The nearest value that its range allows.
+    /// Clamps `value` to the tunable's range.
     pub fn within(&self, value: f64) -> f64 {
         value.clamp(self.range.0, self.range.1)
     }
 
-    /// Setting it to another value.
+    /// Returns the change that sets this tunable to `to`.
     pub fn change_to(&self, to: f64) -> Change {
         Change::Setting { name: self.name.clone(), from: self.value, to }
     }

@@ -1,11 +1,13 @@
-//! Where logs are: a flush has to reach a disk, and the usual folder for temporary files is in memory on many systems.
+//! Chooses folders for logs. A flush has to reach a disk, but the default temporary folder is in memory on many
+//! systems.
 
 use std::io;
 use std::path::Path;
 
 use tempfile::TempDir;
 
-/// The name of the file system in memory that a folder is on; none on a disk, or where the system does not say.
+/// Returns the name of the in-memory file system that holds `folder`, or `None` if the folder is on a disk or the
+/// system does not report it.
 pub fn in_memory(folder: &Path) -> Option<&'static str> {
     #[cfg(target_os = "linux")]
     {
@@ -22,7 +24,7 @@ pub fn in_memory(folder: &Path) -> Option<&'static str> {
     }
 }
 
-/// The room that is left where a folder is; none where the system does not say.
+/// Returns the free space of the file system that holds `folder`, or `None` if the system does not report it.
 pub fn free_bytes(folder: &Path) -> Option<u64> {
     let found = rustix::fs::statvfs(folder).ok()?;
     Some(found.f_bavail.saturating_mul(found.f_frsize))
@@ -35,7 +37,8 @@ pub fn folder_in_memory() -> Option<TempDir> {
     (in_memory(shared).is_some() && free_bytes(shared)? >= ROOM).then(|| tempfile::tempdir_in(shared).ok())?
 }
 
-/// A temporary folder for logs: beside this program where the usual one is in memory.
+/// Creates a temporary folder for logs. If the default temporary folder is in memory, it is created next to this
+/// program.
 pub fn log_folder() -> io::Result<TempDir> {
     let usual = tempfile::tempdir()?;
     if in_memory(usual.path()).is_none() {

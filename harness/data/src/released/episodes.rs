@@ -1,5 +1,5 @@
-//! The work of a result that comes without its plan. Its scenario can't hold every event or number of groups, but the
-//! result names those that ran.
+//! Reconstructs the work of a result that has no plan. A scenario can't represent every event or number of groups, but
+//! the result names those that ran.
 
 use crate::results::ScenarioResult;
 use crate::results::topic::groups_in;
@@ -10,7 +10,8 @@ use crate::summary::LIFE_COMMANDS;
 const TARGETS: [FaultTarget; 4] =
     [FaultTarget::Leader, FaultTarget::Follower, FaultTarget::Minority, FaultTarget::Majority];
 
-/// What the scenario says, unless the result shows that something else ran. The events of a timeline are lost.
+/// Returns the scenario's work, unless the result shows that something else ran. The events of a timeline can't be
+/// recovered.
 pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
     match Work::from(&result.scenario) {
         Work::Resources if result.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
@@ -30,7 +31,7 @@ pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
     }
 }
 
-/// The event of this name, with every default.
+/// Returns the event with this name, with default values.
 fn event_named(name: &str) -> Option<Event> {
     let state_mb = name.strip_suffix("mb").and_then(|rest| rest.rsplit_once('_')?.1.parse().ok());
     let targets = || [None].into_iter().chain(TARGETS.map(Some));
@@ -53,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_without_its_plan_is_about_the_events_that_it_names() {
+    fn work_is_reconstructed_from_the_fault_names_of_a_result() {
         for (faults, topic) in [
             ("{ kind = 'add_member' }, { kind = 'move_leader' }", Topic::Members),
             ("{ kind = 'join', state_mb = 3 }", Topic::Joining),

@@ -1,5 +1,5 @@
-//! From a stored name back to its key. Results, histories, policies and findings hold only the names of metrics, and no
-//! other file takes such a name apart.
+//! Parses stored metric names into keys. Results, histories, policies and findings hold only the names of metrics, and
+//! no other file parses them.
 
 use std::str::FromStr;
 
@@ -12,7 +12,7 @@ const VARIANTS: [Variant; 5] =
     [Variant::Plain, Variant::OutsideStalls, Variant::OverFloor, Variant::Lowest, Variant::Highest];
 
 impl Key {
-    /// What a name means. Every name has a key that writes the same name, if need be with an unknown quantity.
+    /// Parses a metric's name. The key always formats back to the same name, with an unknown quantity if necessary.
     pub fn of(name: &str) -> Key {
         if let Some(quantity) = Quantity::named(name) {
             return quantity.into();
@@ -20,14 +20,14 @@ impl Key {
         parsed(name).filter(|key| key.name() == name).unwrap_or_else(|| unknown(name))
     }
 
-    /// The name of the [shown](Key::shown) key, as a part of the stored name.
+    /// Returns the name of the [shown](Key::shown) key, as a slice of the stored name.
     pub(crate) fn shown_name(name: &str) -> &str {
         name.strip_suffix(OUTSIDE_STALLS).unwrap_or(name)
     }
 }
 
 impl Knob {
-    /// The metric and the knob in a name that [`name_of`](Knob::name_of) made.
+    /// Splits a name created by [`name_of`](Knob::name_of) into the metric's name and the knob.
     pub fn in_name(name: &str) -> Option<(&str, Knob)> {
         let (metric, _) = name.rsplit_once(Knob::WITH_DOUBLE)?;
         Some((metric, Knob::ALL.into_iter().find(|knob| knob.name_of(metric) == name)?))
@@ -47,7 +47,7 @@ fn parsed(name: &str) -> Option<Key> {
     Some(Key { part, doubled, ..key })
 }
 
-/// The longest declared quantity that a name ends in, with what stands before it.
+/// Finds the longest declared quantity at the end of `name`, and parses the prefix before it.
 fn declared(name: &str) -> Option<Key> {
     let cuts = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
     let mut cuts = [("", name)].into_iter().chain(cuts);
@@ -89,14 +89,15 @@ fn part(prefix: &str) -> Part {
     numbered.unwrap_or_else(|| Part::Episode(prefix.into()))
 }
 
-/// Of a text that ends in `WORD_NUMBER`, what stands before that, and the number.
+/// Splits a text that ends in `WORD_NUMBER` into the preceding text and the number.
 fn ending_in<'a, T: FromStr>(text: &'a str, word: &str) -> Option<(&'a str, T)> {
     let (before, number) = text.rsplit_once('_')?;
     let (before, last) = before.rsplit_once('_').unwrap_or(("", before));
     Some((before, number.parse().ok().filter(|_| last == word)?))
 }
 
-/// Advice and external programs have numbers of their own, of which those that end in `_share` are shown in per cent.
+/// Returns the key of an undeclared metric. Advice and external programs have their own metrics, and those that end in
+/// `_share` are shown in per cent.
 fn unknown(name: &str) -> Key {
     Key::from(if name.ends_with("_share") { &Quantity::UNKNOWN_SHARE } else { &Quantity::UNKNOWN })
         .about(name)
@@ -198,7 +199,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_name_is_written_as_it_was_read(
+        fn any_name_round_trips_through_its_key(
             name in "(_|@|é|07|3|groups|replicas|clients|rate|_max|cores|_sent_per_commit|_growth_exponent|_with_double_rate){0,8}",
         ) {
             prop_assert_eq!(Key::of(&name).name(), name);

@@ -1,4 +1,4 @@
-//! Rows of results that came without their plans: those of an old file, or of a released function.
+//! Converts results without plans to rows. Such results come from old files and from released functions.
 
 use super::episodes::work_that_ran;
 use super::failure::served_nothing;
@@ -16,7 +16,7 @@ impl From<ScenarioResult> for Row {
 }
 
 impl ScenarioResult {
-    /// Whether each of its replicas ran in a process of its own.
+    /// Returns whether each replica ran in its own process.
     pub(crate) fn is_placed(&self) -> bool {
         Place::in_name(&self.protocol).is_some()
     }

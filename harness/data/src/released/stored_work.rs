@@ -1,4 +1,4 @@
-//! The work of a plan as results and receipts store it: what their scenarios can't hold.
+//! The stored form of a plan's work in results and receipts. It holds the parts that a scenario can't represent.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -53,12 +53,12 @@ impl From<&Row> for StoredWork {
 }
 
 impl StoredWork {
-    /// The work of a row, if its scenario alone does not say it.
+    /// Returns the work of a row, if its scenario alone does not describe it.
     pub fn beyond_scenario(row: &Row) -> Option<StoredWork> {
         (row.work != Work::from(&row.scenario) || row.deployment.is_some()).then(|| StoredWork::from(row))
     }
 
-    /// The machines that it was done on.
+    /// Returns the machines of the simulated clusters, if any.
     pub fn deployment(&self) -> Option<Deployment> {
         match self {
             StoredWork::Loads { deployment } | StoredWork::Events { deployment, .. } => deployment.clone(),
@@ -66,7 +66,8 @@ impl StoredWork {
         }
     }
 
-    /// The whole work, with what the scenario beside it says; none if the two contradict each other.
+    /// Combines the stored work with its scenario into the complete work, or returns `None` if the two contradict each
+    /// other.
     pub fn under(&self, scenario: &Scenario) -> Option<Work> {
         match (self.clone(), Work::from(scenario)) {
             (StoredWork::Events { faults, timeline, .. }, Work::Events { load, .. }) => {

@@ -1,4 +1,4 @@
-//! Advice as plain data: what to change, why, what it should bring, and whether that was tried.
+//! Advice as plain data: the recommended changes, their reasons, their expected effects, and the results of trials.
 
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
@@ -223,7 +223,7 @@ pub struct Withheld {
 }
 
 impl Status {
-    /// How many blocks of its trial were disturbed, by why; none where no trial came to a verdict.
+    /// Returns the number of disturbed blocks in the trial for each cause, or `None` if no trial reached a verdict.
     pub fn disturbed(&self) -> Option<&BTreeMap<String, usize>> {
         match self {
             Status::Verified { disturbed, .. }
@@ -236,13 +236,13 @@ impl Status {
 }
 
 impl Cell {
-    /// The one that was counted.
+    /// Returns the topology, size and load of a measured cell.
     pub fn of(cell: &ExactCell) -> Cell {
         let load = cell.offered_per_s.map_or(CellLoad::Clients(cell.clients), CellLoad::RatePerS);
         Cell { topology: cell.topology.clone(), replicas: cell.replicas, load }
     }
 
-    /// Whether its requests come when they are due, whatever was answered.
+    /// Returns whether requests are sent on schedule, regardless of responses.
     pub fn is_open_loop(&self) -> bool {
         matches!(self.load, CellLoad::RatePerS(_))
     }

@@ -1,4 +1,4 @@
-//! How a cluster behaved while it was measured, beyond what a commit cost and took: what advice looks at.
+//! Observations of a cluster's behaviour during a measurement, beyond cost and latency. The advice rules read them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

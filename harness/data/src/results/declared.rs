@@ -1,25 +1,26 @@
-//! What is declared of a quantity, so that no reader has to guess it from the name. The declarations are in `metrics.rs`.
+//! The declared properties of a quantity, so that no code has to infer them from a name. The declarations are in
+//! `metrics.rs`.
 
 use consensus_bench_load::quantity::{in_unit, share};
 
 use super::{Better, Class};
 
-/// What all values of one quantity have in common.
+/// The properties that all values of one quantity share.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Quantity {
-    /// Its name, to which a key adds the part and the variant.
+    /// The name, to which a key adds the part and the variant.
     pub name: &'static str,
-    /// In words of the field.
+    /// The unit's usual symbol.
     pub unit: &'static str,
-    /// Which way is better.
+    /// The direction that counts as better.
     pub better: Better,
-    /// In real time. What is counted in virtual time is exact.
+    /// The class in real time. Values counted in virtual time are always exact.
     pub class: Class,
-    /// The head of its column, wherever it has one.
+    /// The heading of the quantity's column, if it has one.
     pub head: &'static str,
-    /// What it is about.
+    /// The category.
     pub kind: Kind,
-    /// How its values are read.
+    /// The interpretation of the values.
     pub form: Form,
     /// Whether protocols are ranked by it in every episode or size that has it.
     pub is_ranked_in_parts: bool,
@@ -27,14 +28,14 @@ pub struct Quantity {
     pub is_split: bool,
 }
 
-/// What a quantity is about, as far as some reader treats such quantities alike.
+/// A category of quantities that some code treats alike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The time from when a request was due until its answer.
     Response,
-    /// The time from when it was sent.
+    /// The time from when a request was sent until its answer.
     Service,
-    /// One stage of that time.
+    /// One stage of a request's latency.
     Stage,
     /// A time without commits.
     Outage,
@@ -50,20 +51,20 @@ pub enum Kind {
     Other,
 }
 
-/// How the values of a quantity are read.
+/// The interpretation of a quantity's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// A value in its unit.
     Value,
     /// A part of a whole, shown in per cent.
     Share,
-    /// The value that this many of 10,000 observations stay below.
+    /// A percentile, given as the number of observations in 10,000 that lie below it.
     Percentile(u16),
     /// A percentile within each cycle of a fault. Its observations are the cycles.
     CyclePercentile,
-    /// Its bounds are two observations with the true value between them.
+    /// A value whose bounds are two observations that enclose the true value.
     Bracket,
-    /// The least that is possible, which is calculated and not observed.
+    /// A theoretical minimum, which is calculated and not observed.
     Floor,
 }
 
@@ -75,7 +76,7 @@ pub(super) const fn higher(name: &'static str, unit: &'static str) -> Quantity {
     Quantity { better: Better::Higher, ..describes(name, unit) }
 }
 
-/// Neither way is better.
+/// Declares a descriptive quantity, for which neither direction is better.
 pub(super) const fn describes(name: &'static str, unit: &'static str) -> Quantity {
     let (better, class, kind, form) = (Better::Neither, Class::Wall, Kind::Other, Form::Value);
     Quantity { name, unit, better, class, head: "", kind, form, is_ranked_in_parts: false, is_split: false }
@@ -84,10 +85,10 @@ pub(super) const fn describes(name: &'static str, unit: &'static str) -> Quantit
 impl Quantity {
     /// The quantity of a name that is not declared.
     pub const UNKNOWN: Quantity = describes("", "1");
-    /// The same for a part of a whole.
+    /// The quantity of an undeclared name that denotes a share.
     pub const UNKNOWN_SHARE: Quantity = Quantity::UNKNOWN.form(Form::Share);
 
-    /// A value as people read it: a share in per cent, everything else in this unit.
+    /// Formats a value for display: a share in per cent, and any other value in `unit`.
     pub fn text(&self, value: f64, unit: &str) -> String {
         if self.form == Form::Share { share(value) } else { in_unit(value, unit) }
     }

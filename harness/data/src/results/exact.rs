@@ -1,4 +1,4 @@
-//! What was counted in virtual time.
+//! The results of measurements in virtual time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,18 +64,18 @@ pub struct GrowthFit {
 }
 
 impl ExactCell {
-    /// One of the metrics.
+    /// Returns the metric with this name.
     pub fn metric(&self, name: &str) -> Option<&Metric> {
         self.metrics.iter().find(|metric| metric.name == name)
     }
 
-    /// What its metrics' names begin with in the list of the whole result, where its topology is a built-in one. See
-    /// [`ScenarioResult::prefix_of`] for all.
+    /// Returns the prefix of the cell's metric names in the result's list, assuming a built-in topology.
+    /// [`ScenarioResult::prefix_of`] works for all topologies.
     pub fn prefix(&self) -> String {
         self.part_at(&plain(&self.topology)).prefix()
     }
 
-    /// The part that it is, where metrics call its topology so.
+    /// Returns the cell's `Part`, given the name of its topology in metrics.
     fn part_at(&self, place: &str) -> Part {
         let load = match self.offered_per_s {
             Some(rate) => CellLoad::RatePerS(rate),
@@ -84,7 +84,7 @@ impl ExactCell {
         Part::Cell { place: place.into(), replicas: self.replicas, load }
     }
 
-    /// Its metrics as the list of the whole result has them.
+    /// Returns the cell's metrics under the names that they have in the result's list.
     pub fn listed<'a>(&'a self, places: &Places) -> impl Iterator<Item = Metric> + use<'a> {
         let part = self.part_at(places.of(&self.topology));
         self.metrics.iter().map(move |metric| part.listed(metric))
@@ -92,13 +92,13 @@ impl ExactCell {
 }
 
 impl ScenarioResult {
-    /// What the names of a combination's metrics begin with in the list of this result.
+    /// Returns the prefix of a cell's metric names in this result's list.
     pub fn prefix_of(&self, cell: &ExactCell) -> String {
         part_of(self, cell).prefix()
     }
 }
 
-/// The part under which a result lists the metrics of one of its cells.
+/// Returns the part under which a result lists the metrics of one of its cells.
 pub fn part_of(result: &ScenarioResult, cell: &ExactCell) -> Part {
     let cells = result.exact.as_ref().map_or(&[][..], |exact| &exact.cells);
     let place = |cell: &ExactCell| (cell.topology.clone(), cell.replicas, cell.clients, cell.offered_per_s);
@@ -113,20 +113,20 @@ pub fn part_of(result: &ScenarioResult, cell: &ExactCell) -> Part {
     listed().unwrap_or_else(|| cell.part_at(&plain(&cell.topology)))
 }
 
-/// What metrics call topologies: by their names, and not by their files, which may be anywhere. Two of one name are told
-/// apart by numbers.
+/// The names of topologies in metrics. They derive from each topology's name rather than its file, whose path may vary.
+/// Duplicate names get a numeric suffix.
 #[derive(Debug, Default)]
 pub struct Places(BTreeMap<String, String>);
 
 impl Places {
-    /// Of references with the names of what they lead to.
+    /// Builds the map from pairs of a topology reference and the name of that topology.
     pub fn of_topologies<'a>(named: impl IntoIterator<Item = (&'a str, String)>) -> Places {
         let (mut places, mut taken) = (BTreeMap::new(), BTreeSet::new());
         for (reference, name) in named {
             if places.contains_key(reference) {
                 continue;
             }
-            // Letters of any language distinguish names.
+            // Non-ASCII letters are kept, so that names in any language stay distinct.
             let plain: String = name.chars().map(|c| if c.is_alphanumeric() { c } else { '_' }).collect();
             let numbered = (2..).map(|number| format!("{plain}_{number}"));
             let free = std::iter::once(plain.clone()).chain(numbered).find(|name| !taken.contains(name));
@@ -143,7 +143,7 @@ impl Places {
 }
 
 impl GrowthFit {
-    /// The name of its metric, where its topology is a built-in one.
+    /// Returns the name of the fit's metric, assuming a built-in topology.
     pub fn name(&self) -> String {
         self.name_at(&plain(&self.topology))
     }
@@ -153,13 +153,13 @@ impl GrowthFit {
         Key::new("growth_exponent").about(&self.cost).at(part).name()
     }
 
-    /// Its name in the list of a whole result.
+    /// Returns the name of the fit's metric in the result's list.
     pub fn listed_name(&self, places: &Places) -> String {
         self.name_at(places.of(&self.topology))
     }
 }
 
-/// A topology of one's own may be called by its path.
+/// Replaces all but ASCII letters and digits with `_`, because a custom topology may be referred to by its path.
 fn plain(topology: &str) -> String {
     topology.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
 }
@@ -172,7 +172,7 @@ mod tests {
     use crate::files;
 
     #[test]
-    fn metrics_are_called_after_topologies_and_not_after_their_files() {
+    fn metrics_use_topology_names_rather_than_file_names() {
         let named = |references: &[(&'static str, &str)]| {
             Places::of_topologies(references.iter().map(|(reference, name)| (*reference, name.to_string())))
         };
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cells_metrics_are_found_under_the_names_that_they_were_given() {
+    fn cell_metrics_are_found_under_their_stored_names() {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         let metrics = result.metrics[..2].to_vec();
         let cell = |topology: &str, clients| ExactCell {
@@ -213,7 +213,7 @@ mod tests {
         for cell in &cells {
             assert!(result.metric(&format!("{}_{}", result.prefix_of(cell), metrics[0].name)).is_some());
         }
-        // What earlier versions stored has the names of files.
+        // Earlier versions stored metrics under the names of the topology files.
         result.metrics = cells
             .iter()
             .flat_map(|cell| {

@@ -1,4 +1,4 @@
-//! What the fault-tolerance measurement found.
+//! The results of the fault-tolerance measurement.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,7 @@ pub struct FaultResult {
 }
 
 impl FaultResult {
-    /// Nothing measured yet.
+    /// Creates a result without measurements.
     pub fn empty(fault: String, tolerated: bool) -> Self {
         FaultResult {
             fault,
@@ -38,8 +38,8 @@ impl FaultResult {
         }
     }
 
-    /// Enters what the check of its cluster found, and names it there. Each fault has its own cluster, and so it is this
-    /// one's numbers that a violation takes back.
+    /// Records the safety check of this fault's cluster, and prefixes its violations with the fault's name. Each fault
+    /// has its own cluster, so a violation clears only this fault's metrics.
     pub fn note_check(&mut self, safety: &mut Safety) {
         self.lost += safety.lost;
         self.applied_twice += safety.applied_twice;

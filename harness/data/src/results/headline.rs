@@ -1,38 +1,38 @@
-//! The value that stands for a metric where results are shown first, judged or ranked.
+//! Headline values: the version of a metric that main tables show and that judgements and rankings use.
 
 use super::declared::Kind;
 use super::key::{Key, Part, Variant};
 use super::{Metric, PhaseResult, ScenarioResult};
 
-/// What the name of a latency ends in that leaves out requests which were under way while the machine itself stood
-/// still.
+/// The name suffix of a latency that excludes the requests in flight during a stall of the machine.
 pub const OUTSIDE_STALLS: &str = "_outside_stalls";
-/// Share of the requests that were.
+/// The metric name for the share of requests in flight during a stall of the machine.
 pub const STALLED_SHARE: &str = "stalled_share";
-/// Share of a CPU quota's periods in which it was used up.
+/// The metric name for the share of CPU quota periods in which the quota was exhausted.
 pub const THROTTLED_SHARE: &str = "throttled_share";
 
-/// No more than this share of the requests is left out. Hardly a slow request escapes every stall of a busy machine,
-/// so what remains when most are left out are the fastest ones, and not the system.
+/// The maximum share of requests that a latency may exclude. On a busy machine almost every slow request overlaps a
+/// stall. If most requests were excluded, only the fastest would remain, and they would not represent the system.
 const LEFT_OUT_AT_MOST: f64 = 0.5;
 
-/// Whether a latency may leave out this share of the requests.
+/// Returns whether a latency may exclude this share of the requests.
 pub fn may_leave_out(share: f64) -> bool {
     share <= LEFT_OUT_AT_MOST
 }
 
-/// Of two values of a response time the one that stands for it: without the share of the requests that the machine held
-/// up, where that may be left out, and else of all requests.
+/// Chooses the headline value of a response time: `outside` (without stalled requests) if it exists and the share
+/// `left_out` may be excluded, and otherwise `all`.
 pub fn outside_or_all<T>(outside: Option<T>, all: Option<T>, left_out: Option<f64>) -> Option<T> {
     outside.filter(|_| left_out.is_none_or(may_leave_out)).or(all)
 }
 
-/// What a metric is called where it is shown as [`outside_or_all`] has it: `response_ns_p99` for both values.
+/// Returns the display name of a metric chosen by [`outside_or_all`], such as `response_ns_p99` for both values.
 pub fn shown_as(name: &str) -> &str {
     Key::shown_name(name)
 }
 
-/// What a protocol guarantees or calls a commit, as it is shown. Results are compared by what they have stored.
+/// Rewords a protocol's guarantee or its definition of a commit for display. Comparisons of results use the stored
+/// text.
 pub fn guarantee_in_words(promise: &str) -> String {
     promise
         .replace("though replicas crash", "tolerating crashes")
@@ -44,7 +44,7 @@ fn named<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
     metrics.iter().find(|metric| metric.name == name)
 }
 
-/// The share of the requests that latencies outside stalls leave out; none where they have all.
+/// Returns the share of requests that the latencies outside stalls exclude, or `None` if they exclude none.
 pub fn left_out(metrics: &[Metric]) -> Option<f64> {
     let share = named(metrics, STALLED_SHARE)?.value;
     let outside = metrics.iter().find(|metric| Key::of(&metric.name).variant == Variant::OutsideStalls)?;
@@ -61,26 +61,26 @@ fn headline<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
 }
 
 impl ScenarioResult {
-    /// A metric as the headline tables, the targets and the rankings take it: of a response time the value outside the
-    /// machine's own stalls, where there is one. The machine's stalls are not the protocol's doing.
+    /// Returns the metric as headline tables, latency targets and rankings use it. For a response time this is the
+    /// value outside the machine's stalls, if available, because the protocol does not cause those stalls.
     pub fn headline(&self, name: &str) -> Option<&Metric> {
         headline(&self.metrics, name)
     }
 
-    /// Which share of the requests [`headline`](ScenarioResult::headline) leaves out of response times; none when it
-    /// leaves out none.
+    /// Returns the share of requests that [`headline`](ScenarioResult::headline) excludes from response times, or
+    /// `None` if it excludes none.
     pub fn left_out_share(&self) -> Option<f64> {
         left_out(&self.metrics).filter(|share| may_leave_out(*share))
     }
 
-    /// In which share of its periods the CPU quota of this process was used up, which made requests wait; none when it
-    /// never was.
+    /// Returns the share of periods in which this process exhausted its CPU quota, which made requests wait, or `None`
+    /// if that never happened.
     pub fn throttled_share(&self) -> Option<f64> {
         Some(self.metric(THROTTLED_SHARE)?.value).filter(|share| *share > 0.0)
     }
 
-    /// All metrics but those of runs with a knob doubled, those of single points of the curve, and the latencies that leave out
-    /// too many requests, which earlier versions wrote.
+    /// Returns all metrics except those measured with a doubled knob, those of single points of the curve, and
+    /// latencies that exclude too many requests (which earlier versions wrote).
     pub fn sound_metrics(&self) -> impl Iterator<Item = &Metric> {
         let too_many = left_out(&self.metrics).is_some_and(|share| !may_leave_out(share));
         self.metrics.iter().filter(move |metric| {
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::files;
 
-    /// A result with a latency outside stalls, for which a share of the requests was left out.
+    /// Returns a result with a latency outside stalls that excludes the share `left_out` of the requests.
     fn result(left_out: f64) -> (ScenarioResult, Metric, Metric) {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         let all = result.metric("response_ns_p99").unwrap().clone();
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_latency_is_the_one_outside_stalls_where_there_is_one() {
+    fn headline_prefers_the_latency_outside_stalls() {
         let (result, _, outside) = result(0.25);
         assert_eq!(result.headline("response_ns_p99"), Some(&outside));
         assert_eq!(result.headline("response_ns_p50").unwrap().name, "response_ns_p50");
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaves_out_most_requests_stands_for_none() {
+    fn headline_ignores_a_latency_that_excludes_most_requests() {
         let (result, all, outside) = result(0.998);
         assert_eq!(result.headline("response_ns_p99"), Some(&all));
         assert_eq!(result.left_out_share(), None);

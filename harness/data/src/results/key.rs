@@ -1,31 +1,31 @@
-//! What a metric is: a declared quantity, the part of a run that it belongs to, and its variant. Names are made from keys,
-//! and code that has a name asks [`Key::of`] what it means.
+//! Metric keys. A key consists of a declared quantity, the part of the run that it belongs to, and a variant. Names are
+//! generated from keys, and [`Key::of`] parses a name back into a key.
 
 use std::fmt;
 
 use super::declared::Quantity;
 use super::{CellLoad, Class, Knob, Metric, OF, OUTSIDE_STALLS};
 
-/// The meaning of a metric's name, which its `Display` writes.
+/// The structured form of a metric's name. `Display` writes the name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Key {
-    /// Where it was measured.
+    /// The part of the run in which the metric was measured.
     pub part: Part,
-    /// What a [split](Quantity::is_split) quantity is about: a variant of messages, a way of reading, or a cost that grows.
-    /// An [unknown](Quantity::UNKNOWN) quantity has its name here.
+    /// The subject of a [split](Quantity::is_split) quantity: a message variant, a read mode, or a cost that grows. For
+    /// an [unknown](Quantity::UNKNOWN) quantity this field holds the name.
     pub subject: Option<String>,
-    /// What was measured.
+    /// The measured quantity.
     pub quantity: &'static Quantity,
-    /// Which of its values this is.
+    /// The variant of the quantity.
     pub variant: Variant,
-    /// The setting of the benchmark that was doubled for it.
+    /// The benchmark setting that was doubled for this measurement.
     pub doubled: Option<Knob>,
 }
 
 /// The part of a run that a metric belongs to.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Part {
-    /// The whole run, or whatever holds the metric: a phase, a fault or a cell.
+    /// The whole run, or the phase, fault or cell whose list contains the metric.
     Whole,
     /// The episode of this name.
     Episode(String),
@@ -42,7 +42,7 @@ pub enum Part {
     },
     /// One combination in virtual time.
     Cell {
-        /// What [metrics call](super::Places) its topology.
+        /// The [name in metrics](super::Places) of its topology.
         place: String,
         /// The size of its cluster.
         replicas: usize,
@@ -51,25 +51,25 @@ pub enum Part {
     },
     /// The cells of all sizes that a law of growth is fitted to.
     Growth {
-        /// What metrics call their topology.
+        /// The name of their topology in metrics.
         place: String,
         /// Their clients.
         clients: usize,
     },
     /// A host, or a generator, which is named after its host.
     Host(String),
-    /// The rung of the ladder with this offered rate per second.
+    /// The step of the throughput ladder with this offered rate per second.
     Rung(f64),
 }
 
-/// Which value of a quantity a metric holds.
+/// The variant of a quantity that a metric holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     /// The quantity itself.
     Plain,
-    /// Without the requests that were under way while the machine stood still.
+    /// The value without the requests in flight during a stall of the machine.
     OutsideStalls,
-    /// Divided by the least that a protocol of its kind needs.
+    /// The value divided by the theoretical minimum for this kind of protocol.
     OverFloor,
     /// The lowest of all cycles or seeds.
     Lowest,
@@ -78,7 +78,7 @@ pub enum Variant {
 }
 
 impl Variant {
-    /// What it adds to a name.
+    /// Returns the suffix that the variant adds to a name.
     pub(crate) fn ending(self) -> &'static str {
         match self {
             Variant::Plain => "",
@@ -91,7 +91,7 @@ impl Variant {
 }
 
 impl Key {
-    /// The key of a declared quantity.
+    /// Returns the key of a declared quantity.
     ///
     /// # Panics
     /// If the quantity is not declared, which is a mistake in this program.
@@ -100,49 +100,49 @@ impl Key {
         Key::from(declared.unwrap_or_else(|| panic!("{quantity} is missing in results/metrics.rs")))
     }
 
-    /// The same in another part of the run.
+    /// Returns the key with its part replaced.
     pub fn at(self, part: Part) -> Key {
         Key { part, ..self }
     }
 
-    /// Another variant of it.
+    /// Returns the key with its variant replaced.
     pub fn with(self, variant: Variant) -> Key {
         Key { variant, ..self }
     }
 
-    /// The same about one subject.
+    /// Returns the key with its subject replaced.
     pub fn about(self, subject: &str) -> Key {
         Key { subject: Some(subject.into()), ..self }
     }
 
-    /// The name in results.
+    /// Returns the name used in results.
     pub fn name(&self) -> String {
         self.to_string()
     }
 
-    /// The name in the list of its own part, such as a fault or a cell.
+    /// Returns the name without the part, as used in the list of a fault or a cell.
     pub fn name_in_part(&self) -> String {
         self.clone().at(Part::Whole).name()
     }
 
-    /// The key under which it is shown: a response time outside stalls stands for the response time.
+    /// Returns the key for display, which shows a response time outside stalls as the plain response time.
     pub fn shown(self) -> Key {
         if self.variant == Variant::OutsideStalls { self.with(Variant::Plain) } else { self }
     }
 
-    /// Whether it is this quantity itself, in whichever part.
+    /// Returns whether the key is the plain variant of `quantity` without a doubled knob, in any part.
     pub fn is(&self, quantity: &str) -> bool {
         self.quantity.name == quantity && self.variant == Variant::Plain && self.doubled.is_none()
     }
 
-    /// Its metric with a value of real time, and the bounds of its interval if these are finite.
+    /// Creates the metric for a real-time value. The bounds of its interval are kept only if both are finite.
     pub fn measured(&self, value: f64, bounds: Option<(f64, f64)>, n: u64) -> Metric {
         let Quantity { unit, better, class, .. } = *self.quantity;
         let (lower, upper) = bounds.filter(|(lower, upper)| lower.is_finite() && upper.is_finite()).unzip();
         Metric { name: self.name(), value, lower, upper, unit: unit.into(), better, class, n }
     }
 
-    /// Its metric with a count or a time of virtual time.
+    /// Creates the metric for a count or duration in virtual time.
     pub fn exact(&self, value: f64) -> Metric {
         Metric { class: Class::Exact, ..self.measured(value, None, 1) }
     }
@@ -170,17 +170,18 @@ impl fmt::Display for Key {
 }
 
 impl Part {
-    /// The name of one of its quantities in the list of the whole result.
+    /// Returns the name that `quantity` of this part has in the result's list.
     pub fn name_of(&self, quantity: &str) -> String {
         Key::new(quantity).at(self.clone()).name()
     }
 
-    /// One of its own metrics as the list of the whole result has it.
+    /// Returns a metric of this part, renamed for the result's list.
     pub fn listed(&self, metric: &Metric) -> Metric {
         Metric { name: Key::of(&metric.name).at(self.clone()).name(), ..metric.clone() }
     }
 
-    /// What the names of its metrics begin with; empty for the parts that follow the name.
+    /// Returns the prefix of this part's metric names. It is empty for the whole run and for parts that add a suffix
+    /// instead.
     pub fn prefix(&self) -> String {
         match self {
             Part::Whole | Part::Host(_) | Part::Rung(_) => String::new(),
@@ -198,7 +199,7 @@ impl Part {
         }
     }
 
-    /// Its prefix as words.
+    /// Returns the prefix with spaces in place of underscores.
     pub fn in_words(&self) -> String {
         self.prefix().replace('_', " ")
     }

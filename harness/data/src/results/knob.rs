@@ -1,4 +1,5 @@
-//! The benchmark's own settings. A number that changes when one of them is doubled is not the system's alone.
+//! The benchmark's own settings. A number that changes when a setting is doubled depends on the benchmark as well as on
+//! the system.
 
 use clap::ValueEnum;
 use schemars::JsonSchema;
@@ -22,14 +23,14 @@ pub enum Knob {
 }
 
 impl Knob {
-    /// Between a metric's name and the knob's.
+    /// The separator between a metric's name and the knob's name.
     pub(crate) const WITH_DOUBLE: &str = "_with_double_";
 
     /// All knobs.
     pub const ALL: [Knob; 5] =
         [Knob::FaultLength, Knob::Rate, Knob::Timeout, Knob::Duration, Knob::Compaction];
 
-    /// The knob in a sentence.
+    /// Returns a phrase that names the knob in a sentence.
     pub fn in_words(self) -> &'static str {
         match self {
             Knob::FaultLength => "the fault's length",
@@ -40,8 +41,8 @@ impl Knob {
         }
     }
 
-    /// The name of a metric as it was measured with this knob doubled: `response_ns_p50_with_double_rate`. A row has it
-    /// where the value differed.
+    /// Returns the name of a metric measured with this knob doubled, such as `response_ns_p50_with_double_rate`. A row
+    /// has such a metric only if the value differed.
     pub fn name_of(self, metric: &str) -> String {
         let knob = match self {
             Knob::FaultLength => "fault_length",

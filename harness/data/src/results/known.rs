@@ -1,26 +1,26 @@
-//! The declared quantities by their names, as programs use them.
+//! The declared quantities, exposed to programs by name.
 
 use super::declared::{Quantity, lower};
 use super::key::Key;
 use super::metrics::{FAULTS, GROUPS, PHASES, SIZES};
 use super::{Better, Class, Metric};
 
-/// What all values of one metric have in common.
+/// The properties that all values of one metric share.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct KnownMetric {
-    /// As in results; scenarios put the fault, the cluster's size or the place before it.
+    /// The name in results. Scenarios may prefix it with the fault, the cluster size or the topology.
     pub name: &'static str,
-    /// In words of the field.
+    /// The unit's usual symbol.
     pub unit: &'static str,
-    /// Which way is better.
+    /// The direction that counts as better.
     pub better: Better,
-    /// In real time. What is counted in virtual time is exact.
+    /// The class in real time. Values counted in virtual time are always exact.
     pub class: Class,
-    /// The head of its column, wherever it has one.
+    /// The heading of the metric's column, if it has one.
     pub head: &'static str,
 }
 
-/// The variants that runs in real time have.
+/// The variants of phase metrics that occur in real time.
 const VARIANTS_OF_PHASES: &[Quantity] = &[
     lower("response_ns_p50_outside_stalls", "ns"),
     lower("response_ns_p95_outside_stalls", "ns"),
@@ -30,15 +30,15 @@ const VARIANTS_OF_PHASES: &[Quantity] = &[
 ];
 const VARIANTS_OF_FAULTS: &[Quantity] = &[lower("unavailability_ns_max", "ns")];
 
-/// Metrics of phases in real time. Which of them a run has depends on its scenario and on the machine.
+/// The metrics of phases in real time. A run has a subset, which depends on its scenario and on the machine.
 pub const OF_PHASES: &[KnownMetric] =
     &listed::<{ PHASES.len() + VARIANTS_OF_PHASES.len() }>(PHASES, VARIANTS_OF_PHASES);
-/// Metrics of a fault in real time, whose name comes before them.
+/// The metrics of a fault in real time. In results they are prefixed with the fault's name.
 pub const OF_FAULTS: &[KnownMetric] =
     &listed::<{ FAULTS.len() + VARIANTS_OF_FAULTS.len() }>(FAULTS, VARIANTS_OF_FAULTS);
-/// Metrics of many groups in one process, whose number comes before them.
+/// The metrics of many groups in one process. In results they are prefixed with the number of groups.
 pub const OF_GROUPS: &[KnownMetric] = &listed::<{ GROUPS.len() }>(GROUPS, &[]);
-/// Metrics of a cluster's size, which comes before them.
+/// The metrics of one cluster size. In results they are prefixed with the size.
 pub const OF_SIZES: &[KnownMetric] = &listed::<{ SIZES.len() }>(SIZES, &[]);
 
 const fn listed<const N: usize>(first: &[Quantity], then: &[Quantity]) -> [KnownMetric; N] {
@@ -54,28 +54,28 @@ const fn listed<const N: usize>(first: &[Quantity], then: &[Quantity]) -> [Known
     all
 }
 
-/// The key of a metric that this program makes.
+/// Returns the key of a metric that this program produces.
 ///
 /// # Panics
-/// If its quantity is unknown: a metric that nobody declared is a mistake in this program.
+/// If the quantity is not declared, which is a bug in this program.
 fn known(name: &str) -> Key {
     let key = Key::of(name);
     assert!(!key.quantity.name.is_empty(), "{name} is missing in results/metrics.rs");
     key
 }
 
-/// The head of a metric's column: the same in terminal tables and on pages.
+/// Returns the heading of a metric's column, which is the same in terminal tables and on HTML pages.
 pub fn head_of(name: &str) -> &'static str {
     known(name).quantity.head
 }
 
 impl Metric {
-    /// A value of real time, with the bounds of its interval if these are finite.
+    /// Creates a metric for a real-time value. The bounds of its interval are kept only if both are finite.
     pub fn measured(name: &str, value: f64, bounds: Option<(f64, f64)>, n: u64) -> Self {
         known(name).measured(value, bounds, n)
     }
 
-    /// A count or a time of virtual time: nothing is sampled, so there is no interval.
+    /// Creates a metric for a count or duration in virtual time. Nothing is sampled, so there is no interval.
     pub fn exact(name: &str, value: f64) -> Self {
         known(name).exact(value)
     }

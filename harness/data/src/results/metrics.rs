@@ -1,5 +1,5 @@
-//! Every quantity on a line of its own: its name, its unit, which way is better, and what kind of number a run in real
-//! time gives. What each one means is in docs/reference/metrics.md.
+//! The declarations of all quantities, one per line: the name, the unit, the better direction, and the class in real
+//! time. docs/reference/metrics.md defines each quantity.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,17 +10,17 @@ use super::declared::{Quantity, describes, higher, lower};
 
 /// The metric that marks a real-time row whose replicas are another program.
 pub const THROUGH_PIPE: &str = "through_pipe";
-/// What a reader has to know about such a row.
+/// The caveat that is shown with rows marked by `THROUGH_PIPE`.
 pub const OF_PROGRAMS: &str = "times and rates include a pipe to its program; CPU time is that of the program alone, measured by replay";
 
-/// The CPU time per commit of one point of the curve, whose offered rate follows the name.
+/// The CPU time per commit at one point of the curve. The point's offered rate is appended to the name.
 pub(crate) const RUNG_CPU: &str = "curve_cpu_ns_per_commit";
 
-/// Metrics of phases in real time. Which of them a run has depends on its scenario and on the machine.
+/// The metrics of phases in real time. A run has a subset, which depends on its scenario and on the machine.
 pub(super) const PHASES: &[Quantity] = &[
     higher("throughput_per_s", "1/s").head("commits/s"),
     higher("success_ratio", "1").form(Share).head("success"),
-    // From when a request was due.
+    // Response times, measured from when a request was due.
     lower("response_ns_mean", "ns").kind(Response).head("mean"),
     lower("response_ns_sd", "ns").kind(Response).head("sd"),
     lower("response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("p50"),
@@ -30,12 +30,12 @@ pub(super) const PHASES: &[Quantity] = &[
     lower("response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("p99"),
     lower("response_ns_p999", "ns").kind(Response).form(Percentile(9_990)).head("p99.9"),
     lower("response_ns_p9999", "ns").kind(Response).form(Percentile(9_999)).head("p99.99"),
-    // The same of reads and writes apart, where there are both.
+    // Separate response times of reads and writes, for loads with both.
     lower("read_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("read p50"),
     lower("read_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("read p99"),
     lower("write_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("write p50"),
     lower("write_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("write p99"),
-    // From when it was sent, and its parts.
+    // Service times, measured from when a request was sent, and their stages.
     lower("service_ns_mean", "ns").kind(Service),
     lower("service_ns_p50", "ns").kind(Service).form(Percentile(5_000)),
     lower("service_ns_p99", "ns").kind(Service).form(Percentile(9_900)),
@@ -59,7 +59,7 @@ pub(super) const PHASES: &[Quantity] = &[
     lower("answer_ns_mean", "ns").kind(Stage),
     lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
     lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
-    // What a commit costs.
+    // Costs per commit.
     lower("cpu_ns_per_commit", "ns").kind(Resource).of_cpu().head("CPU/commit"),
     lower("messages_per_commit", "1").kind(Traffic).head("messages/commit"),
     lower("control_messages_per_commit", "1").kind(Traffic),
@@ -71,7 +71,7 @@ pub(super) const PHASES: &[Quantity] = &[
     describes("commands_per_proposal", "1").kind(Traffic),
     describes("messages_per_wake_up", "1"),
     describes("heartbeats_per_s", "1/s"),
-    // Rates that hold, and where the load breaks them.
+    // Sustainable rates and breaking points.
     higher("sustainable_per_s", "1/s").head("sustained"),
     lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).of_cpu().head("CPU/commit"),
     describes(RUNG_CPU, "ns").of_cpu(),
@@ -93,7 +93,7 @@ pub(super) const PHASES: &[Quantity] = &[
     lower("ageing_factor", "1").head("ageing"),
     lower("settled_heap_bytes", "bytes").kind(Resource).head("settled memory"),
     describes("unsettled_bytes_per_commit", "bytes").kind(Resource),
-    // How well the generator kept its promise, and how undisturbed the run was.
+    // The accuracy of the generator, and disturbances of the run.
     describes("achieved_over_offered", "1").form(Share),
     describes("lateness_ns_p99", "ns").form(Percentile(9_900)),
     describes("generator_cpu_ns_per_request", "ns").kind(Resource).of_cpu(),
@@ -140,7 +140,7 @@ pub(super) const PHASES: &[Quantity] = &[
     describes(THROUGH_PIPE, "1"),
 ];
 
-/// Metrics of a fault in real time, whose name comes before them.
+/// The metrics of a fault in real time. In results they are prefixed with the fault's name.
 pub(super) const FAULTS: &[Quantity] = &[
     lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
     lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000)),
@@ -160,7 +160,7 @@ pub(super) const FAULTS: &[Quantity] = &[
     lower("commands_lost", "1"),
     lower("reads_unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
     lower("reads_failed_requests", "1").kind(Requests),
-    // Faults of disks: shares of the cycles, and the witnesses.
+    // Disk faults: shares of the cycles, and counts of the affected flushes.
     describes("replaced_share", "1").form(Share),
     describes("leader_rotates_share", "1").form(Share),
     describes("stopped_share", "1").form(Share),
@@ -175,7 +175,7 @@ pub(super) const FAULTS: &[Quantity] = &[
     lower("leader_cpu_ns", "ns").kind(Resource).of_cpu(),
 ];
 
-/// Metrics of many groups in one process, whose number comes before them.
+/// The metrics of many groups in one process. In results they are prefixed with the number of groups.
 pub(super) const GROUPS: &[Quantity] = &[
     lower("heap_bytes_per_group", "bytes").kind(Resource),
     lower("resident_bytes_per_group", "bytes").kind(Resource),
@@ -186,14 +186,14 @@ pub(super) const GROUPS: &[Quantity] = &[
     lower("idle_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)),
 ];
 
-/// Metrics of a cluster's size, which comes before them.
+/// The metrics of one cluster size. In results they are prefixed with the size.
 pub(super) const SIZES: &[Quantity] = &[
     higher("best_per_s", "1/s").ranked_in_parts(),
     describes("peak_clients", "1"),
     higher("peak_per_s", "1/s"),
 ];
 
-/// What only virtual time tells, beside some of the above.
+/// The metrics that exist only in virtual time. Virtual time also reports some of the metrics above.
 const COUNTED: &[Quantity] = &[
     lower("client_latency_ns_p50", "ns").form(Percentile(5_000)).head("p50"),
     lower("client_latency_ns_p99", "ns").form(Percentile(9_900)),
@@ -205,14 +205,14 @@ const COUNTED: &[Quantity] = &[
     lower("signatures_per_commit", "1"),
     lower("verifications_per_commit", "1"),
     lower("macs_per_commit", "1"),
-    // Of reads that come one by one; the way of reading comes before the name.
+    // Reads that are sent one at a time. The read mode is prefixed to the name.
     lower("messages_per_read", "1").split(),
     lower("rounds_per_read", "1").split(),
     lower("allocations_per_read", "1").split(),
     lower("failed_hand_over_ns", "ns"),
-    // The variant of the message comes before the name.
+    // The message variant is prefixed to the name.
     lower("sent_per_commit", "1").split(),
-    // Of a cluster without load.
+    // A cluster without load.
     lower("idle_messages_per_s", "1/s"),
     lower("messages_per_change", "1"),
     describes("messages_per_change_floor", "1").form(Floor),
@@ -229,7 +229,7 @@ const COUNTED: &[Quantity] = &[
     lower("bytes_to_down", "bytes"),
     higher("commits_during", "1").kind(Requests),
     higher("recovered_before_its_end", "1"),
-    // How updates spread.
+    // Dissemination of updates.
     lower("spread_50_ns_p50", "ns").form(Percentile(5_000)),
     lower("spread_50_ns_p99", "ns").form(Percentile(9_900)),
     lower("spread_90_ns_p50", "ns").form(Percentile(5_000)),
@@ -246,7 +246,7 @@ const COUNTED: &[Quantity] = &[
     lower("false_suspicions", "1"),
 ];
 
-/// What the gate counts of its workloads, beside some of the above.
+/// The counts that the gate takes for its workloads, in addition to some of the metrics above.
 const WORKLOADS: &[Quantity] = &[
     lower("instructions_per_commit", "1"),
     lower("instructions_per_operation", "1"),
@@ -255,12 +255,12 @@ const WORKLOADS: &[Quantity] = &[
 ];
 
 impl Quantity {
-    /// All that are declared.
+    /// Returns all declared quantities.
     pub fn all() -> impl Iterator<Item = &'static Quantity> {
         [PHASES, FAULTS, GROUPS, SIZES, COUNTED, WORKLOADS].into_iter().flatten()
     }
 
-    /// The declared quantity of exactly this name.
+    /// Returns the declared quantity with exactly this name.
     pub fn named(name: &str) -> Option<&'static Quantity> {
         static BY_NAME: LazyLock<BTreeMap<&str, &Quantity>> =
             LazyLock::new(|| Quantity::all().map(|quantity| (quantity.name, quantity)).collect());

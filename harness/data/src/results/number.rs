@@ -1,7 +1,8 @@
-//! What a number is: measured, a range, a bound, or absent. Tables, pages, rankings, verdicts, exports and receipts take
-//! their numbers from here.
+//! Classifies a metric's value as measured, a range, a bound, or absent. Tables, pages, rankings, verdicts, exports and
+//! receipts all take their numbers from this module.
 //!
-//! The kind follows from what a row stores (cycles, samples, time-outs), so results of earlier versions get theirs too.
+//! The kind is derived from data that a row stores (cycles, samples, timeouts), so it also works for results of earlier
+//! versions.
 
 mod faults;
 mod ramps;
@@ -21,11 +22,12 @@ use crate::scenario::plan::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
 pub const FEWEST_BEYOND: f64 = 15.0;
-/// An open loop with this success ratio committed all that it was offered.
+/// An open loop with at least this success ratio counts as having committed the whole offered load.
 const ALL_OFFERED: f64 = 0.99;
-/// At this utilisation a single queue with random arrivals and equal work (M/D/1) holds a request twice as long as its work takes.
+/// At this utilisation, a request spends twice its service time in a single queue with random arrivals and constant
+/// service time (M/D/1).
 const SATURATED: f64 = 0.7;
-/// What stands behind a number that changed when a setting of the benchmark was doubled.
+/// The mark after a number that changed when a benchmark setting was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 
 /// What kind of statement a number is.
@@ -48,7 +50,7 @@ pub enum NumberKind {
 }
 
 impl NumberKind {
-    /// The name in files.
+    /// Returns the name used in files.
     pub fn name(self) -> &'static str {
         match self {
             NumberKind::Exact => "exact",
@@ -60,28 +62,28 @@ impl NumberKind {
         }
     }
 
-    /// Whether it states a value, and not only a bound or nothing.
+    /// Returns whether the number is a value, as opposed to a bound or absent.
     pub fn is_value(self) -> bool {
         matches!(self, NumberKind::Exact | NumberKind::Measured | NumberKind::Range)
     }
 }
 
-/// A metric as it may be shown and judged.
+/// A metric with the qualifications that are needed to display and judge it.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Number {
-    /// What kind of statement it is.
+    /// The kind of number.
     pub kind: NumberKind,
-    /// The value and its bounds. The value of a bound is the bound.
+    /// The value and its interval. For a bound, the value is the bound.
     pub metric: Metric,
-    /// Why it is a bound or absent.
+    /// The reason why the number is a bound or absent.
     pub reason: Option<&'static str>,
-    /// The settings of the benchmark that changed it when they were doubled.
+    /// The benchmark settings whose doubling changed the number.
     pub follows: Vec<Knob>,
 }
 
 impl Number {
-    /// A metric without the row that it belongs to: no limit of the run is known.
+    /// Classifies a metric without its row, so the limits of the run are not taken into account.
     pub fn of(metric: &Metric) -> Number {
         let number = Number::plain(metric);
         let Key { part, quantity, .. } = Key::of(&metric.name);
@@ -90,7 +92,7 @@ impl Number {
         match samples_beyond(quantity.form, metric.n as f64) {
             _ if !metric.value.is_finite() => number.absent("it is not a finite number"),
             _ if metric.class == Class::Exact => number,
-            // Other tools do not always say how many samples they had.
+            // Other tools do not always report their number of samples.
             Some(beyond) if metric.n > 1 && beyond < FEWEST_BEYOND => number.absent(TOO_FEW),
             _ if is_bracket => Number { kind: NumberKind::Range, ..number },
             _ => number,
@@ -112,12 +114,12 @@ impl Number {
         self.bound(NumberKind::Absent, value, reason)
     }
 
-    /// The 95 % interval, where there is one.
+    /// Returns the 95 % confidence interval, if there is one.
     pub fn interval(&self) -> Option<(f64, f64)> {
         self.metric.lower.zip(self.metric.upper).filter(|_| self.kind == NumberKind::Measured)
     }
 
-    /// Between which values the true one lies, as far as it is known. A value without bounds stands for itself.
+    /// Returns the known lower and upper limits of the true value. A value without bounds is returned as both limits.
     pub fn ends(&self) -> (f64, f64) {
         let Metric { value, lower, upper, .. } = self.metric;
         match (self.kind, lower) {
@@ -129,7 +131,7 @@ impl Number {
         }
     }
 
-    /// Why it can't be ranked or compared as the system's own value; none when it can.
+    /// Returns the reason why the number can't be ranked or compared as a property of the system, or `None` if it can.
     pub fn doubt(&self) -> Option<String> {
         let knobs = Vec::from_iter(self.follows.iter().map(|knob| knob.in_words()));
         match self.reason {
@@ -139,7 +141,7 @@ impl Number {
         }
     }
 
-    /// The value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
+    /// Formats the value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
     pub fn value_text(&self) -> String {
         let Metric { name, value, unit, .. } = &self.metric;
         let value = Key::of(name).quantity.text(*value, unit);
@@ -152,8 +154,9 @@ impl Number {
         }
     }
 
-    /// What stands behind the value: `[356, 546]` for a 95 % interval, `(356 to 546, n=3)` for a range. None without
-    /// bounds, and where they round to the value.
+    /// Formats the bounds that follow the value: `[356, 546]` for a 95 % interval, `(356 to 546, n=3)` for a range. If
+    /// there are no bounds or they round to the value, returns `None`, or only the number of observations for some
+    /// ranges.
     pub fn bounds_text(&self) -> Option<String> {
         let Metric { name, value, lower, upper, unit, n, class, .. } = &self.metric;
         let is_range = self.kind == NumberKind::Range;
@@ -168,7 +171,7 @@ impl Number {
         }
     }
 
-    /// Value and bounds with a separator between them, such as a line break.
+    /// Formats the value and its bounds with a separator between them, such as a line break.
     pub fn text_with(&self, separator: &str) -> String {
         let bounds = self.bounds_text().map(|bounds| format!("{separator}{bounds}"));
         self.value_text() + &bounds.unwrap_or_default()
@@ -199,7 +202,7 @@ pub struct Qualified {
 }
 
 impl Qualified {
-    /// None for a number that is simply exact or measured.
+    /// Converts a number, or returns `None` if it is simply exact or measured.
     pub fn of(Number { kind, metric, reason, follows }: Number) -> Option<Qualified> {
         let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
         let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
@@ -210,19 +213,19 @@ impl Qualified {
 
 const TOO_FEW: &str = "fewer than 15 samples lie beyond this percentile";
 
-/// How many of the samples lie beyond a percentile; none for the median and for other quantities.
+/// Returns the number of samples beyond a percentile, or `None` if the quantity is not a percentile above the median.
 fn samples_beyond(form: Form, samples: f64) -> Option<f64> {
     let Form::Percentile(below @ 5_001..) = form else { return None };
     Some(samples * f64::from(10_000 - below) / 10_000.0)
 }
 
 impl ScenarioResult {
-    /// The [headline](ScenarioResult::headline) metric of this name, with what kind of number it is.
+    /// Returns the [headline](ScenarioResult::headline) metric with this name as a classified number.
     pub fn number(&self, name: &str) -> Option<Number> {
         self.headline(name).map(|metric| self.number_of(metric))
     }
 
-    /// One of its metrics, or of its phases', with what kind of number it is.
+    /// Classifies a metric of this result or of one of its phases.
     pub fn number_of(&self, metric: &Metric) -> Number {
         let key = Key::of(&metric.name);
         let of_fault = match &key.part {
@@ -247,7 +250,7 @@ impl ScenarioResult {
             }
         }
         if number.kind.is_value() {
-            // What one generator saw follows the knobs that the whole load follows.
+            // A single generator's metric depends on the same knobs as the metric of the whole load.
             let key = if matches!(key.part, Part::Host(_)) { key.at(Part::Whole) } else { key };
             let name = key.shown().name();
             let follows = |knob: &Knob| self.metric(&knob.name_of(&name)).is_some();
@@ -256,12 +259,13 @@ impl ScenarioResult {
         number
     }
 
-    /// Whether the metric of this name changed when a knob was doubled.
+    /// Returns whether the metric with this name changed when a knob was doubled.
     pub fn follows_a_knob(&self, name: &str) -> bool {
         Knob::ALL.iter().any(|knob| self.metric(&knob.name_of(name)).is_some())
     }
 
-    /// What the load or the search for the highest rate leaves open about a metric.
+    /// Classifies a metric that the offered load, the search for the highest rate or the end of a long life may have
+    /// limited.
     fn limited_by_load(&self, metric: &Metric) -> Number {
         let mut number = Number::of(metric);
         let knee = self.throughput.as_ref().map(|throughput| throughput.knee);
@@ -289,7 +293,7 @@ impl ScenarioResult {
         number.bound(NumberKind::AtLeast, metric.value, reason)
     }
 
-    /// Whether the measured phase of an open loop ended without a backlog or failures.
+    /// Returns whether the measured phase of an open loop ended without a backlog or failures.
     fn kept_up(&self, success: f64) -> bool {
         let phase = self.scenario.measured_phase().and_then(|index| self.phases.get(index));
         let intervals = phase.map_or(&[][..], |phase| &phase.intervals);
@@ -298,14 +302,15 @@ impl ScenarioResult {
         sent > 0 && success >= ALL_OFFERED && succeeded as f64 >= ALL_OFFERED * sent as f64
     }
 
-    /// Why its response times are mostly those of a queue, and so follow the offered rate; none when they are not.
+    /// Returns the evidence that response times are mostly queueing time and therefore depend on the offered rate, or
+    /// `None` if they are not.
     pub fn queueing(&self) -> Option<String> {
         let waiting = || Some(format!("{:.0} % waiting", 100.0 * self.waiting_share()?));
         waiting().or_else(|| Some(format!("{:.0} % busy", 100.0 * self.saturation()?)))
     }
 
-    /// The share of the median response time that requests waited before the protocol took them up, where that is most of
-    /// it and they waited behind other requests.
+    /// Returns the share of the median response time that requests waited before the protocol accepted them, if that
+    /// share exceeds half and they waited behind other requests.
     fn waiting_share(&self) -> Option<f64> {
         let response = self.value_of("response_ns_p50")?;
         let before_service = (response - self.value_of("service_ns_p50")?).max(0.0);
@@ -314,7 +319,8 @@ impl ScenarioResult {
         (share > 0.5 && self.requests_during(waiting)? >= 1.0).then_some(share)
     }
 
-    /// The share of its time that the one thread of all replicas was busy, where requests then queue inside the protocol.
+    /// Returns the utilisation of the thread that all replicas share, if it is so high that requests queue inside the
+    /// protocol.
     fn saturation(&self) -> Option<f64> {
         // The messages of servers are not counted.
         let is_library = self.metric("messages_per_commit").is_some();
@@ -324,7 +330,7 @@ impl ScenarioResult {
         (shares_a_thread && busy >= SATURATED && in_protocol >= 1.0).then_some(busy)
     }
 
-    /// How many requests are on average in a stage that takes each of them this long, by Little's law.
+    /// Returns the average number of requests in a stage that takes `stage_ns` per request, by Little's law.
     fn requests_during(&self, stage_ns: f64) -> Option<f64> {
         Some(self.value_of("throughput_per_s")? * stage_ns / 1e9)
     }

@@ -1,4 +1,4 @@
-//! How many replicas each step of a protocol takes, in one size of cluster.
+//! The quorum size of each step of a protocol, for one cluster size.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,8 @@ pub struct ClusterQuorums {
 }
 
 impl ClusterQuorums {
-    /// Those of a protocol's clusters of these sizes, the smallest first. Where the settings don't fit there is
-    /// none, and a launch says why.
+    /// Returns the protocol's quorums for these cluster sizes, smallest first. Sizes for which the settings are invalid
+    /// are omitted; launching the cluster reports the reason.
     pub fn of(
         protocol: &Descriptor,
         settings: &BTreeMap<String, f64>,
@@ -34,8 +34,8 @@ impl ClusterQuorums {
     }
 }
 
-/// Several sizes of cluster in one line: `of 3: commit 2, election 2; of 5: commit 3, election 3`. A protocol
-/// without quorums has none in any size.
+/// Formats the quorums of several cluster sizes on one line: `of 3: commit 2, election 2; of 5: commit 3, election 3`.
+/// Returns `none` for a protocol without quorums.
 pub fn quorums_in_words(quorums: &[ClusterQuorums]) -> String {
     if quorums.iter().all(|quorum| quorum.steps.is_empty()) {
         return "none".into();
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quorums_are_said_for_each_size_and_so_is_that_there_are_none() {
+    fn quorums_are_formatted_per_size_or_as_none() {
         let of = |replicas, steps: &[(&str, usize)]| {
             let steps = steps.iter().map(|&(step, size)| (step.to_string(), size)).collect();
             ClusterQuorums { replicas, steps }

@@ -1,4 +1,4 @@
-//! What the protocols of one run show against each other.
+//! Comparisons between the protocols of one run.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,12 @@
-//! How much of a row's load was reads.
+//! The share of reads in a row's load.
 
 use protocol_core::{Family, Operation};
 
 use super::ScenarioResult;
 
 impl ScenarioResult {
-    /// The reads among its requests, in per cent; none if all were writes. Registers read without being asked to.
+    /// Returns the percentage of requests that were reads, or `None` if all were writes. Register protocols read by
+    /// default.
     #[doc(hidden)]
     pub fn read_percent(&self) -> Option<f64> {
         let has_registers = self.family == Family::Quorum.name() && self.safety.registers.is_some();

@@ -1,4 +1,4 @@
-//! What a run took from its machine, and what held it back.
+//! The resource use and the bottlenecks of a run.
 
 use std::collections::BTreeMap;
 
@@ -150,7 +150,7 @@ pub enum Severity {
 }
 
 impl Resource {
-    /// How a table names it.
+    /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
             Resource::Cpu => "cpu",
@@ -166,7 +166,7 @@ impl Resource {
 }
 
 impl Severity {
-    /// How a table names it.
+    /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
             Severity::Low => "low",

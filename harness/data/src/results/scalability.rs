@@ -1,4 +1,4 @@
-//! What the scalability measurement found.
+//! The results of the scalability measurement.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ pub struct Scalability {
 }
 
 impl Scalability {
-    /// The cell with the highest measured throughput of this size.
+    /// Returns the cell with the highest measured throughput for this cluster size.
     #[doc(hidden)]
     pub fn best_of(&self, replicas: usize) -> Option<&ScalabilityCell> {
         let cells = self.cells.iter().filter(|cell| cell.replicas == replicas);

@@ -1,4 +1,4 @@
-//! What the throughput measurement found.
+//! The results of the throughput measurement.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,28 +1,28 @@
-//! What work is about, which decides its tables.
+//! The topic of a plan's work, which determines its tables.
 
 use super::ScenarioResult;
 use super::key::{Key, Part};
 use crate::scenario::plan::{Event, EventKind, Work};
 
-/// What the rows of a scenario are about.
+/// The subject of a scenario's rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Topic {
-    /// The loads of the scenario.
+    /// Measurements under load, without events or groups.
     Loads,
     /// Many groups.
     Groups,
-    /// Faults of disks only.
+    /// Only disk faults.
     Disks,
-    /// Changes of members only.
+    /// Only changes of the members or of the leader.
     Members,
-    /// Replicas that need a snapshot only.
+    /// Only replicas that need a snapshot.
     Joining,
     /// Other events, or events of several of these topics.
     Events,
 }
 
 impl Topic {
-    /// The topic of a plan's work.
+    /// Returns the topic of a plan's work.
     pub fn of_work(work: &Work) -> Topic {
         match work {
             Work::Groups { .. } => Topic::Groups,
@@ -32,7 +32,7 @@ impl Topic {
         }
     }
 
-    /// The topic of events that each have a cluster of their own.
+    /// Returns the topic of events that each run on their own cluster.
     pub fn of_events(events: &[Event]) -> Topic {
         let mut all = events.iter().map(|event| Topic::of_kind(event.kind));
         all.next().filter(|first| all.all(|other| other == *first)).unwrap_or(Topic::Events)
@@ -48,7 +48,7 @@ impl Topic {
     }
 }
 
-/// The numbers of groups of which a result has metrics, ascending.
+/// Returns the numbers of groups for which a result has metrics, in ascending order.
 pub fn groups_in(result: &ScenarioResult) -> Vec<u64> {
     let count = |name: &str| if let Part::Groups(count) = Key::of(name).part { Some(count) } else { None };
     let counts: std::collections::BTreeSet<u64> =

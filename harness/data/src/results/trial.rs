@@ -1,4 +1,4 @@
-//! What a trial of settings is after, and what one block of it found.
+//! The goal of a trial of settings, and the measurements of one block.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Better;
 
-/// Settings, by the names of tunables; those missing have their defaults.
+/// Values of tunables by name. Tunables that are missing have their defaults.
 pub type SettingValues = BTreeMap<String, f64>;
 
 /// What settings are to be good at.
@@ -23,7 +23,7 @@ pub enum Goal {
 }
 
 impl Goal {
-    /// The name on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Goal::MaxThroughput => "max-throughput",
@@ -32,7 +32,7 @@ impl Goal {
         }
     }
 
-    /// The metric that it is about.
+    /// Returns the name of the metric to optimise.
     pub fn metric(self) -> &'static str {
         match self {
             Goal::MaxThroughput => "throughput_per_s",
@@ -41,7 +41,7 @@ impl Goal {
         }
     }
 
-    /// Which way that is better.
+    /// Returns the direction in which the goal's metric is better.
     pub fn better(self) -> Better {
         match self {
             Goal::MaxThroughput => Better::Higher,
@@ -77,7 +77,7 @@ impl Sample {
         ("cpu_ns_per_commit", Better::Lower),
     ];
 
-    /// A metric by its name; none when it was not measured.
+    /// Returns the metric with this name, or `None` if it was not measured.
     pub fn metric(&self, name: &str) -> Option<f64> {
         match name {
             "throughput_per_s" => Some(self.throughput_per_s),

@@ -1,6 +1,6 @@
-//! What the safety check of a row means, held against what the system's makers promise.
+//! Verdicts: the outcome of a row's safety check, compared with the system's documented guarantees.
 //!
-//! A verdict is derived from what results have always stored, so older results get the same one as new results.
+//! A verdict is derived from fields that results have always stored, so old and new results get the same verdict.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,55 +11,58 @@ use crate::scenario::DiskTrouble;
 const REDIS: &str = "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/";
 const VALKEY: &str = "https://valkey.io/topics/sentinel/";
 const MANIFEST: &str = "its manifest states `acknowledged = \"one-node\"`";
-/// The promises that results store for the durability `one-node`, of a log and of registers.
+/// The guarantees that results store for the durability `one-node`: the first for a log, the second for registers.
 const ON_ONE_NODE: [&str; 2] =
     ["acknowledged commands are on one node", "registers whose latest write is on one node"];
-/// Pages that say that acknowledged writes are kept, by the first word of an implementation. They are cited, and decide nothing.
+/// Pages that guarantee the durability of acknowledged writes, keyed by the first word of the implementation's name.
+/// They are only cited and do not affect the verdict.
 const PROMISES: [(&str, &str); 4] = [
     ("etcd", "https://etcd.io/docs/v3.5/learning/api_guarantees/"),
     ("zookeeper", "https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html"),
     ("rabbitmq", "https://www.rabbitmq.com/docs/quorum-queues#data-safety"),
     ("nats", "https://docs.nats.io/nats-concepts/jetstream"),
 ];
-/// How the safety check words a loss, after `replica 2`.
+/// The text that follows `replica 2` when the safety check reports a loss.
 const LACKS: &str = " did not apply acknowledged ";
 
-/// Whether a system kept its promises in one row.
+/// The judgement of whether a system kept its guarantees in one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
     /// The safety check did not run.
     Unchecked,
-    /// The safety check found nothing.
+    /// The safety check found no violation.
     #[non_exhaustive]
     Kept {
-        /// What clients sent and were told.
+        /// The counts of submitted, acknowledged and lost commands.
         writes: Writes,
     },
-    /// Faults took acknowledged writes, and the makers document that they can.
+    /// Faults caused the loss of acknowledged writes, and the system's documentation allows this.
     #[non_exhaustive]
     LostAsDocumented {
-        /// What clients sent and were told.
+        /// The counts of submitted, acknowledged and lost commands.
         writes: Writes,
-        /// The makers' page that says so, or that the manifest does.
+        /// The documentation page that allows the loss, or a note that the manifest allows it.
         source: &'static str,
     },
-    /// Reads missed acknowledged writes, of registers that do not promise to be linearizable.
+    /// Reads missed acknowledged writes, in registers that do not guarantee linearizability.
     #[non_exhaustive]
     StaleReads {
-        /// Reads that returned an old value, at the least.
+        /// A lower bound on the number of reads that returned an old value.
         stale_reads: u64,
         /// Reads and writes that were checked.
         operations: u64,
-        /// The makers' page that allows it; none for libraries, whose adapters declare it.
+        /// The documentation page that allows stale reads. It is `None` for libraries, whose adapters declare the
+        /// guarantee.
         source: Option<&'static str>,
     },
-    /// The safety check found something that the system promises not to do.
+    /// The safety check found a violation of the system's guarantee.
     #[non_exhaustive]
     BrokePromise {
-        /// What clients sent and were told.
+        /// The counts of submitted, acknowledged and lost commands.
         writes: Writes,
-        /// The makers' page with the promise; none for libraries, whose adapters declare it.
+        /// The documentation page that states the guarantee. It is `None` for libraries, whose adapters declare the
+        /// guarantee.
         source: Option<&'static str>,
     },
 }
@@ -72,13 +75,13 @@ pub struct Writes {
     pub submitted: u64,
     /// Commands that were acknowledged.
     pub acknowledged: u64,
-    /// Acknowledged commands that are missing, on the replica that misses most.
+    /// The highest number of acknowledged commands that any one replica lacks.
     pub lost: u64,
-    /// How long clients waited for an answer. The longer they wait, the more a deposed leader can still acknowledge.
+    /// The clients' timeout. The longer clients wait, the more commands a deposed leader can still acknowledge.
     pub timeout: Duration,
 }
 
-/// The verdict on a row, of this version or an older one.
+/// Returns the verdict for a row of this or an older version.
 pub fn verdict_of(result: &ScenarioResult) -> Verdict {
     let safety = &result.safety;
     let writes = Writes {
@@ -89,7 +92,7 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
     };
     let documented =
         ON_ONE_NODE.contains(&result.promise.as_str()).then(|| match product(&result.implementation) {
-            // Valkey is run by the adapter of Redis, under a name that the user gives it.
+            // Valkey uses the Redis adapter, under a name that the user chooses.
             "redis" if result.protocol.to_lowercase().contains("valkey") => VALKEY,
             "redis" => REDIS,
             _ => MANIFEST,
@@ -113,20 +116,21 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
     }
 }
 
-/// Whether a system with this promise may lose acknowledged writes by this fault. Only one that replicates after it acknowledges
-/// may. Writes in the memory of a majority are lost only by failures of operating systems, which servers are not given.
+/// Returns whether a system with this guarantee may lose acknowledged writes under this fault. Only a system that
+/// acknowledges before it replicates may do so. Writes in the memory of a majority are lost only if operating systems
+/// fail, and such faults are not injected into servers.
 pub fn allows_loss(promise: &str, fault: &str) -> bool {
     ON_ONE_NODE.contains(&promise) && !fault.starts_with(DiskTrouble::Control.name())
 }
 
-/// Whether the makers of a built-in server, as results name it, document that this fault can take acknowledged writes. A server by
-/// manifest may have any name, so verdicts do not use this.
+/// Returns whether the documentation of a built-in server, named as in results, allows this fault to lose acknowledged
+/// writes. Verdicts do not use this function, because a server defined by a manifest may have any name.
 pub fn may_lose_writes(implementation: &str, fault: &str) -> bool {
     product(implementation) == "redis" && allows_loss(ON_ONE_NODE[0], fault)
 }
 
-/// Whether all that a check found is that every replica lacks the same acknowledged commands. Replicas that differ from
-/// each other, or that applied something twice, are more than a loss.
+/// Returns whether the check found only that all replicas lack the same acknowledged commands. Diverging replicas and
+/// commands applied twice are worse than a loss.
 pub fn is_only_loss(safety: &Safety) -> bool {
     let without_replica = |violation: &'_ String| {
         let (who, commands) = violation.split_once(LACKS)?;
@@ -139,7 +143,8 @@ pub fn is_only_loss(safety: &Safety) -> bool {
     safety.lost > 0 && safety.applied_twice == 0 && losses.iter().all(is_everywhere)
 }
 
-/// Whether writes were lost, only under faults that may take them, and nothing else was found.
+/// Returns whether writes were lost, all losses occurred under faults that allow them, and the check found nothing
+/// else.
 fn faults_explain_all(result: &ScenarioResult) -> bool {
     let allowed = result.faults.iter().filter(|fault| allows_loss(&result.promise, &fault.fault));
     is_only_loss(&result.safety) && allowed.map(|fault| fault.lost).sum::<u64>() == result.safety.lost
@@ -150,17 +155,17 @@ fn product(implementation: &str) -> &str {
 }
 
 impl Verdict {
-    /// Whether the system did something that it promises not to do.
+    /// Returns whether the system violated its guarantee.
     pub fn broke_promise(&self) -> bool {
         matches!(self, Verdict::BrokePromise { .. })
     }
 
-    /// Whether it lost acknowledged writes in a way that its makers document.
+    /// Returns whether the system lost acknowledged writes in a way that its documentation allows.
     pub fn is_documented_loss(&self) -> bool {
         matches!(self, Verdict::LostAsDocumented { .. })
     }
 
-    /// The address of the makers' page that the verdict rests on.
+    /// Returns the URL of the documentation, or the note on the manifest, that the verdict is based on.
     pub fn source(&self) -> Option<&'static str> {
         match *self {
             Verdict::LostAsDocumented { source, .. } => Some(source),
@@ -169,7 +174,7 @@ impl Verdict {
         }
     }
 
-    /// A few words for the cell of a table.
+    /// Returns a short label for a table cell.
     pub fn label(&self) -> &'static str {
         match self {
             Verdict::Unchecked => "not checked",
@@ -223,7 +228,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// A count with all its digits: `2,400`.
+/// Formats a count with thousands separators: `2,400`.
 fn grouped(count: u64) -> String {
     match count / 1_000 {
         0 => count.to_string(),
@@ -239,7 +244,7 @@ mod tests {
     use crate::files;
     use crate::results::{FaultResult, RegisterCheck};
 
-    /// A row as older versions stored a loss: unsafe, with a violation for each of these replicas.
+    /// Returns a row with a loss as older versions stored it: unsafe, with a violation for each of these replicas.
     fn lost(implementation: &str, fault: &str, replicas: &[u32]) -> ScenarioResult {
         let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
         let violation = |id| format!("{fault}: replica {id}{LACKS}command 1, 2, 3, 4, 5 and 543 more");
@@ -279,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_beyond_the_documented_loss_breaks_the_promise() {
+    fn anything_beyond_the_documented_loss_is_a_violation() {
         let mut without_fault = lost("redis 7.0.15", "pause_leader", &[0, 1, 2]);
         let (mut diverged, mut twice) = (without_fault.clone(), without_fault.clone());
         without_fault.faults.clear();
@@ -294,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_promise_decides_and_no_name_does() {
+    fn verdict_depends_on_the_guarantee_not_the_name() {
         let mut row = lost("redis with a Raft module", "pause_leader", &[0, 1, 2]);
         assert!(verdict_of(&row).broke_promise());
         (row.implementation, row.promise) = ("my store".into(), ON_ONE_NODE[0].into());
@@ -305,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_promise_names_the_page_that_made_it() {
+    fn violation_cites_the_page_with_the_guarantee() {
         assert_eq!(
             verdict_of(&lost("etcd 3.5.0", "cut_leader", &[1])).to_string(),
             "broke its promise: https://etcd.io/docs/v3.5/learning/api_guarantees/ (a replica lacks 548 of 2,400 \

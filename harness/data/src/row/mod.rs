@@ -1,5 +1,4 @@
-//! Rows: what a job yields and what every tool reads. This module is for the crates of the harness, and not exported to
-//! programs.
+//! Rows, which jobs produce and all tools read. This module is internal to the harness and not exported to programs.
 
 mod record;
 
@@ -10,25 +9,26 @@ pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joi
 use crate::results::ScenarioResult;
 use crate::scenario::plan::{Deployment, Episode, Where, Work};
 
-/// One protocol under one plan: what was to be done, what happened, and the numbers. It dereferences to its result.
+/// The outcome of one protocol under one plan: the planned work, the record of events, and the result. A row
+/// dereferences to its result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// The numbers, with the protocol and the scenario.
     pub result: ScenarioResult,
-    /// What was done to its clusters.
+    /// The work that was planned for the clusters.
     pub work: Work,
-    /// The machines of its simulated clusters, where the plan had any.
+    /// The machines of the simulated clusters, if the plan specified any.
     pub deployment: Option<Deployment>,
-    /// Where its replicas ran. A stored row knows the place, but not the hosts and generators.
+    /// The placement of the replicas. A stored row has the place, but not the hosts and generators.
     pub placement: Where,
-    /// What happened to its clusters; empty for work without events, and in older files.
+    /// The record of events. It is empty for work without events, and in older files.
     pub record: Record,
-    /// Whether it failed because its cluster committed nothing, or a server never became ready.
+    /// Whether the job failed because its cluster committed nothing or a server never became ready.
     pub served_nothing: bool,
 }
 
 impl Row {
-    /// The episodes that were planned; none for work without events.
+    /// Returns the planned episodes. The list is empty for work without events.
     pub fn episodes(&self) -> Vec<Episode> {
         self.work.episodes(&self.result.scenario)
     }

@@ -1,5 +1,5 @@
-//! The record of what happened in a row's episodes: which event struck which replicas when, and who took part at each
-//! moment. Tolerance, bounds and availability follow from it, and not from the plan.
+//! The record of a row's episodes: which event affected which replicas and when, and which replicas took part at each
+//! moment. Tolerance, bounds and availability are computed from this record, not from the plan.
 
 use std::ops::Range;
 
@@ -93,24 +93,25 @@ pub enum Demand {
 }
 
 impl Record {
-    /// Whether nothing is known.
+    /// Returns whether the record contains nothing.
     pub fn is_empty(&self) -> bool {
         *self == Record::default()
     }
 
-    /// The cycles of the episode with this name; none if it was not measured, and in older files.
+    /// Returns the cycles of the episode with this name. The slice is empty if the episode was not measured, and in
+    /// older files.
     pub fn cycles_of(&self, name: &str) -> &[CycleRecord] {
         self.episodes.iter().find(|episode| episode.name == name).map_or(&[], |episode| &episode.cycles)
     }
 }
 
 impl CycleRecord {
-    /// Whether the cluster had to go on all the time.
+    /// Returns whether the cluster was required to continue throughout the cycle.
     pub fn is_tolerated(&self) -> bool {
         self.moments.iter().all(|moment| moment.demand == Demand::GoOn)
     }
 
-    /// The times with this demand or a later one of [`Demand`], each as long as it lasted without a break.
+    /// Returns the maximal time ranges in which the [`Demand`] was `least` or a later variant.
     pub fn stretches(&self, least: Demand) -> Vec<Range<u64>> {
         joined(
             self.moments.iter().filter(|moment| moment.demand >= least).map(|one| one.from_ns..one.until_ns),
@@ -119,13 +120,13 @@ impl CycleRecord {
 }
 
 impl Strike {
-    /// Whether the others had to do without its replicas.
+    /// Returns whether the affected replicas stopped taking part in the protocol.
     pub fn silenced(&self) -> bool {
         self.event.silences() && !self.met_no_flush
     }
 }
 
-/// The times that lie in any of these, ascending and apart.
+/// Merges time ranges that overlap or touch, and returns them in ascending order.
 pub fn joined(times: impl IntoIterator<Item = Range<u64>>) -> Vec<Range<u64>> {
     let mut times = Vec::from_iter(times);
     times.sort_by_key(|time| time.start);

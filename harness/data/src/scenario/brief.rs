@@ -1,23 +1,23 @@
-//! A scenario's shape in a moment, for `--test`: it shows that everything runs, and measures nothing.
+//! Shortened scenarios for `--test`, which check that everything runs but give no meaningful measurements.
 
 use super::plan::{Clock, Plan, Work};
 use super::{KneeSearch, Scenario};
 
-/// Long enough to send something.
+/// The maximum duration of a phase, which is long enough to send some requests.
 const PHASE_S: f64 = 0.2;
 const RATE_PER_S: f64 = 1_000.0;
-/// Megabytes of state, or groups.
+/// The megabytes of state, or the number of groups.
 const SIZE: u64 = 2;
 
 impl Scenario {
-    /// The same scenario, in a fraction of a second per part.
+    /// Returns a copy of the scenario in which each part takes a fraction of a second.
     pub fn brief(&self) -> Scenario {
         Plan::from(self.clone()).brief().scenario
     }
 }
 
 impl Plan {
-    /// The same plan, in a fraction of a second per part.
+    /// Returns a copy of the plan in which each part takes a fraction of a second.
     pub fn brief(&self) -> Plan {
         let mut plan = self.resized(SIZE).unwrap_or_else(|| self.clone());
         for phase in &mut plan.scenario.phases {
@@ -35,7 +35,8 @@ impl Plan {
 }
 
 fn shorten(work: &mut Work) {
-    // Faults of disks and procedures are short, so all of them run. Of other faults the first one matters most.
+    // Disk faults and procedures are short, so all of them run. For other faults only the first runs, which is the most
+    // important.
     let all_run = work.events().all(|event| event.disk_trouble().is_some() || event.procedure().is_some());
     match work {
         Work::Throughput(search) => {
@@ -73,7 +74,7 @@ mod tests {
     use crate::scenario::profile;
 
     #[test]
-    fn every_built_in_scenario_is_valid_in_brief() {
+    fn shortened_built_in_scenarios_are_valid() {
         for scenario in ["quick", "full", "calibrated"].iter().flat_map(|name| profile(name).unwrap()) {
             scenario.brief().check("brief").unwrap();
         }

@@ -1,4 +1,4 @@
-//! Ranges of every value of a scenario, with errors that name file, key and range on one line.
+//! Range checks for every value of a scenario. Each error is one line with the file, the key and the range.
 
 use super::plan::{Clock, EventLoad, Work};
 use super::{
@@ -9,28 +9,29 @@ use super::{
 use crate::output::{printable, shown};
 use crate::topology::{self, Topology};
 
-/// Intervals of one phase, at most.
+/// The maximum number of intervals in one phase.
 const MOST_INTERVALS: f64 = 500.0;
-/// Clients of a closed loop in virtual time, at most. Each has a command under way, for which every replica keeps one or
-/// two kilobytes: with the next limit a few gigabytes.
+/// The maximum number of closed-loop clients in virtual time. Each client has one command in flight, for which every
+/// replica keeps one or two kilobytes. Together with `MOST_COPIES`, this limits memory to a few gigabytes.
 const MOST_VIRTUAL_CLIENTS: usize = 100_000;
-/// Commands under way times replicas, at most.
+/// The maximum product of commands in flight and replicas.
 const MOST_COPIES: usize = 2_000_000;
-/// Payloads of the commands under way, at most.
+/// The maximum total payload of the commands in flight.
 const MOST_PAYLOAD_BYTES: usize = 1 << 30;
 
 /// Checks the values of one scenario.
 pub(super) struct Checker<'a> {
-    /// What errors call its source.
+    /// The name of the scenario's source in error messages.
     pub(super) file: &'a str,
     pub(super) scenario: &'a str,
 }
 
 impl Checker<'_> {
-    /// Requests that a simulation is given at once, at most; each takes a few hundred bytes until it is answered.
+    /// The maximum number of requests submitted to a simulation at once. Each takes a few hundred bytes until it is
+    /// answered.
     pub(super) const MOST_VIRTUAL_REQUESTS: f64 = 1e7;
 
-    /// All values but the lists of events.
+    /// Checks all values except the lists of events.
     pub(super) fn check(&self, scenario: &Scenario, work: &Work) -> Result<(), ScenarioError> {
         let whole = |value: usize| value as f64;
         let safe_name = !scenario.name.is_empty()
@@ -145,8 +146,8 @@ impl Checker<'_> {
         self.within("measure.commits", plan.commits as f64, 1.0, 1e9, "1 to 1000000000")?;
         self.within("measure.warm_up_commits", plan.warm_up_commits as f64, 0.0, 1e9, "0 to 1000000000")?;
         self.check_memory(scenario, plan)?;
-        // Requests that were in flight before the counting began had sent their messages by then: with more of them
-        // than commits that are counted, a commit would cost nothing.
+        // Requests that are in flight when counting begins have already sent their messages. If there were more of them
+        // than counted commits, a commit would appear to cost nothing.
         let most = plan.clients.last().copied().unwrap_or(1);
         let given = format!("{most} with {} commits", plan.commits);
         let allowed = "1 to `commits`: ask for fewer clients, or count more commits";
@@ -164,7 +165,7 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// What a simulation has to hold at once; all else grows with the work that is done.
+    /// Limits the data that a simulation must hold at once. All other memory grows only with the work done.
     fn check_memory(&self, scenario: &Scenario, plan: &ExactPlan) -> Result<(), ScenarioError> {
         let (key, most) = ("measure.clients", plan.clients.last().copied().unwrap_or(1));
         self.within(key, most as f64, 1.0, MOST_VIRTUAL_CLIENTS as f64, "1 to 100000 in virtual time")?;
@@ -241,7 +242,7 @@ impl Checker<'_> {
         match &phase.ramp {
             Some(ramp) => {
                 self.within(&key("ramp.increment_per_s"), ramp.increment_per_s, 0.0, 1e7, "0 to 10000000")?;
-                // Every interval keeps its histograms until the phase ends, about half a mebibyte.
+                // Every interval keeps its histograms (about half a mebibyte) until the phase ends.
                 let interval = ramp.interval_s;
                 let fits = interval <= phase.duration_s && phase.duration_s / interval <= MOST_INTERVALS;
                 let allowed = "duration_s / 500 to duration_s";
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_in_memory_is_refused_with_the_limit() {
+    fn scenarios_too_large_for_memory_are_refused_with_the_limit() {
         let refused = |before: &str, measure: &str| {
             let text = format!("[[scenario]]\nname = \"h\"\n{before}\n[scenario.measure]\n{measure}");
             parse("s.toml", &text).map(drop).map_err(|error| error.to_string())

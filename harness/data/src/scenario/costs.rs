@@ -1,4 +1,4 @@
-//! What work costs in virtual time, as a scenario says it.
+//! The costs of work in virtual time, as a scenario specifies them.
 
 use protocol_core::Costs;
 use schemars::JsonSchema;
@@ -34,12 +34,12 @@ impl Default for CostsConfig {
 }
 
 impl CostsConfig {
-    /// Whether nothing costs anything.
+    /// Returns whether the setting is `"none"`, under which all work is free.
     pub fn is_none(&self) -> bool {
         *self == CostsConfig::default()
     }
 
-    /// Whether costs are this machine's, and so the numbers too.
+    /// Returns whether the costs were calibrated on this machine, which makes the results machine-specific.
     pub fn is_calibrated(&self) -> bool {
         *self == CostsConfig::Named(NamedCosts::Calibrated)
     }
@@ -76,7 +76,7 @@ fn is_nothing(cost: &f64) -> bool {
 }
 
 impl WorkCosts {
-    /// The costs by name.
+    /// Returns each cost with its name.
     pub fn named(&self) -> [(&'static str, f64); 9] {
         [
             ("wake_up_ns", self.wake_up_ns),
@@ -92,7 +92,7 @@ impl WorkCosts {
     }
 }
 
-/// Both have the same fields, and one more in either would not compile.
+/// Implements the conversions between `WorkCosts` and `Costs`. An extra field in either type causes a compile error.
 macro_rules! same_fields {
     ($($field:ident),*) => {
         impl From<WorkCosts> for Costs {
@@ -112,7 +112,7 @@ macro_rules! same_fields {
 same_fields!(wake_up_ns, message_ns, byte_ns, request_ns, delivery_ns, sign_ns, verify_ns, mac_ns, fsync_ns);
 
 impl WorkCosts {
-    /// All work that much slower; not the disk.
+    /// Multiplies all costs except the fsync by `times`.
     pub fn slower(mut self, times: f64) -> Self {
         let WorkCosts {
             wake_up_ns,

@@ -4,31 +4,31 @@ use std::time::Duration;
 
 use protocol_core::DiskFault;
 
-/// How much longer each flush of a slow disk takes.
+/// The extra time that each flush of a slow disk takes.
 const SLOWER: Duration = Duration::from_millis(100);
 
-/// What happens to the disk of a replica.
+/// A fault of a replica's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DiskTrouble {
-    /// Nothing, under the same conditions: what the measurement itself does.
+    /// No fault, under otherwise equal conditions. It shows the effect of the measurement itself.
     Control,
-    /// Flushes stand still.
+    /// Flushes block.
     Stall,
-    /// Each takes a tenth of a second longer.
+    /// Each flush takes a tenth of a second longer.
     Slow,
     /// One flush fails.
     FailOnce,
     /// All flushes fail.
     Fail,
-    /// It is full.
+    /// The disk is full.
     Full,
     /// The replica loses its power.
     PowerFailure,
 }
 
 impl DiskTrouble {
-    /// All but the control.
+    /// All variants except `Control`.
     pub(super) const ALL: [DiskTrouble; 6] = [
         DiskTrouble::Stall,
         DiskTrouble::Slow,
@@ -38,7 +38,7 @@ impl DiskTrouble {
         DiskTrouble::PowerFailure,
     ];
 
-    /// The name in tables and metrics.
+    /// Returns the name used in tables and metrics.
     pub fn name(self) -> &'static str {
         match self {
             DiskTrouble::Control => "control",
@@ -51,7 +51,7 @@ impl DiskTrouble {
         }
     }
 
-    /// What the disk is given.
+    /// Returns the fault to inject into the disk.
     pub fn fault(self) -> DiskFault {
         match self {
             DiskTrouble::Control => DiskFault::Slow(Duration::ZERO),
@@ -64,12 +64,12 @@ impl DiskTrouble {
         }
     }
 
-    /// Whether it did nothing unless a flush shows that it did.
+    /// Returns whether the fault counts as effective only if a flush was observed to encounter it.
     pub fn needs_witness(self) -> bool {
         !matches!(self, DiskTrouble::Control | DiskTrouble::PowerFailure)
     }
 
-    /// Whether what was written may not be on the disk afterwards.
+    /// Returns whether written data may be missing from the disk after the fault.
     pub fn forgets(self) -> bool {
         !matches!(self, DiskTrouble::Control | DiskTrouble::Stall | DiskTrouble::Slow)
     }

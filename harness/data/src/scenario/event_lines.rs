@@ -1,4 +1,5 @@
-//! Where a scenario file has its events. Below a table with a `kind` the parser knows no lines, so they are looked up here.
+//! Finds the line numbers of events in a scenario file. The parser loses line numbers inside a table that is tagged
+//! with `kind`, so this module looks them up separately.
 
 use serde::Deserialize;
 use toml::Spanned;
@@ -14,21 +15,21 @@ pub(super) struct EventLines<'a> {
 }
 
 impl<'a> EventLines<'a> {
-    /// A text that is no TOML has no events.
+    /// Parses `text`. If it is not valid TOML, the result has no events.
     pub(super) fn of(text: &'a str) -> Self {
         let file = DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default();
         let scenarios = file.get("scenario").and_then(|all| all.get_ref().as_array());
         EventLines { text, scenarios: scenarios.into_iter().flatten().cloned().collect() }
     }
 
-    /// The parse error of the first invalid event, with its place in the text.
+    /// Returns the parse error of the first invalid event, with its position in the text.
     pub(super) fn first_error(&self) -> Option<Error> {
         let lists = (0..self.scenarios.len())
             .flat_map(|scenario| ["fault", "event"].map(|key| self.list(scenario, key)));
         lists.flatten().find_map(|event| Event::deserialize(ValueDeserializer::from(event.clone())).err())
     }
 
-    /// Tells the timeline and the deployment of the scenario with this index their lines.
+    /// Stores line numbers in the timeline and the deployment of `plan`, which is the scenario with the given index.
     pub(super) fn number(&self, scenario: usize, plan: &mut Plan) {
         if let (Some(deployment), Some(table)) = (&mut plan.deployment, self.scenarios.get(scenario)) {
             let regions =
@@ -62,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_in_an_event_is_told_with_its_line_and_what_to_write() {
+    fn invalid_event_is_reported_with_its_line_and_a_fix() {
         let second = |keys: &str| format!("{HEAD}{PAUSE}[[scenario.measure.event]]\n{keys}");
         let slow = |key: &str| second(&format!("kind = 'disk_slow'\ntarget = 'leader'\n{key}"));
         for (text, line, ending) in [
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_advice_for_a_misplaced_event_is_accepted() {
+    fn suggested_fix_for_a_misplaced_event_parses() {
         let misplaced = format!("{HEAD}{}", PAUSE.replace("scenario.measure.event", "scenario.event"));
         let error = error_of(&misplaced);
         assert!(

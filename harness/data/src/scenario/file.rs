@@ -1,4 +1,4 @@
-//! Files of scenarios: read, completed by what only the file knows, and checked.
+//! Reads scenario files, fills in line numbers and paths, and checks the resulting plans.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,7 +15,8 @@ use crate::output::printable;
 use crate::scenario::released::work::scenario_of;
 use crate::{text, topology};
 
-/// More than this on one machine would be a mistake, and hosts have no more.
+/// The maximum number of generators. A higher number would be a mistake on one machine, and also exceeds any list of
+/// hosts.
 pub const MOST_GENERATORS: u64 = 256;
 
 /// The profiles that ship with the harness, with the files they are read from.
@@ -26,15 +27,15 @@ const BUILT_IN: [(&str, &str); 4] = [
     ("servers", include_str!("../../scenarios/servers.toml")),
 ];
 
-/// The profile that this program's protocols are meant for.
+/// The default profile for this program's protocols.
 static USUAL: OnceLock<&str> = OnceLock::new();
 
-/// Makes a profile the one that is used when none is named. Call it first thing in `main`.
+/// Sets the profile that is used when none is named. Call this at the start of `main`.
 pub fn use_profile(name: &'static str) {
     USUAL.set(name).ok();
 }
 
-/// The profile that is used when none is named: `quick`, or what [`use_profile`] said.
+/// Returns the default profile: the one set by [`use_profile`], or else `quick`.
 pub fn usual_profile() -> &'static str {
     USUAL.get().copied().unwrap_or("quick")
 }
@@ -51,16 +52,16 @@ struct ScenarioFile {
 /// The plans of a file.
 #[derive(Clone, Debug)]
 pub struct Plans {
-    /// What errors call the file.
+    /// The name of the file in error messages.
     pub source: String,
-    /// At least one, in the file's order.
+    /// The plans, in the file's order. There is at least one.
     pub all: Vec<Plan>,
-    /// How to state what the file only implies, by the name of each scenario that does.
+    /// Pairs of a scenario's name and a hint on how to state explicitly the work that the file only implies.
     pub hints: Vec<(String, String)>,
 }
 
 impl Plans {
-    /// The plans of a built-in profile.
+    /// Returns the plans of a built-in profile.
     pub fn of_profile(name: &str) -> Result<Plans, ScenarioError> {
         let (_, text) = BUILT_IN
             .iter()
@@ -69,19 +70,19 @@ impl Plans {
         Plans::parse(&format!("preset {name}"), text)
     }
 
-    /// The plans of a file. Paths in it are relative to it.
+    /// Reads the plans of a file. Paths in the file are relative to the file.
     pub fn read(path: &Path) -> Result<Plans, ScenarioError> {
         let text =
             text::read(path).map_err(|source| ScenarioError::Unreadable { path: path.into(), source })?;
         parse_in(path.parent(), &path.display().to_string(), &text)
     }
 
-    /// Reads and checks the text of a file; `file` names it in errors.
+    /// Parses and checks the text of a file. `file` is its name in error messages.
     pub fn parse(file: &str, text: &str) -> Result<Plans, ScenarioError> {
         parse_in(None, file, text)
     }
 
-    /// Picks one plan by its scenario's name, and prints its hint.
+    /// Returns the plan of the scenario with this name, and prints its hint.
     pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
         let plan = self.all.iter().find(|plan| plan.scenario.name == name);
         let plan = plan.ok_or_else(|| unknown(name, self.all.iter().map(|plan| &plan.scenario)))?;
@@ -89,7 +90,7 @@ impl Plans {
         Ok(plan.clone())
     }
 
-    /// All plans, with their hints printed.
+    /// Returns all plans, and prints their hints.
     pub fn take_all(&self) -> Vec<Plan> {
         self.hints.iter().for_each(|hint| self.print(hint));
         self.all.clone()
@@ -99,8 +100,8 @@ impl Plans {
         eprintln!("{}: scenario `{name}` {hint}", printable(&self.source));
     }
 
-    /// The scenarios alone. A plan that says more than a scenario can hold is refused, except that the later additions to the
-    /// presets are left out: programs that read a preset's file have to keep working.
+    /// Converts the plans to scenarios, and fails if a `Scenario` cannot represent a plan. Plans that were added to the
+    /// presets later are skipped instead, because programs that read a preset's file must keep working.
     fn scenarios(mut self) -> Result<Vec<Scenario>, ScenarioError> {
         if self.all.len() > 1 {
             let is_addition =
@@ -115,12 +116,12 @@ pub(super) fn known_profiles() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")
 }
 
-/// The scenarios of a built-in profile.
+/// Returns the scenarios of a built-in profile.
 pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
     Plans::of_profile(name)?.scenarios()
 }
 
-/// The scenarios of a file. Paths in it are relative to it.
+/// Reads the scenarios of a file. Paths in the file are relative to the file.
 pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
     let (scenarios, at) = read_with_place(path)?;
     if at != Where::default() {
@@ -129,28 +130,28 @@ pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
     Ok(scenarios)
 }
 
-/// The same, and where they run.
+/// Reads the scenarios of a file, together with their placement.
 pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Where), ScenarioError> {
     let plans = Plans::read(path)?;
     let placement = plans.all.first().map(|plan| plan.placement.clone()).unwrap_or_default();
     Ok((plans.scenarios()?, placement))
 }
 
-/// Picks one scenario by name.
+/// Returns the scenario with this name.
 pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, ScenarioError> {
     scenarios.iter().find(|scenario| scenario.name == name).ok_or_else(|| unknown(name, scenarios.iter()))
 }
 
 fn unknown<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> ScenarioError {
     let mut known = scenarios.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>().join(", ");
-    // A file is easily taken for the name of what is in it.
+    // Users easily pass a file name in place of a scenario's name.
     if name.ends_with(".toml") {
         known += &format!("; for the scenarios of a file: --file {name}");
     }
     ScenarioError::UnknownScenario { name: name.into(), known }
 }
 
-/// Reads and checks scenarios; `file` names them in errors.
+/// Parses and checks scenarios. `file` is the name of their source in error messages.
 pub fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
     Plans::parse(file, text)?.scenarios()
 }
@@ -180,7 +181,7 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
         lines.number(index, &mut plan);
         plan.check(file)?;
         let name = plan.scenario.name.clone();
-        // Results, logs and baselines go by the name, so that of two with one name only one would be left.
+        // Results, logs and baselines are keyed by name, so one of two scenarios with the same name would be lost.
         if !names.insert(name.clone()) {
             return Err(refused(format!("two scenarios are called `{name}`: rename one of them")));
         }
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_where_its_scenarios_run() {
+    fn file_specifies_the_placement_of_its_scenarios() {
         let text = format!("place = \"ssh\"\nhosts = \"a,b\"\ngenerators = 2\n{SMALLEST}");
         let at = parse_in(None, "s.toml", &text).unwrap().all.remove(0).placement;
         assert_eq!(at, Where { place: Some(Place::Ssh), hosts: Some("a,b".into()), generators: Some(2) });
@@ -256,7 +257,7 @@ mod tests {
         }
     }
 
-    /// A scenario of this kind of measure, with these lines in its table.
+    /// Returns a scenario whose `measure` table has this kind and these lines.
     fn measuring(kind: &str, lines: &str) -> String {
         let measure = format!("[scenario.measure]\nkind = \"{kind}\"\n{lines}\n[[scenario.phase]]");
         SMALLEST.replace("[[scenario.phase]]", &measure)
@@ -267,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_in_the_wrong_table_is_refused_with_its_place() {
+    fn misplaced_key_is_refused_with_the_correct_table() {
         for (text, expected) in [
             (
                 measuring("latency", "payload_bytes = 4096"),
@@ -297,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topology_is_listed_once() {
+    fn duplicate_topology_is_refused() {
         let over = |topologies: &str| {
             format!("[[scenario]]\nname = \"a\"\nmeasure = {{ kind = \"exact\", topologies = {topologies} }}")
         };
@@ -307,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptions_hold_nothing_that_a_terminal_obeys() {
+    fn control_characters_are_removed_from_descriptions() {
         let text = SMALLEST
             .replace("name = \"a\"", "name = \"a\"\nabout = \"red \\u001B[31m\\n\\u202Eabc \\u0007\"");
         assert_eq!(parse("s.toml", &text).unwrap()[0].about, "red  [31m  abc  ");
@@ -339,10 +340,10 @@ mod tests {
         let read_one = |path: &Path| read(path).unwrap().remove(0);
         assert_eq!(read_one(&over("map.toml")).measure.topologies(), [map.to_str().unwrap()]);
         assert_eq!(read_one(&over(map.to_str().unwrap())).measure.topologies(), [map.to_str().unwrap()]);
-        // A built-in name stays one, whatever lies beside the file.
+        // A built-in name takes precedence over a file of that name in the same folder.
         write("lan", "");
         assert_eq!(read_one(&over("lan")).measure.topologies(), ["lan"]);
-        // Tests run in the package's folder: what leads from there to a file does so still.
+        // Tests run in the package's folder. A path that is valid relative to the working directory stays unchanged.
         let from_here = "../topologies/wan5.toml";
         assert_eq!(read_one(&over(from_here)).measure.topologies(), [from_here]);
         let missing = read(&over("no-map.toml")).unwrap_err().to_string();

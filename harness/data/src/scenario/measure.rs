@@ -1,4 +1,4 @@
-//! What a scenario measures: the table `[scenario.measure]`, and the tables of faults and hooks.
+//! The settings of a measurement: the table `[scenario.measure]`, and the tables of faults and hooks.
 
 use protocol_core::Behaviour;
 use schemars::JsonSchema;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::CostsConfig;
 
-/// Kinds without keys of their own refuse the keys of others, which they would otherwise drop in silence.
+/// Rejects all keys, for kinds that have none. Serde would otherwise silently ignore the keys of other kinds.
 pub(crate) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -32,7 +32,7 @@ impl Default for Target {
 }
 
 impl Target {
-    /// Whether an interval holds it.
+    /// Returns whether an interval with this p99 and success ratio meets the latency target.
     pub fn holds(&self, p99_ns: u64, success: f64) -> bool {
         p99_ns as f64 <= self.response_p99_ms * 1e6 && success >= self.success
     }
@@ -67,14 +67,13 @@ impl Default for KneeSearch {
 }
 
 impl KneeSearch {
-    /// The longest that a search may take, in seconds, with requests that time out after
-    /// `timeout_s`.
+    /// Returns the maximum duration of a search in seconds, if requests time out after `timeout_s`.
     pub fn longest_s(&self, timeout_s: f64) -> f64 {
         let doublings =
             (self.highest_per_s / self.start_per_s).log2().ceil() + self.start_per_s.log2().ceil();
         let bisections = (std::f64::consts::LN_2 / (1.0 + self.precision).ln()).log2().ceil();
         let probes = doublings.max(1.0) + bisections.max(1.0) + 6.0;
-        // A probe is followed by the wait for what it left behind.
+        // Each probe is followed by a wait for its outstanding requests.
         probes * (2.0 * self.probe_s + timeout_s) + 13.0 * (2.0 * self.confirm_s + timeout_s)
     }
 }
@@ -264,7 +263,7 @@ pub struct FaultConfig {
     pub extra_delay_ms: f64,
 }
 
-/// Below a tagged table the parser knows no lines, so errors name their key themselves.
+/// The parser has no line numbers inside a tagged table, so each error message names its key.
 fn named_kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FaultKind, D::Error> {
     FaultKind::deserialize(deserializer).map_err(|error| D::Error::custom(format!("fault.kind: {error}")))
 }
@@ -344,7 +343,7 @@ impl FaultKind {
         ]
     };
 
-    /// The name in files and tables.
+    /// Returns the name used in files and tables.
     pub fn name(self) -> &'static str {
         match self {
             FaultKind::Crash => "crash",
@@ -365,7 +364,7 @@ impl FaultKind {
         }
     }
 
-    /// The Byzantine behaviour; none for other faults.
+    /// Returns the Byzantine behaviour, or `None` for other faults.
     pub fn behaviour(self) -> Option<Behaviour> {
         match self {
             FaultKind::Silent => Some(Behaviour::Silent),
@@ -395,7 +394,7 @@ pub enum FaultTarget {
 }
 
 impl FaultTarget {
-    /// The name in files and tables.
+    /// Returns the name used in files and tables.
     pub fn name(self) -> &'static str {
         match self {
             FaultTarget::Leader => "leader",
@@ -407,7 +406,7 @@ impl FaultTarget {
 }
 
 impl FaultConfig {
-    /// The name in tables and metrics: `crash_leader`.
+    /// Returns the name used in tables and metrics, such as `crash_leader`.
     pub fn name(&self) -> String {
         format!("{}_{}", self.kind.name(), self.target.name())
     }
@@ -435,7 +434,7 @@ impl Default for Hooks {
 }
 
 impl Hooks {
-    /// Whether there are none.
+    /// Returns whether there are no commands.
     pub fn is_empty(&self) -> bool {
         self.pre.is_empty() && self.post.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Scenarios as plain data: TOML in, structs out, checked before anything runs.
+//! Scenarios as plain data. They are parsed from TOML and checked before anything runs.
 
 mod brief;
 mod check;
@@ -40,7 +40,7 @@ pub use place::Place;
 pub use plan::Where;
 pub use procedure::Procedure;
 
-/// The seed of scenarios that don't say one.
+/// The default seed of a scenario.
 pub const USUAL_SEED: u64 = 1;
 
 /// A load, on a cluster, over links, in phases.
@@ -128,7 +128,7 @@ pub enum TransportKind {
 }
 
 impl TransportKind {
-    /// The name in lists and results.
+    /// Returns the name used in lists and results.
     pub fn name(self) -> &'static str {
         match self {
             TransportKind::Channel => "channel",
@@ -149,7 +149,7 @@ pub enum StorageConfig {
 }
 
 impl StorageConfig {
-    /// The name in lists and results.
+    /// Returns the name used in lists and results.
     pub fn name(self) -> &'static str {
         match self {
             StorageConfig::Memory => "memory",
@@ -194,7 +194,7 @@ fn default_seed() -> u64 {
     USUAL_SEED
 }
 
-/// Why a scenario can't be used. One line that names the file, the key and the remedy.
+/// The reason why a scenario cannot be used. The message is one line that names the file, the key and the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ScenarioError {
@@ -209,16 +209,16 @@ pub enum ScenarioError {
     #[error("{file}: {reason}")]
     Syntax {
         file: String,
-        /// What and where, on one line.
+        /// The problem and its location, on one line.
         reason: String,
     },
-    /// A topology that there is not, that is none, or that is too small.
+    /// The topology does not exist, is invalid, or is too small.
     #[error("{file}: scenario `{scenario}`: {key}: {reason}")]
     Topology {
         file: String,
         scenario: String,
         key: &'static str,
-        /// What and where, on one line.
+        /// The problem and its location, on one line.
         reason: String,
     },
     /// A value outside its range.
@@ -227,7 +227,7 @@ pub enum ScenarioError {
 }
 
 impl Scenario {
-    /// A scenario of this name with every default, and no phases.
+    /// Creates a scenario with this name, default values and no phases.
     pub fn named(name: &str) -> Scenario {
         Scenario {
             name: name.into(),
@@ -249,18 +249,19 @@ impl Scenario {
         }
     }
 
-    /// Checks every value against its range; `source` names where it comes from in errors.
+    /// Checks every value against its range. `source` is the name of the scenario's origin in error messages.
     pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
         plan::Plan::from(self.clone()).check(source)
     }
 
-    /// The phase that the scenario's table shows.
+    /// Returns the index of the phase that the scenario's table shows: the first steady phase, or else the first stress
+    /// phase.
     pub fn measured_phase(&self) -> Option<usize> {
         let position = |kind| self.phases.iter().position(|phase| phase.kind == kind);
         position(PhaseKind::Steady).or_else(|| position(PhaseKind::Stress))
     }
 
-    /// The same cluster without a load, under another name.
+    /// Returns a scenario named `name` with the same cluster and no load.
     pub fn cluster(&self, name: &str) -> Scenario {
         Scenario {
             replicas: self.replicas,
@@ -272,7 +273,7 @@ impl Scenario {
         }
     }
 
-    /// The network to launch on.
+    /// Returns the specification of the network on which the cluster is launched.
     pub fn network_spec(&self) -> NetworkSpec {
         let network = &self.network;
         let kind = match network.kind {
@@ -289,14 +290,14 @@ impl Scenario {
                 loss: network.loss,
                 duplication: network.duplication,
                 bandwidth: network.bandwidth_bytes_per_s,
-                // One TCP connection keeps order, and so do the libraries' own transports.
+                // A TCP connection preserves order, and so do the libraries' own transports.
                 fifo: true,
                 ..LinkSpec::default()
             },
         }
     }
 
-    /// Failure detection in force.
+    /// Returns the effective failure-detection times.
     pub fn timing(&self) -> Timing {
         match &self.timing {
             Some(timing) => Timing {
@@ -308,7 +309,7 @@ impl Scenario {
         }
     }
 
-    /// How long a request may take.
+    /// Returns the timeout of a request.
     pub fn timeout(&self) -> Duration {
         millis(self.timeout_ms)
     }

@@ -1,10 +1,10 @@
-//! Where the replicas of a scenario run.
+//! The places where the replicas of a scenario can run.
 
 use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-/// Between the name of a protocol and its place.
+/// The separator between the name of a protocol and its place.
 pub(crate) const AT: char = '@';
 
 /// Where replicas run, when not all in this process.
@@ -34,9 +34,9 @@ impl Place {
         }
     }
 
-    /// The name of a protocol at this place.
+    /// Returns the name of `protocol` when it runs at this place.
     pub fn name_of(self, protocol: &str) -> String {
-        // One that says itself where it runs stays there.
+        // A name that already includes a place keeps it.
         if protocol.contains(AT) { protocol.into() } else { format!("{protocol}{AT}{}", self.name()) }
     }
 }

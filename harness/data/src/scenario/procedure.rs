@@ -1,6 +1,6 @@
 //! The procedures of an operator.
 
-/// What an operator does to a cluster under load.
+/// An operation that an operator performs on a cluster under load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Procedure {
     /// Adds a member.
@@ -11,26 +11,26 @@ pub enum Procedure {
     RemoveLeader,
     /// Replaces a follower that is dead.
     ReplaceDead,
-    /// Has a follower lead.
+    /// Transfers leadership to a follower.
     MoveLeader,
     /// Adds a member, and the leader crashes meanwhile.
     AddWithCrash,
     /// Adds a member, and the leader is cut off meanwhile.
     AddWithCut,
-    /// Adds a member that needs a snapshot of so many megabytes.
+    /// Adds a member that needs a snapshot of the given number of megabytes.
     Join(u64),
-    /// Restarts a member that needs one.
+    /// Restarts a member that needs a snapshot of the given number of megabytes.
     Return(u64),
 }
 
 impl Procedure {
-    /// Those that move no state.
+    /// The procedures that transfer no application state.
     pub(super) const CHANGES: [Procedure; 7] = {
         use Procedure::*;
         [Add, RemoveLeader, ReplaceDead, MoveLeader, RemoveFollower, AddWithCrash, AddWithCut]
     };
 
-    /// The name in tables and metrics.
+    /// Returns the name used in tables and metrics.
     pub fn name(self) -> String {
         match self {
             Procedure::Add => "add_member".into(),
@@ -45,7 +45,7 @@ impl Procedure {
         }
     }
 
-    /// The size of the application's state, where it has one.
+    /// Returns the size of the application's state, if the procedure transfers one.
     pub fn state_bytes(self) -> Option<u64> {
         match self {
             Procedure::Join(megabytes) | Procedure::Return(megabytes) => {
@@ -55,7 +55,7 @@ impl Procedure {
         }
     }
 
-    /// Whether it needs one replica more than the cluster has members.
+    /// Returns whether the procedure needs a spare replica in addition to the members.
     pub fn needs_spare(self) -> bool {
         use Procedure::*;
         matches!(self, Add | ReplaceDead | AddWithCrash | AddWithCut | Join(_))

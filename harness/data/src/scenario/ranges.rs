@@ -1,4 +1,4 @@
-//! The ranges of a plan's values beyond those of its scenario: events, groups, reads and the deployment.
+//! Range checks for the values that a plan adds to its scenario: events, groups, reads and the deployment.
 
 use super::check::Checker;
 use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Plan, Work};
@@ -6,15 +6,15 @@ use super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageC
 use crate::output::shown;
 use crate::topology;
 
-/// Requests of one episode in real time, at most: the end of each is kept, in 24 bytes.
+/// The maximum number of requests in one real-time episode. The completion of each request is stored in 24 bytes.
 const MOST_TRACED_REQUESTS: f64 = 2e8;
-/// Events of one list, at most.
+/// The maximum number of events in one list.
 const MOST_EVENTS: usize = 1_000;
 
 type Checked = Result<(), ScenarioError>;
 
 impl Plan {
-    /// Checks every value against its range; `source` names where it comes from in errors.
+    /// Checks every value against its range. `source` is the name of the plan's origin in error messages.
     pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
         let (scenario, name) = (&self.scenario, shown(&self.scenario.name));
         let checker = Checker { file: source, scenario: &name };
@@ -229,7 +229,7 @@ impl Lists<'_> {
         self.check_procedures(episode)
     }
 
-    /// The procedures of one cluster must not contradict each other.
+    /// Checks that the procedures on one cluster agree on the state's size and leave a quorum.
     fn check_procedures(&self, episode: &Episode) -> Checked {
         let checker = self.checker;
         let is_down = |one: &Procedure| matches!(one, Procedure::Return(_) | Procedure::ReplaceDead);

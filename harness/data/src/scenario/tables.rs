@@ -1,4 +1,4 @@
-//! The tables of a scenario file as people write them, and the plan that they state.
+//! The TOML tables of a scenario file, and their conversion to a plan.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -96,7 +96,7 @@ struct EventsTable {
     event: Vec<Event>,
 }
 
-/// The events that a kind brings along.
+/// The built-in list of events that a kind includes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum BuiltIn {
     Nothing,
@@ -106,7 +106,8 @@ enum BuiltIn {
 }
 
 impl ScenarioTable {
-    /// The plan, and a hint where it follows from the rules of released versions. An error is one line without the file.
+    /// Returns the plan, with a hint if its work was inferred by the rules of released versions. An error is one line
+    /// without the file's name.
     pub(super) fn into_plan(self, placement: Where) -> Result<(Plan, Option<String>), String> {
         let lists_sizes = matches!(self.measure, MeasureTable::Joining(_) | MeasureTable::VirtualJoining(_));
         let work = self.measure.stated().map_err(|why| format!("scenario `{}`: {why}", shown(&self.name)))?;
@@ -130,7 +131,7 @@ impl ScenarioTable {
         };
         scenario.phases.iter_mut().for_each(Phase::settle_duration);
         work.write_into(&mut scenario);
-        // What states neither events nor groups may imply them.
+        // A scenario that lists neither events nor groups may imply them.
         let is_stated =
             work.events().next().is_some() || matches!(work, Work::Groups { .. } | Work::LongLife(_));
         let hint = hint_for(&scenario).filter(|_| !is_stated && !lists_sizes);
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_description_of_a_timeline_follows_its_size_unless_the_file_has_its_own() {
+    fn generated_timeline_description_is_updated_on_resize() {
         let measure =
             "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]";
         let mut plan = plans("s", measure).unwrap().all.remove(0);
@@ -281,14 +282,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_released_scenario_cannot_hold_is_not_dropped() {
+    fn plan_that_a_scenario_cannot_represent_is_refused() {
         let text = "[[scenario]]\nname = 'disks_5_members'\nstorage = 'wal'\nmeasure.kind = 'disks'";
         let error = crate::scenario::parse("s.toml", text).unwrap_err().to_string();
         assert!(error.contains("its events or sizes can't be used here"), "{error}");
     }
 
     #[test]
-    fn events_that_mean_nothing_are_refused() {
+    fn meaningless_events_are_refused() {
         let on_timeline = |events: &str| format!("kind = 'fault_tolerance', event = [{events}]");
         for (measure, expected) in [
             (on_timeline("{ kind = 'crash' }"), "event 1 (crash): target = none; expected leader"),

@@ -1,7 +1,7 @@
-//! Baselines: results kept under a name, one file per row, so that a row can be measured again alone.
+//! Baselines: results saved under a name. Each row has its own file, so that it can be measured again separately.
 //!
-//! Local ones are in the target folder and go with it. Committed ones are in the workspace, under the
-//! fingerprint of the machine that measured them; a local one of the same name hides them.
+//! Local baselines are in the target folder and are deleted with it. Committed baselines are in the workspace, under
+//! the fingerprint of the machine that measured them. A local baseline hides a committed one of the same name.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,17 +14,17 @@ use crate::results::{Outcome, RunResults, ScenarioResult, verdict_of};
 /// A baseline that [`Store::load_baseline`] finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BaselineEntry {
-    /// Name.
+    /// The baseline's name.
     pub name: String,
-    /// Where it is kept.
+    /// The baseline's location.
     pub place: Place,
-    /// Its folder.
+    /// The baseline's folder.
     pub path: PathBuf,
-    /// Rows in it.
+    /// The number of rows.
     pub rows: usize,
 }
 
-/// Where a baseline is kept.
+/// The location of a baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// In the target folder.
@@ -34,7 +34,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// The name in lists.
+    /// Returns the name used in lists.
     pub fn name(self) -> &'static str {
         match self {
             Place::Local => "local",
@@ -43,33 +43,33 @@ impl Place {
     }
 }
 
-/// What became of a run's results when they were saved.
+/// The outcome of saving a run as a baseline.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SaveReport {
     /// Files written.
     pub saved: Vec<PathBuf>,
-    /// Rows left out. What the baseline held for them before is still there.
+    /// The rows that were skipped. The baseline keeps its previous results for them.
     pub not_saved: Vec<NotSaved>,
 }
 
-/// A row that no baseline may hold.
+/// A row that cannot be saved in a baseline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotSaved {
-    /// Scenario and row.
+    /// The names of the scenario and the row.
     pub row: String,
-    /// Why.
+    /// The reason why the row was not saved.
     pub reason: String,
 }
 
 impl Store {
-    /// Saves the completed results of a run as a local baseline, a file each.
+    /// Saves the completed results of a run as a local baseline, one file per result.
     ///
-    /// Rows of the same name are replaced, other rows of the baseline stay.
+    /// Rows with the same name are replaced, and the baseline's other rows are kept.
     pub fn save_baseline(&self, name: &str, run: &RunResults) -> Result<SaveReport, StoreError> {
         self.save_planned_baseline(name, &PlannedRun { run, plans: &RunPlans::default() })
     }
 
-    /// The same, with the plan of each row.
+    /// Saves a run as a local baseline, together with the plan of each row.
     #[doc(hidden)]
     pub fn save_planned_baseline(&self, name: &str, planned: &PlannedRun) -> Result<SaveReport, StoreError> {
         let PlannedRun { run, plans } = *planned;
@@ -80,7 +80,7 @@ impl Store {
         for result in &run.results {
             let path = folder.join(file_name(result));
             let reason = match reason_not_to_compare(result) {
-                // The second would take the place of the first.
+                // The second row would overwrite the first.
                 None if known.contains(&path) => Some("the run has this row twice".to_string()),
                 reason => reason,
             };
@@ -99,7 +99,7 @@ impl Store {
         Ok(report)
     }
 
-    /// The rows of a baseline: the local one, or else the committed one of this machine.
+    /// Loads a baseline: the local one if it exists, and otherwise the committed one for this machine.
     pub fn load_baseline(&self, name: &str) -> Result<Recorded, StoreError> {
         check_name(name)?;
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
@@ -107,7 +107,7 @@ impl Store {
         Ok(Recorded { name: name.into(), runs })
     }
 
-    /// The plans of its rows.
+    /// Loads the plans of a baseline's rows.
     #[doc(hidden)]
     pub fn plans_of_baseline(&self, name: &str) -> Result<RunPlans, StoreError> {
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
@@ -118,7 +118,7 @@ impl Store {
         Ok(all)
     }
 
-    /// All baselines that this machine can load or that a local one hides, by name.
+    /// Lists the local baselines and this machine's committed ones, including hidden ones, sorted by name.
     pub fn list_baselines(&self) -> Result<Vec<BaselineEntry>, StoreError> {
         let mut found = Vec::new();
         let places =
@@ -138,7 +138,7 @@ impl Store {
         Ok(found)
     }
 
-    /// Copies a local baseline to the committed ones of this machine. Gives the files written.
+    /// Copies a local baseline to this machine's committed baselines, and returns the files written.
     pub fn promote(&self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
         check_name(name)?;
         let committed = self.committed_baselines().ok_or(StoreError::NoWorkspace)?.join(name);
@@ -146,7 +146,7 @@ impl Store {
         if paths.is_empty() {
             return Err(self.unknown_baseline(name));
         }
-        // All rows are looked at before the first is copied.
+        // Check all rows before copying the first one.
         let rows = paths.iter().map(|path| Ok((self.read_own_row(path)?, RunPlans::read(path)?)));
         let rows = rows.collect::<Result<Vec<_>, StoreError>>()?;
         let copies: Vec<PathBuf> =
@@ -155,7 +155,7 @@ impl Store {
         Ok(copies)
     }
 
-    /// A row that was measured on this machine: the committed folder is named after it.
+    /// Reads a row and checks that this machine measured it, because the committed folder is named after the machine.
     fn read_own_row(&self, path: &Path) -> Result<RunResults, StoreError> {
         let row = read_row(path)?;
         let measured_on = &row.manifest.machine.fingerprint;
@@ -169,14 +169,14 @@ impl Store {
         })
     }
 
-    /// Removes a local baseline. Committed ones are git's to remove.
+    /// Removes a local baseline. Committed baselines must be removed with git.
     pub fn remove(&self, name: &str) -> Result<(), StoreError> {
         check_name(name)?;
         let folder = self.local_baselines().join(name);
         if folder.is_dir() {
             let programs = self.programs_of(name);
             std::fs::remove_dir_all(&folder).map_err(|source| folder_error("remove", &folder, source))?;
-            // What stays for another reason goes when its time is over.
+            // A program that cannot be removed now is removed when it expires.
             self.free_programs(&programs).ok();
             return Ok(());
         }
@@ -186,7 +186,7 @@ impl Store {
         }
     }
 
-    /// The folder of a baseline with rows, if there is one.
+    /// Returns the folder of a baseline, if it exists and has rows.
     pub(super) fn baseline_folder(&self, name: &str) -> Option<PathBuf> {
         check_name(name).ok()?;
         let folders = [Some(self.local_baselines()), self.committed_baselines()];
@@ -194,7 +194,7 @@ impl Store {
         folders.into_iter().flatten().map(|folder| folder.join(name)).find(has_rows)
     }
 
-    /// The baselines that there are, as half a sentence of an error.
+    /// Lists the existing baselines as a clause for an error message.
     pub(super) fn known_baselines(&self) -> String {
         let mut names: Vec<String> =
             self.list_baselines().unwrap_or_default().into_iter().map(|entry| entry.name).collect();
@@ -219,7 +219,7 @@ impl Store {
     }
 }
 
-/// Refuses what can't be the name of a baseline.
+/// Checks that `name` is a valid name for a baseline.
 pub fn check_name(name: &str) -> Result<(), StoreError> {
     // `latest` always means the newest run, and `exact` the committed counts.
     if is_plain(name) && name != "latest" && name != EXACT_BASELINE {
@@ -228,17 +228,17 @@ pub fn check_name(name: &str) -> Result<(), StoreError> {
     Err(StoreError::BadName { name: name.into() })
 }
 
-/// Network and storage are part of a row's name, and so of its file's.
+/// Returns the name of a row's file. Like the row's name, it includes the network and the storage.
 pub fn file_name(result: &ScenarioResult) -> String {
     let scenario = &result.scenario;
     let (network, storage) = (result.network_name(), scenario.storage.name());
     files::file_name(&format!("{}.{}.{network}-{storage}", scenario.name, result.protocol), "json")
 }
 
-/// A run with one of its results. The others are not copied on the way: a run may have thousands.
+/// Returns a copy of `run` with only one result. It avoids cloning the other results, because a run may have thousands.
 fn alone(run: &RunResults, result: &ScenarioResult) -> RunResults {
     let mut result = result.clone();
-    // Comparisons look at metrics; the samples behind them stay with the run.
+    // Comparisons use only metrics, so the resource samples are not saved in baselines.
     if let Some(resources) = &mut result.resources {
         resources.samples.clear();
     }
@@ -253,7 +253,7 @@ fn alone(run: &RunResults, result: &ScenarioResult) -> RunResults {
     }
 }
 
-/// Why a result is not a side of a comparison, and so of no use in a baseline; none when it is.
+/// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
 pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
     if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return Some(format!("it was not measured: {why}"));
@@ -271,7 +271,7 @@ pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
     }
 }
 
-/// The files of a baseline, sorted. Temporary files have other endings.
+/// Returns the row files of a baseline, sorted. Temporary files have other extensions.
 fn rows_in(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let names = names_in(folder)?;
     Ok(names.iter().filter(|name| name.ends_with(".json")).map(|name| folder.join(name)).collect())

@@ -1,4 +1,4 @@
-//! Exact metrics as a file: what is counted in virtual time is the same on every machine, and so is committed.
+//! The file of exact metrics. Counts in virtual time are the same on every machine, so the file is committed.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,19 +10,19 @@ use crate::metric::{Key, Variant};
 use crate::results::{Class, ScenarioResult};
 use crate::scenario::USUAL_SEED;
 
-/// Version of the schema of [`ExactValues`]. A file without `tasks` keeps the first version, which older programs read.
+/// The schema version of [`ExactValues`]. A file without `tasks` stays at version 1, which older programs can read.
 const EXACT_SCHEMA_VERSION: u32 = 2;
 const WITHOUT_TASKS: u32 = 1;
 const EXACT: Document = Document { what: "exact counts", version: EXACT_SCHEMA_VERSION };
 
-/// Values of exact metrics by row and name. A row is `scenario/protocol`, with `/seed=N` where the seed is not
-/// the usual one. As a file it has one metric per line, so that a change can be read in a diff.
+/// The values of exact metrics by row and name. A row is named `scenario/protocol`, followed by `/seed=N` if the seed
+/// is not the default. The file has one metric per line, so that diffs are readable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExactValues {
     schema_version: u32,
     rows: BTreeMap<String, BTreeMap<String, f64>>,
-    /// What the rows of one's own scenarios were asked to do, as digests.
+    /// The digests of the tasks of rows with custom scenarios.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tasks: BTreeMap<String, String>,
 }
@@ -40,13 +40,13 @@ impl From<BTreeMap<String, BTreeMap<String, f64>>> for ExactValues {
 }
 
 impl ExactValues {
-    /// The exact metrics of all rows that have some, as files have them: see [`ExactValues::without_zeros`].
+    /// Collects the exact metrics of all rows in the form stored in files; see [`ExactValues::without_zeros`].
     pub fn of<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
         ExactValues::with_zeros(results).without_zeros()
     }
 
-    /// The same with what is zero: a count that rises from nothing is worse, and not new. Ratios to floors are left
-    /// out, because they follow from the rest.
+    /// Collects the exact metrics including zeros, so that a count that rises from zero is judged as worse rather than
+    /// as new. Ratios to floors are omitted, because they follow from the other metrics.
     pub fn with_zeros<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
         let mut rows: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for result in results {
@@ -62,24 +62,24 @@ impl ExactValues {
         ExactValues::from(rows)
     }
 
-    /// These, without what is zero: their file is read by people.
+    /// Removes all zeros, which keeps the file easy to read.
     pub fn without_zeros(mut self) -> Self {
         self.rows.values_mut().for_each(|row| row.retain(|_, value| *value != 0.0));
         self.rows.retain(|_, row| !row.is_empty());
         self.with_tasks([])
     }
 
-    /// Reads a file of them.
+    /// Reads the values from a file.
     pub fn read(path: &Path) -> Result<Self, FileError> {
         EXACT.read(path)
     }
 
-    /// Reads the text of such a file; `path` names it in errors.
+    /// Parses the content of a file. `path` is used in error messages.
     pub fn parse(path: &Path, text: &[u8]) -> Result<Self, FileError> {
         EXACT.parse(path, text)
     }
 
-    /// Writes their file, whole or not at all.
+    /// Writes the values to a file atomically.
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         let text = self
             .to_text()
@@ -87,25 +87,25 @@ impl ExactValues {
         files::write_atomically(path, text.as_bytes())
     }
 
-    /// The text of their file.
+    /// Serializes the values as the text of their file.
     pub fn to_text(&self) -> Result<String, serde_json::Error> {
         Ok(serde_json::to_string_pretty(self)? + "\n")
     }
 
-    /// These, with the rows of others instead of their own.
+    /// Adds the rows of `others`, replacing rows with the same name.
     pub fn with(mut self, others: ExactValues) -> Self {
         self.tasks.retain(|row, _| !others.rows.contains_key(row));
         self.rows.extend(others.rows);
         self.with_tasks(others.tasks)
     }
 
-    /// These, without rows that are not wanted.
+    /// Keeps only the rows for which `wanted` returns true.
     pub fn only(mut self, wanted: impl Fn(&str) -> bool) -> Self {
         self.rows.retain(|row, _| wanted(row));
         self.with_tasks([])
     }
 
-    /// These, with the digests of the tasks of rows. Only rows that have values keep one.
+    /// Adds task digests by row. Digests of rows without values are dropped.
     #[doc(hidden)]
     pub fn with_tasks(mut self, tasks: impl IntoIterator<Item = (String, String)>) -> Self {
         self.tasks.extend(tasks);
@@ -114,30 +114,30 @@ impl ExactValues {
         self
     }
 
-    /// The digest of a row's task; none for built-in scenarios and in older files.
+    /// Returns the digest of a row's task, or `None` for built-in scenarios and in older files.
     #[doc(hidden)]
     pub fn task(&self, row: &str) -> Option<&str> {
         self.tasks.get(row).map(String::as_str)
     }
 
-    /// A value, if there is one.
+    /// Returns the value of a metric in a row, if there is one.
     pub fn get(&self, row: &str, metric: &str) -> Option<f64> {
         self.rows.get(row)?.get(metric).copied()
     }
 
-    /// The values of a row, by metric.
+    /// Returns the values of a row, by metric.
     pub fn row(&self, row: &str) -> Option<&BTreeMap<String, f64>> {
         self.rows.get(row)
     }
 
-    /// All rows with their metrics, in order.
+    /// Returns all pairs of row name and metric name, in order.
     pub fn metrics(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
         self.rows
             .iter()
             .flat_map(|(row, metrics)| metrics.keys().map(move |metric| (row.as_str(), metric.as_str())))
     }
 
-    /// Names of all rows, in order.
+    /// Returns the names of all rows, in order.
     pub fn rows(&self) -> impl Iterator<Item = &str> {
         self.rows.keys().map(String::as_str)
     }
@@ -153,7 +153,7 @@ impl FromIterator<(String, String, f64)> for ExactValues {
     }
 }
 
-/// The name of a result's row.
+/// Returns the name of a result's row.
 pub fn row_of(result: &ScenarioResult) -> String {
     let (scenario, protocol) = (&result.scenario, &result.protocol);
     match scenario.seed {

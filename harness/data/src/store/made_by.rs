@@ -1,4 +1,5 @@
-//! Which program and which commit made a run. A run keeps no copy of it; this says whether the one that made it is still there.
+//! Records the program and the commit that produced a run. A run keeps no copy of its program, only a note that shows
+//! whether the program still exists unchanged.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +11,7 @@ use super::{ProgramError, Store};
 use crate::files::{Document, write_atomically};
 use crate::results::RunResults;
 
-/// Within a run's folder.
+/// The name of the note's file in a run's folder.
 const FILE: &str = "made-by.json";
 const NOTES: Document = Document { what: "note on a run's program", version: 1 };
 
@@ -19,12 +20,12 @@ struct MadeBy {
     schema_version: u32,
     program: PathBuf,
     size_bytes: u64,
-    /// When the file was last written: a build writes it again.
+    /// The file's modification time, which changes when the program is rebuilt.
     modified: SystemTime,
 }
 
-/// Notes this process's program in a run's folder. Without the note, which a full disk may prevent, the run is as
-/// good as one of a program that is gone.
+/// Records this process's executable in a run's folder. If that fails, for example on a full disk, the run is treated
+/// like one whose program no longer exists.
 pub fn note_program(folder: &Path) {
     let note = || {
         let program = std::env::current_exe().ok()?;
@@ -37,7 +38,7 @@ pub fn note_program(folder: &Path) {
 }
 
 impl Store {
-    /// The program that made a run, if it is still what it was.
+    /// Returns the path of the program that produced a run, if the program is unchanged.
     pub fn program_of_run(&self, run: &RunResults) -> Result<PathBuf, ProgramError> {
         let folder = self.folder_of(run).ok_or(ProgramError::NoNote)?;
         let note: MadeBy = NOTES.read(&folder.join(FILE)).map_err(|_| ProgramError::NoNote)?;
@@ -51,7 +52,7 @@ impl Store {
     }
 }
 
-/// The commit of the working tree, with `+` when it was changed since; none outside git.
+/// Returns the current commit, followed by `+` if the working tree has changes, or `None` outside a git repository.
 pub fn git_commit() -> Option<String> {
     let commit = git(&["rev-parse", "HEAD"])?;
     let changed =
@@ -59,7 +60,8 @@ pub fn git_commit() -> Option<String> {
     Some(if changed { format!("{commit}+") } else { commit })
 }
 
-/// Git's id of the `Cargo.lock` of a commit, beside this folder or above it; none of a changed working tree.
+/// Returns git's object id of a commit's `Cargo.lock`, in the current folder or above it. Returns `None` for a modified
+/// working tree.
 pub fn lock_file_of(commit: &str) -> Option<String> {
     let prefix = git(&["rev-parse", "--show-prefix"])
         .filter(|_| commit.bytes().all(|byte| byte.is_ascii_hexdigit()))?;

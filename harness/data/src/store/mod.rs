@@ -1,5 +1,5 @@
-//! Where things are on disk: runs and local baselines in the target folder, committed baselines in
-//! the workspace; and how a name on the command line is turned into results.
+//! The store on disk: runs and local baselines are in the target folder, and committed baselines are in the workspace.
+//! This module also resolves names on the command line to results.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -26,32 +26,32 @@ pub use made_by::{git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped, write_with_symbols};
 pub use run_folder::RunFolder;
 
-/// The results of a run, within its folder.
+/// The name of the results file in a run's folder.
 pub const RESULTS_FILE: &str = "results.json";
 
-/// The history of all runs, within the home.
+/// The name of the history database in the home folder.
 const HISTORY_FILE: &str = "history.sqlite";
 
-/// Exact metrics, within the committed baselines.
+/// The name of the file of exact metrics in the committed baselines.
 const EXACT_FILE: &str = "exact.json";
-/// Instructions and allocations, within the committed baselines of a machine.
+/// The name of the file of instruction and allocation counts in a machine's committed baselines.
 const INSTRUCTIONS_FILE: &str = "instructions.json";
-/// What the committed exact metrics are called on the command line.
+/// The name of the committed exact metrics on the command line.
 pub const EXACT_BASELINE: &str = "exact";
 
-/// How many runs an error lists.
+/// The maximum number of runs that an error message lists.
 const RUNS_LISTED: usize = 5;
-/// Where mere tests leave what they measured.
+/// The folder for the results of test runs.
 const TESTS_FOLDER: &str = "tests";
 
 /// The folders that hold runs and baselines.
 #[derive(Clone, Debug)]
 pub struct Store {
-    /// Runs, local baselines and the history: `target/consensus-bench`, or `CONSENSUS_BENCH_HOME`.
+    /// The folder of runs, local baselines and the history: `target/consensus-bench`, or `CONSENSUS_BENCH_HOME`.
     pub home: PathBuf,
-    /// The committed `baselines` folder of the workspace we are in, or else of this folder; none without one.
+    /// The `baselines` folder of the current workspace, or else of the current folder. It is `None` if neither has one.
     pub committed: Option<PathBuf>,
-    /// This machine's fingerprint: only its committed baselines are looked at.
+    /// This machine's fingerprint. Only the committed baselines of this machine are used.
     pub fingerprint: String,
 }
 
@@ -59,23 +59,23 @@ pub struct Store {
 /// different runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Recorded {
-    /// What to call it: a run's id, a baseline's name, or a path.
+    /// The display name: a run's id, a baseline's name, or a path.
     pub name: String,
     /// The results, each under the manifest it was measured with.
     pub runs: Vec<RunResults>,
 }
 
-/// Why something was not stored or found. One line that says how to go on.
+/// An error in storing or finding results. The message is one line that includes the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum StoreError {
-    /// A file was not written or not understood.
+    /// A file could not be written, read or parsed.
     #[error(transparent)]
     File(#[from] FileError),
     /// A folder could not be made, listed or removed.
     #[error("{}: can't {doing} this folder: {source}", path.display())]
     Folder { doing: &'static str, path: PathBuf, source: std::io::Error },
-    /// Not a name for a baseline.
+    /// The name is not valid for a baseline.
     #[error(
         "`{name}` is not a valid baseline name: use letters, digits, `.`, `_` and `-`, do not start with `.`, and \
          avoid the reserved names `latest` and `exact`"
@@ -84,22 +84,22 @@ pub enum StoreError {
     #[error("no baseline `{name}`; {known}")]
     UnknownBaseline {
         name: String,
-        /// All names, as half a sentence.
+        /// A clause that lists all baselines.
         known: String,
     },
-    /// Neither a path, nor a baseline, nor a run.
+    /// The reference is not a path, a baseline or a run.
     #[error("`{reference}` is not a results file, run folder, baseline or run; {baselines}; {runs}")]
     UnknownReference {
         reference: String,
-        /// All baselines, as half a sentence.
+        /// A clause that lists all baselines.
         baselines: String,
-        /// The last runs, as half a sentence.
+        /// A clause that lists the latest runs.
         runs: String,
     },
     /// There is no run yet.
     #[error("no run with readable results in {}; `cargo consensus-bench run` makes one", home.display())]
     NoRuns {
-        /// Where runs are looked for.
+        /// The folder that was searched.
         home: PathBuf,
     },
     /// A file of a baseline holds none or several results.
@@ -129,7 +129,7 @@ pub enum StoreError {
 }
 
 impl Store {
-    /// The store of this process, from its environment, executable and the folder that its caller is in.
+    /// Locates the store from the environment, the executable's path and the caller's working folder.
     pub fn from_environment(fingerprint: &str) -> Store {
         let executable = std::env::current_exe().ok();
         let here = folder_of_caller();
@@ -138,7 +138,7 @@ impl Store {
         store
     }
 
-    /// The same with everything it depends on as arguments.
+    /// Locates the store from explicit inputs instead of the process's environment.
     fn located(
         variable: impl Fn(&str) -> Option<OsString>,
         executable: Option<&Path>,
@@ -153,23 +153,23 @@ impl Store {
             Some(home) => here.join(home),
             None => target_folder(path_in("CARGO_TARGET_DIR"), executable, here).join("consensus-bench"),
         };
-        // Without cargo a folder says by its `baselines` that it keeps some; those of the home are the local ones.
+        // Outside a workspace, use the current folder's `baselines`, unless it is the home's folder of local baselines.
         let keeps_some = || (here != home && here.join("baselines").is_dir()).then(|| here.into());
         let committed = workspace.or_else(keeps_some).map(|root: PathBuf| root.join("baselines"));
         Store { home, committed, fingerprint: fingerprint.into() }
     }
 
-    /// Makes the folder of a run that starts now.
+    /// Creates the folder of a run that starts now.
     pub fn create_run(&self, label: &str) -> Result<RunFolder, StoreError> {
         RunFolder::create(&self.home, label)
     }
 
-    /// The same for a mere test: apart from the runs, so that no name finds it.
+    /// Creates the folder of a test run. It is separate from the real runs, so that no lookup by name finds it.
     pub fn create_test(&self, label: &str) -> Result<RunFolder, StoreError> {
         RunFolder::create(&self.home.join(TESTS_FOLDER), label)
     }
 
-    /// The committed file of exact metrics, which are the same on every machine.
+    /// Reads the committed file of exact metrics, which are the same on every machine.
     pub fn exact_baseline(&self) -> Result<ExactValues, StoreError> {
         let folder = self.committed.as_ref().ok_or(StoreError::NoExactBaseline)?;
         Ok(ExactValues::read(&folder.join(EXACT_FILE))?)
@@ -183,8 +183,8 @@ impl Store {
         Ok(path)
     }
 
-    /// The committed counts of instructions and allocations of this machine: the compiler decides them, so
-    /// others have their own. None when there are none yet.
+    /// Reads this machine's committed counts of instructions and allocations, or returns `None` if there are none yet.
+    /// The counts depend on the compiler, so each machine has its own.
     pub fn instructions_baseline(&self) -> Result<Option<ExactValues>, StoreError> {
         match ExactValues::read(&self.machine_file(INSTRUCTIONS_FILE)) {
             Ok(values) => Ok(Some(values)),
@@ -203,23 +203,24 @@ impl Store {
         Ok(path)
     }
 
-    /// A file about this machine: committed beside its baselines, or in the target folder outside a workspace.
+    /// Returns the path of a file about this machine: next to its committed baselines, or in the target folder if there
+    /// is no workspace.
     pub fn machine_file(&self, name: &str) -> PathBuf {
         self.committed.as_ref().unwrap_or(&self.home).join(&self.fingerprint).join(name)
     }
 
-    /// Where the history of all runs is.
+    /// Returns the path of the history database.
     pub fn history_path(&self) -> PathBuf {
         self.home.join(HISTORY_FILE)
     }
 
-    /// The folders of all runs, oldest first; none when they can't be listed.
+    /// Returns the folders of all runs, oldest first. The list is empty if they can't be listed.
     pub fn run_folders(&self) -> Vec<PathBuf> {
         let ids = run_folder::ids_in(&self.home).unwrap_or_default();
         ids.iter().map(|id| self.home.join(id)).collect()
     }
 
-    /// The newest run with readable results. Runs that were killed before they wrote any are passed over.
+    /// Returns the newest run with readable results. Runs that were killed before they wrote any are skipped.
     pub fn latest(&self) -> Result<RunResults, StoreError> {
         Ok(self.newest()?.0)
     }
@@ -233,26 +234,26 @@ impl Store {
         runs.iter().rev().find_map(readable).ok_or_else(|| StoreError::NoRuns { home: self.home.clone() })
     }
 
-    /// Whether something is called as a run is, wherever its folder may be.
+    /// Returns whether `reference` has the form of a run id, regardless of whether the run exists.
     pub fn is_run(reference: &str) -> bool {
         run_folder::is_id(reference)
     }
 
-    /// The runs' files of this path within a run's folder, the newest first.
+    /// Returns the file at this relative path for every run that has it, newest first.
     pub fn files_of_runs(&self, file: &Path) -> Vec<PathBuf> {
         let runs = run_folder::ids_in(&self.home).unwrap_or_default();
         let paths = runs.iter().rev().map(|id| self.home.join(id).join(file));
         paths.filter(|path| path.is_file()).collect()
     }
 
-    /// Results by a path (of a results file or a run's folder), `latest`, a baseline's name or a run's id;
-    /// the first that fits, in this order.
+    /// Loads the results that `reference` names. It is tried in this order: as the path of a results file or a run's
+    /// folder, as `latest`, as a baseline's name, and as a run's id.
     pub fn load(&self, reference: &str) -> Result<Recorded, StoreError> {
         Ok(self.locate(reference)?.0)
     }
 
-    /// As [`Store::load`], with the folder of the run that was read; none for a baseline, and for a file that has
-    /// another name than a run's results.
+    /// Loads results like [`Store::load`], and also returns the run's folder. The folder is `None` for a baseline, and
+    /// for a file that is not named `results.json`.
     pub fn locate(&self, reference: &str) -> Result<(Recorded, Option<PathBuf>), StoreError> {
         let path = Path::new(reference);
         let in_home = self.home.join(reference);
@@ -280,7 +281,7 @@ impl Store {
         }
     }
 
-    /// The folder of a run by its id; none when it is not there any more, or the id is none.
+    /// Returns the folder of a run, or `None` if it no longer exists or the run's id is invalid.
     pub fn folder_of(&self, run: &RunResults) -> Option<PathBuf> {
         let folder = self.home.join(&run.run_id);
         (run_folder::is_id(&run.run_id) && folder.join(RESULTS_FILE).is_file()).then_some(folder)
@@ -298,10 +299,10 @@ impl Store {
     }
 }
 
-/// Cargo's target folder.
+/// Returns cargo's target folder.
 ///
-/// The folder that the executable is in comes before a relative `CARGO_TARGET_DIR`: what that one is relative to is
-/// known only while cargo is there to be asked.
+/// The executable's location takes precedence over a relative `CARGO_TARGET_DIR`, because only cargo knows which folder
+/// that path is relative to.
 fn target_folder(from_cargo: Option<PathBuf>, executable: Option<&Path>, here: &Path) -> PathBuf {
     let is_target = |folder: &&Path| {
         folder.join("CACHEDIR.TAG").is_file() || folder.file_name().is_some_and(|name| name == "target")
@@ -315,7 +316,7 @@ fn target_folder(from_cargo: Option<PathBuf>, executable: Option<&Path>, here: &
     }
 }
 
-/// The nearest workspace that keeps baselines.
+/// Returns the nearest enclosing workspace that has a `baselines` folder.
 fn workspace_above(start: &Path) -> Option<PathBuf> {
     let is_workspace = |folder: &&Path| {
         let manifest = std::fs::read_to_string(folder.join("Cargo.toml")).unwrap_or_default();
@@ -325,7 +326,7 @@ fn workspace_above(start: &Path) -> Option<PathBuf> {
     start.ancestors().find(is_workspace).map(Path::to_path_buf)
 }
 
-/// Whether a name can be a file's or a folder's without meaning anything else.
+/// Returns whether `name` is safe to use as the name of a file or folder.
 fn is_plain(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     !name.is_empty() && name.len() <= 100 && !name.starts_with('.') && name.chars().all(allowed)
@@ -335,7 +336,7 @@ fn folder_error(doing: &'static str, path: &Path, source: std::io::Error) -> Sto
     StoreError::Folder { doing, path: path.into(), source }
 }
 
-/// The names in a folder, sorted. A folder that is not there has none.
+/// Returns the sorted names in a folder. A missing folder counts as empty.
 fn names_in(folder: &Path) -> Result<Vec<String>, StoreError> {
     let failed = |source| folder_error("list", folder, source);
     let entries = match std::fs::read_dir(folder) {
@@ -344,7 +345,7 @@ fn names_in(folder: &Path) -> Result<Vec<String>, StoreError> {
     };
     let mut names = Vec::new();
     for entry in entries {
-        // A name that is not text is none of ours.
+        // This program creates only UTF-8 names, so other names are skipped.
         names.extend(entry.map_err(failed)?.file_name().into_string());
     }
     names.sort();

@@ -59,19 +59,19 @@ pub struct PlannedRun<'a> {
 }
 
 impl PlannedRun<'_> {
-    /// Writes it, whole or not at all.
+    /// Writes the results file atomically.
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         files::write_readable_results(path, self)
     }
 }
 
 impl RunPlans {
-    /// The plans in a results file.
+    /// Reads the plans from a results file.
     pub fn read(path: &Path) -> Result<RunPlans, FileError> {
         RESULTS.read(path)
     }
 
-    /// Notes what was done in a row, what happened, and what its numbers are.
+    /// Stores a row's work, its record and the classification of its numbers.
     pub fn enter(&mut self, row: &Row) {
         let result = &row.result;
         self.plans.insert(row_of(result), StoredWork::from(row));
@@ -87,23 +87,23 @@ impl RunPlans {
         }
     }
 
-    /// Notes which knobs were doubled for a row.
+    /// Stores the knobs that were doubled for a row.
     pub fn note_doubled(&mut self, result: &ScenarioResult, knobs: Vec<Knob>) {
         self.doubled.insert(row_of(result), knobs);
     }
 
-    /// The knobs that were doubled for a row; none if it was not checked, or not with all that were asked for.
+    /// Returns the knobs that were doubled for a row, or `None` if the row was not checked with all requested knobs.
     pub fn doubled_in(&self, result: &ScenarioResult) -> Option<&[Knob]> {
         self.doubled.get(&row_of(result)).map(Vec::as_slice)
     }
 
-    /// What was done in a row.
+    /// Returns the work of a row.
     pub fn work(&self, result: &ScenarioResult) -> Work {
         let stored = self.plans.get(&row_of(result)).and_then(|work| work.under(&result.scenario));
         stored.unwrap_or_else(|| Work::from(&result.scenario))
     }
 
-    /// A result of the same file as a row.
+    /// Combines a result from the same file with its plan and record into a row.
     pub fn row(&self, result: &ScenarioResult) -> Row {
         let record = self.records.get(&row_of(result)).cloned().unwrap_or_default();
         let deployment = self.plans.get(&row_of(result)).and_then(StoredWork::deployment);
@@ -112,19 +112,19 @@ impl RunPlans {
         row
     }
 
-    /// All results of the same file as rows.
+    /// Converts all results from the same file into rows.
     pub fn rows(&self, run: &RunResults) -> Vec<Row> {
         run.results.iter().map(|result| self.row(result)).collect()
     }
 
-    /// Takes in the plans and records of other rows.
+    /// Adds the plans and records of other rows.
     pub fn extend(&mut self, other: RunPlans) {
         self.plans.extend(other.plans);
         self.records.extend(other.records);
         self.served_nothing.extend(other.served_nothing);
     }
 
-    /// The plan of one row alone.
+    /// Returns the plan of a single row.
     pub(super) fn of(&self, result: &ScenarioResult) -> RunPlans {
         let mut plans = RunPlans::default();
         if self.plans.contains_key(&row_of(result)) {

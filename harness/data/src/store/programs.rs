@@ -1,8 +1,7 @@
-//! The programs that measured baselines, so that a comparison can run old and new side by side.
+//! Copies of the programs that measured baselines, so that a comparison can run the base and the head side by side.
 //!
-//! A program is kept once for all baselines, under a digest of its content, without what only debuggers read. A
-//! record in the baseline's folder says which row is of which program. Baselines that are committed have none: they
-//! are numbers for every machine.
+//! Each program is stored once for all baselines, named by a digest of its content and without debug sections. A record
+//! in the baseline's folder maps each row to its program. Committed baselines contain only numbers, and no programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -23,30 +22,31 @@ use crate::results::{RunResults, ScenarioResult};
 use crate::scenario::plan::Work;
 use crate::text::parse_age;
 
-/// How long a program is kept after its last use, when it is not 90 days: `30d`.
+/// The environment variable that sets how long a program is kept after its last use, such as `30d`. The default is 90
+/// days.
 const KEEP_PROGRAMS_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_PROGRAMS_FOR";
 const USUAL_AGE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
-/// Where programs are, within the home.
+/// The folder of the programs, within the home folder.
 const FOLDER: &str = "programs";
-/// The record within a baseline's folder. It does not end like the file of a row.
+/// The name of the record in a baseline's folder. It lacks the extension that row files have.
 const RECORD: &str = "kept-programs";
 const RECORDS: Document = Document { what: "record of kept programs", version: 1 };
 
-/// A program that is kept.
+/// A stored copy of a program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeptProgram {
-    /// Digest of the file, which is its name.
+    /// The digest of the file, which is also the file's name.
     pub(crate) digest: String,
     /// Size of the file.
     pub(crate) size_bytes: u64,
-    /// The commit that it was built of, with `+` when the tree was changed; none outside git.
+    /// The commit from which it was built, with `+` if the working tree had changes; `None` outside git.
     pub(crate) commit: Option<String>,
-    /// When it was kept, in seconds since 1970.
+    /// The time when it was stored, in seconds since 1970.
     pub(crate) kept_unix_s: u64,
 }
 
-/// What a baseline knows of its programs.
+/// The list of a baseline's programs.
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
     schema_version: u32,
@@ -61,17 +61,17 @@ impl Default for Record {
     }
 }
 
-/// Why a program is not kept, or not found again. The numbers of the baseline are not touched by it.
+/// An error in storing or retrieving a program. The baseline's numbers are not affected.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ProgramError {
-    /// The system refused a file.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },
     /// The record can't be read or written.
     #[error(transparent)]
     Record(#[from] FileError),
-    /// The program does not answer, so that keeping it would be of no use.
+    /// The program does not respond, so storing it would be useless.
     #[error(transparent)]
     NoAnswer(#[from] PartError),
     /// The variable does not hold an age.
@@ -79,35 +79,35 @@ pub enum ProgramError {
         "`{KEEP_PROGRAMS_VARIABLE}={text}` is not an age: write a number with its unit, as in 90d or 3months"
     )]
     BadAge { text: String },
-    /// Its baseline never had one.
+    /// The baseline was saved without its program.
     #[error("it was saved without its program; save it again with the build that you want to compare with")]
     NeverKept,
-    /// It was removed, or went when its time was over.
+    /// The program was removed or has expired.
     #[error("its program was removed ({}); save it again", path.display())]
     Gone { path: PathBuf },
-    /// Its content is not what it was.
+    /// The program's content no longer matches its digest.
     #[error("its program has changed since it was saved ({}); save it again", path.display())]
     Changed { path: PathBuf },
-    /// A run, not a baseline, of which only the place of its program is known.
+    /// The program of a run was rebuilt or removed. Unlike a baseline, a run records only its program's path.
     #[error("its program has since been rebuilt or removed ({}); `run --save-baseline NAME` keeps one", path.display())]
     BuiltAgain { path: PathBuf },
-    /// There is no place to run programs in.
+    /// There is no folder in which to run the programs.
     #[error("no folder for copies of both programs: {reason}")]
     NoStage { reason: String },
-    /// Nothing says which program made a run.
+    /// The run has no record of its program.
     #[error("there is no record of the program that measured it; `run --save-baseline NAME` keeps one")]
     NoNote,
 }
 
 impl ProgramError {
-    /// Whether a program was kept and can't be used, where others never had one.
+    /// Returns whether a program was stored but can't be used, as opposed to never having been stored.
     pub fn is_of_a_kept_program(&self) -> bool {
         matches!(self, ProgramError::Gone { .. } | ProgramError::Changed { .. } | ProgramError::Record(_))
     }
 }
 
 impl Store {
-    /// The program that measured a result of what [`Store::load`] finds under a reference.
+    /// Returns the program that measured a result, which [`Store::load`] found under `reference`.
     pub fn program_of(
         &self,
         reference: &str,
@@ -121,11 +121,11 @@ impl Store {
         }
     }
 
-    /// Keeps the program that measured a run, after the run was saved as a local baseline. Each target of a `cargo bench`
-    /// keeps its own: where code lies in a program decides its speed too. What no row refers to any more goes, and so
-    /// does what was not used for long.
+    /// Stores the program that measured a run, after the run was saved as a local baseline. Each bench target of a
+    /// `cargo bench` stores its own program, because code layout also affects speed. Programs that no row refers to any
+    /// more, or that have expired, are removed.
     ///
-    /// An error leaves the numbers as they were saved; it is one line for people.
+    /// An error leaves the saved numbers intact. Its message is one line for the user.
     pub fn keep_program(
         &self,
         baseline: &str,
@@ -142,7 +142,7 @@ impl Store {
         let folder = self.local_baselines().join(baseline);
         let mut record = Record::read(&folder)?;
         let (digest, size_bytes) = self.add_program(program)?;
-        // Asked itself, so that one that lost something with its debug sections is noticed now.
+        // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
         protocols_of(&self.program_path(&digest))?;
         let kept_unix_s = unix_s(SystemTime::now());
         let commit = run.manifest.commit.clone();
@@ -161,7 +161,7 @@ impl Store {
         self.expire_programs(age)
     }
 
-    /// The program that measured a row of a local baseline, by the name of the row's file.
+    /// Returns the program that measured a row of a local baseline. `row` is the name of the row's file.
     fn program_of_row(&self, baseline: &str, row: &str) -> Result<PathBuf, ProgramError> {
         let record = Record::read(&self.local_baselines().join(baseline))?;
         let digest = record.rows.get(row).ok_or(ProgramError::NeverKept)?;
@@ -170,20 +170,20 @@ impl Store {
         Ok(path)
     }
 
-    /// Bytes that the programs of a baseline take. Other baselines may share them.
+    /// Returns the total size of a baseline's programs in bytes. Other baselines may share these programs.
     pub fn size_of_programs(&self, baseline: &BaselineEntry) -> u64 {
         let record = Record::read(&baseline.path).unwrap_or_default();
         let there = record.programs.iter().filter(|kept| self.program_path(&kept.digest).is_file());
         there.map(|kept| kept.size_bytes).sum()
     }
 
-    /// The programs of a local baseline, before it is removed.
+    /// Returns the programs of a local baseline that is about to be removed.
     pub(super) fn programs_of(&self, baseline: &str) -> Vec<KeptProgram> {
-        // A record that can't be read does not keep a baseline from being removed.
+        // An unreadable record must not prevent the removal of its baseline.
         Record::read(&self.local_baselines().join(baseline)).unwrap_or_default().programs
     }
 
-    /// Removes those of the programs that no baseline refers to.
+    /// Removes the candidates that no baseline refers to.
     pub(super) fn free_programs(&self, candidates: &[KeptProgram]) -> Result<(), ProgramError> {
         if candidates.is_empty() {
             return Ok(());
@@ -191,7 +191,7 @@ impl Store {
         let mut in_use = BTreeSet::new();
         for baseline in self.list_baselines().unwrap_or_default() {
             if baseline.place == Place::Local {
-                // One that can't be read may refer to any of them.
+                // An unreadable record might refer to any candidate, so the error stops the removal.
                 in_use.extend(Record::read(&baseline.path)?.rows.into_values());
             }
         }
@@ -199,14 +199,14 @@ impl Store {
         unused.map(|kept| self.program_path(&kept.digest)).try_for_each(|path| remove(&path))
     }
 
-    /// Removes programs that were not used for this long.
+    /// Removes the programs that have been unused for longer than `age`.
     fn expire_programs(&self, age: Duration) -> Result<(), ProgramError> {
         let folder = self.home.join(FOLDER);
         for name in names_in(&folder).unwrap_or_default() {
             let path = folder.join(name);
             let unused_for =
                 |path: &Path| path.metadata()?.modified()?.elapsed().map_err(std::io::Error::other);
-            // One of the future was just used, by a clock that was set since.
+            // A time in the future means that the program was just used and the clock was then set back.
             if unused_for(&path).is_ok_and(|unused| unused > age) {
                 remove(&path)?;
             }
@@ -214,7 +214,7 @@ impl Store {
         Ok(())
     }
 
-    /// Puts a program among the kept ones, whole or not at all. Gives its digest and size.
+    /// Stores a program atomically, and returns its digest and size.
     fn add_program(&self, program: &Path) -> Result<(String, u64), ProgramError> {
         let folder = self.home.join(FOLDER);
         let io = |source| ProgramError::Io { path: folder.clone(), source };
@@ -233,14 +233,14 @@ impl Store {
     }
 
     fn program_path(&self, digest: &str) -> PathBuf {
-        // A record may have been edited: what is not a name must not lead out of the folder.
+        // The record may have been edited, so the digest must not be able to point outside the folder.
         let name = Path::new(digest).file_name().unwrap_or(OsStr::new("none"));
         self.home.join(FOLDER).join(name).with_extension(std::env::consts::EXE_EXTENSION)
     }
 }
 
 impl Record {
-    /// What a baseline's folder says; nothing in one that an earlier version made.
+    /// Reads the record in a baseline's folder. Baselines of earlier versions have none, and yield an empty record.
     fn read(folder: &Path) -> Result<Record, FileError> {
         match RECORDS.read(&folder.join(RECORD)) {
             Err(FileError::Missing { .. }) => Ok(Record::default()),
@@ -256,7 +256,8 @@ impl Record {
     }
 }
 
-/// Checks a kept program against its digest. Many rows have one program, which is read again only after it has changed.
+/// Checks a stored program against its digest. Many rows share a program, so it is read again only after it has
+/// changed.
 fn check_once(path: &Path, digest: &str) -> Result<(), ProgramError> {
     static CHECKED: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
     let mut checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -274,18 +275,19 @@ fn check_once(path: &Path, digest: &str) -> Result<(), ProgramError> {
     // An archive, such as the artifact of a CI run, loses the modes of its files.
     #[cfg(unix)]
     fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).ok();
-    // Its time counts from its last use. A store that can't be written is still of use.
+    // A program expires relative to its last use. Errors are ignored, because a read-only store is still usable.
     File::open(path).and_then(|file| file.set_modified(SystemTime::now())).ok();
     checked.extend(modified().map(|time| (path.into(), time)));
     Ok(())
 }
 
-/// Writes a program without what only debuggers read, and as it is where that can't be done. Gives digest and size.
+/// Copies a program without its debug sections and symbols, or unchanged if it can't be stripped. Returns the copy's
+/// digest and size.
 pub fn write_stripped(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
     write_smaller(program, to, Symbols::Removed)
 }
 
-/// As [`write_stripped`], but the functions keep their names.
+/// Copies a program like [`write_stripped`], but keeps the symbols.
 pub fn write_with_symbols(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
     write_smaller(program, to, Symbols::Kept)
 }

@@ -1,4 +1,4 @@
-//! Stored runs and baselines as rows. Files without plans convert by the rules of the versions that wrote them.
+//! Stored runs and baselines as rows. Files without plans are converted by the rules of the versions that wrote them.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use crate::row::Row;
 /// A run with its results as rows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunRows {
-    /// The run as its file has it.
+    /// The run as stored in its file.
     pub run: RunResults,
     /// A row for each of its results, in the same order.
     pub rows: Vec<Row>,
@@ -36,30 +36,30 @@ pub struct RowOfRun<'a> {
 }
 
 impl RunRows {
-    /// A run under the plans of the same file.
+    /// Combines a run with the plans from the same file.
     pub fn new(run: RunResults, plans: &RunPlans) -> RunRows {
         RunRows { rows: plans.rows(&run), run }
     }
 
-    /// The run in a results file.
+    /// Reads the run in a results file.
     pub fn read(path: &Path) -> Result<RunRows, FileError> {
         Ok(RunRows::new(files::read_results(path)?, &RunPlans::read(path)?))
     }
 }
 
 impl RecordedRows {
-    /// Runs under the plans of the same files.
+    /// Combines runs with the plans from the same files.
     pub fn new(Recorded { name, runs }: Recorded, plans: &RunPlans) -> RecordedRows {
         RecordedRows { name, runs: runs.into_iter().map(|run| RunRows::new(run, plans)).collect() }
     }
 
-    /// All rows, in the order in which they ran.
+    /// Returns all rows, in the order in which they ran.
     pub fn rows(&self) -> impl Iterator<Item = RowOfRun<'_>> {
         self.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| RowOfRun { run, row }))
     }
 }
 
-/// The rows of results that come without plans, as released functions get them.
+/// Converts results without plans, as released functions receive them.
 impl From<&Recorded> for RecordedRows {
     fn from(recorded: &Recorded) -> RecordedRows {
         RecordedRows::new(recorded.clone(), &RunPlans::default())
@@ -67,7 +67,7 @@ impl From<&Recorded> for RecordedRows {
 }
 
 impl Store {
-    /// As [`Store::locate`], with rows.
+    /// Loads results like [`Store::locate`], but as rows.
     #[doc(hidden)]
     pub fn rows(&self, reference: &str) -> Result<(RecordedRows, Option<PathBuf>), StoreError> {
         let (recorded, folder) = self.locate(reference)?;
@@ -75,13 +75,13 @@ impl Store {
         Ok((RecordedRows::new(recorded, &plans), folder))
     }
 
-    /// As [`Store::load_baseline`], with rows.
+    /// Loads a baseline like [`Store::load_baseline`], but as rows.
     #[doc(hidden)]
     pub fn baseline_rows(&self, name: &str) -> Result<RecordedRows, StoreError> {
         Ok(RecordedRows::new(self.load_baseline(name)?, &self.plans_of_baseline(name)?))
     }
 
-    /// The plans of what [`Store::load`] finds by this reference.
+    /// Returns the plans of the results that [`Store::load`] finds under `reference`.
     #[doc(hidden)]
     pub fn plans(&self, reference: &str) -> Result<RunPlans, StoreError> {
         self.plans_in(reference, self.locate(reference)?.1.as_deref())

@@ -1,4 +1,4 @@
-//! A run's folder and its name: the UTC time it started, so that names sort by time.
+//! A run's folder. Its name begins with the UTC start time, so that names sort by time.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -11,25 +11,25 @@ use crate::results::RunResults;
 /// Length of `20261121T114500.123Z`.
 const TIME_LENGTH: usize = 20;
 
-/// Runs that may start in one millisecond under one label before we give up on finding a name.
+/// The maximum number of attempts to find a free name for runs with the same label and millisecond.
 const MOST_AT_ONCE: u32 = 1_000;
 
-/// A folder of its own for one run: results, histograms, reports.
+/// The folder of one run, with its results, histograms and reports.
 #[derive(Clone, Debug)]
 pub struct RunFolder {
     /// The run's id, which is the folder's name.
     pub id: String,
     /// The folder.
     pub path: PathBuf,
-    /// When the run started, in seconds since 1970.
+    /// The start of the run, in seconds since 1970.
     pub started_unix_s: u64,
 }
 
 impl RunFolder {
-    /// Makes a folder named after the time and a label. Two runs never share one. It is this process's until it ends,
-    /// and what killed runs left in theirs goes.
+    /// Creates a folder named after the time and a label. Two runs never share a folder. This process holds the folder
+    /// until it exits. Temporary files that killed runs left in their folders are removed.
     pub(super) fn create(home: &Path, label: &str) -> Result<RunFolder, StoreError> {
-        // A clock before 1970 is wrong anyway; the run need not fail for it.
+        // A clock before 1970 is wrong, but that need not fail the run.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let folder = RunFolder::create_at(home, label, now)?;
         hold_until_the_end(home);
@@ -55,7 +55,7 @@ impl RunFolder {
         }
     }
 
-    /// When the run of this id started, to the millisecond; none when it is not a run's id.
+    /// Returns the start time of the run with this id, to the millisecond, or `None` if `id` is not a run id.
     pub fn started(id: &str) -> Option<SystemTime> {
         if !is_id(id) {
             return None;
@@ -66,25 +66,25 @@ impl RunFolder {
         humantime::parse_rfc3339(&format!("{date}T{time}")).ok()
     }
 
-    /// Where the results are.
+    /// Returns the path of the results file.
     pub fn results_path(&self) -> PathBuf {
         self.path.join(RESULTS_FILE)
     }
 
-    /// Writes the results so far, whole or not at all.
+    /// Writes the results so far, atomically.
     pub fn write_results(&self, results: &RunResults) -> Result<(), StoreError> {
         Ok(files::write_results(&self.results_path(), results)?)
     }
 }
 
-/// The runs in a folder, oldest first. What is not named like a run is something else's.
+/// Returns the ids of the runs in a folder, oldest first. Entries with other names are ignored.
 pub(super) fn ids_in(home: &Path) -> Result<Vec<String>, StoreError> {
     let mut names = names_in(home)?;
     names.retain(|name| is_id(name));
     Ok(names)
 }
 
-/// Whether a name is one that [`RunFolder::create`] gives.
+/// Returns whether `name` has the form that [`RunFolder::create`] produces.
 pub(super) fn is_id(name: &str) -> bool {
     let Some((time, label)) = name.split_at_checked(TIME_LENGTH) else { return false };
     let fits = |(expected, c): (char, char)| if expected == '0' { c.is_ascii_digit() } else { c == expected };
@@ -92,14 +92,14 @@ pub(super) fn is_id(name: &str) -> bool {
         && label.strip_prefix('-').is_some_and(super::is_plain)
 }
 
-/// A label as part of a folder's name: what is not plain becomes `-`.
+/// Makes a label safe for a folder's name by replacing special characters with `-`.
 fn plain_label(label: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
     let label: String = label.chars().take(60).map(plain).collect();
     if label.is_empty() { "run".into() } else { label }
 }
 
-/// `20261121T114500.123Z`: ISO 8601 in its basic form, in milliseconds.
+/// Formats a time in the basic ISO 8601 format with milliseconds: `20261121T114500.123Z`.
 fn utc(since_1970: Duration) -> String {
     let seconds = since_1970.as_secs();
     let (year, month, day) = civil_date(seconds / 86_400);
@@ -108,7 +108,7 @@ fn utc(since_1970: Duration) -> String {
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{millis:03}Z")
 }
 
-/// Year, month and day of a number of days since 1970-01-01, in the Gregorian calendar.
+/// Converts days since 1970-01-01 to a year, month and day in the Gregorian calendar.
 ///
 /// Howard Hinnant's `civil_from_days`. Years are counted from March, so that the leap day is the
 /// last day of its year and every month starts at a fixed day of the year.
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn dates_are_those_of_the_calendar() {
-        // As `date -u -d @SECONDS` says.
+        // The expected values are those of `date -u -d @SECONDS`.
         for (seconds, millis, expected) in [
             (0, 0, "19700101T000000.000Z"),
             (951_782_399, 999, "20000228T235959.999Z"),
@@ -162,9 +162,9 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn what_killed_runs_left_goes_with_the_next_and_a_living_one_keeps_its_logs() {
+    fn new_run_removes_leftovers_of_killed_runs_only() {
         let home = tempfile::tempdir().unwrap();
-        // Nothing holds the folder of a killed run.
+        // No process holds the folder of a killed run.
         let killed = RunFolder::create_at(home.path(), "killed", Duration::ZERO).unwrap();
         let living = RunFolder::create(home.path(), "living").unwrap();
         let logs = [&killed, &living].map(|run| tempfile::tempdir_in(&run.path).unwrap().keep());
@@ -203,7 +203,7 @@ mod tests {
         }
 
         #[test]
-        fn no_label_makes_a_name_that_is_not_a_runs(label in any::<String>()) {
+        fn every_label_yields_a_valid_run_id(label in any::<String>()) {
             let id = format!("{}-{}", utc(Duration::ZERO), plain_label(&label));
             prop_assert!(is_id(&id));
         }

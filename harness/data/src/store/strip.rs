@@ -1,4 +1,4 @@
-//! Programs without what only debuggers read: of an optimised build that is nine tenths of the file.
+//! Removes the debug sections from programs. In an optimised build they make up nine tenths of the file.
 
 use object::elf::{FileHeader64, SHT_NOBITS, SHT_NULL, SectionHeader64};
 use object::read::elf::{FileHeader, ProgramHeader, SectionHeader};
@@ -6,7 +6,7 @@ use object::{NativeEndian, pod};
 
 const ENDIAN: NativeEndian = NativeEndian;
 
-/// What becomes of the names of functions.
+/// The choice of keeping or removing the symbol table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Symbols {
     /// Profiles need them.
@@ -16,7 +16,8 @@ pub(super) enum Symbols {
 
 /// Returns the program without its debug sections, or `None` if there is nothing to remove or it is not 64-bit ELF.
 ///
-/// A removed section leaves an empty header behind. All others so keep their numbers, and no symbol has to be rewritten.
+/// A removed section leaves an empty header, so the other sections keep their indices and no symbol has to be
+/// rewritten.
 pub(super) fn stripped(program: &[u8], symbols: Symbols) -> Option<Vec<u8>> {
     let mut file = *FileHeader64::<NativeEndian>::parse(program).ok()?;
     let sections = file.sections(file.endian().ok()?, program).ok()?;
@@ -65,7 +66,7 @@ mod tests {
         let program = std::env::current_exe().unwrap();
         let whole = std::fs::read(&program).unwrap();
         let less = stripped(&whole, Symbols::Kept).unwrap();
-        // By how much depends on how it was built.
+        // The saving depends on the build settings.
         assert!(less.len() < whole.len(), "{} of {} bytes", less.len(), whole.len());
         let for_debuggers = |program: &[u8]| {
             let file = object::File::parse(program).unwrap();

@@ -9,7 +9,7 @@ fn run() -> RunResults {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
-/// A store of its own, with a workspace to promote to.
+/// Returns an isolated store, with a workspace to promote baselines to.
 fn store(folder: &tempfile::TempDir) -> Store {
     let root = folder.path();
     Store {
@@ -47,7 +47,7 @@ fn the_home_is_where_the_environment_or_the_executable_says() {
     assert_eq!(home(&[], &installed), here.join("target/consensus-bench"));
     let from_cargo: [(&str, &Path); 1] = [("CARGO_TARGET_DIR", &absolute)];
     assert_eq!(home(&from_cargo, &named), absolute.join("consensus-bench"));
-    // Meant from where cargo was called, which need not be here.
+    // The path is relative to the folder in which cargo was called, which may differ from `here`.
     let from_cargo: [(&str, &Path); 1] = [("CARGO_TARGET_DIR", Path::new("odd"))];
     assert_eq!(home(&from_cargo, &tagged), root.join("odd/consensus-bench"));
     assert_eq!(home(&from_cargo, &installed), here.join("odd/consensus-bench"));
@@ -74,7 +74,7 @@ fn committed_baselines_are_in_the_workspace_above() {
     assert_eq!(located(&[], &executable, &package).committed, expected);
     assert_eq!(located(&[("CARGO_MANIFEST_DIR", &package)], &executable, &outside).committed, expected);
     assert_eq!(located(&[], &executable, &outside).committed, None);
-    // An installed program has no workspace, and keeps them in a folder that asks for it.
+    // An installed program has no workspace, so it uses the current folder's `baselines` if that exists.
     fs::create_dir_all(outside.join("baselines")).unwrap();
     assert_eq!(located(&[], &executable, &outside).committed, Some(outside.join("baselines")));
     assert_eq!(located(&[("CONSENSUS_BENCH_HOME", &outside)], &executable, &outside).committed, None);
@@ -98,7 +98,7 @@ fn the_latest_run_is_the_newest_that_can_be_read() {
     assert_eq!(store.latest().unwrap().run_id, "20261121T114500.123Z-quick");
     assert_eq!(store.load("latest").unwrap().name, "20261121T114500.123Z-quick");
 
-    // A mere test is not a run.
+    // A test run does not count as a run.
     let test = store.create_test("quick").unwrap();
     fs::write(test.results_path(), files::SAMPLE).unwrap();
     assert_eq!(store.latest().unwrap().run_id, "20261121T114500.123Z-quick");
@@ -113,7 +113,7 @@ fn the_latest_run_is_the_newest_that_can_be_read() {
 }
 
 #[test]
-fn a_baseline_is_what_was_saved_row_by_row() {
+fn baseline_is_saved_and_replaced_row_by_row() {
     let folder = scratch();
     let store = store(&folder);
     let first = run();
@@ -218,7 +218,7 @@ fn promoted_baselines_are_found_on_the_machine_that_measured_them() {
 }
 
 #[test]
-fn unknown_names_are_answered_with_the_known_ones() {
+fn unknown_name_error_lists_the_known_names() {
     let folder = scratch();
     let store = store(&folder);
     let error = |outcome: Result<Recorded, StoreError>| outcome.unwrap_err().to_string();
@@ -275,7 +275,7 @@ proptest! {
 }
 
 #[test]
-fn counts_of_instructions_are_kept_by_machine_and_are_not_a_baseline_of_rows() {
+fn instruction_counts_are_per_machine_and_not_listed_as_baselines() {
     let folder = scratch();
     let store = store(&folder);
     assert_eq!(store.instructions_baseline().unwrap(), None);

@@ -1,5 +1,5 @@
-//! Text as people save it. Editors and shells write byte order marks, UTF-16 and other line ends silently,
-//! and what looks the same on a screen has to read the same.
+//! Decodes text files written by users. Editors and shells silently add byte order marks, or use UTF-16 or other line
+//! endings. Files that look the same on screen must decode to the same text.
 
 use std::borrow::Cow;
 use std::io::{Error, ErrorKind};
@@ -16,12 +16,12 @@ pub const UTF_8_MARK: &[u8] = &[0xEF, 0xBB, 0xBF];
 const UTF_16_LITTLE_MARK: &[u8] = &[0xFF, 0xFE];
 const UTF_16_BIG_MARK: &[u8] = &[0xFE, 0xFF];
 
-/// Reads a text file that a person wrote, with every line ended by `\n`.
+/// Reads a text file written by a user, and normalises its line endings to `\n`.
 pub fn read(path: &Path) -> std::io::Result<String> {
     decode(std::fs::read(path)?).map_err(|reason| Error::new(ErrorKind::InvalidData, reason))
 }
 
-/// The text of such a file. It is copied only where it has to change, because some are large.
+/// Decodes the content of such a file. Some files are large, so the text is copied only if it has to change.
 pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let changed = match in_utf_8(&bytes)? {
         Cow::Borrowed(text) if text.len() == bytes.len() => None,
@@ -35,8 +35,8 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     Ok(if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text })
 }
 
-/// The text in UTF-8 without a byte order mark. UTF-16 is known by its mark, or by the zero beside the first character:
-/// the formats that we read begin with an ASCII one. Other bytes are passed on as they are.
+/// Converts text to UTF-8 without a byte order mark. UTF-16 is recognised by its mark, or by a zero byte in the first
+/// character, because all supported formats begin with an ASCII character. Other input is returned unchanged.
 pub(crate) fn in_utf_8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     if let Some(text) = bytes.strip_prefix(UTF_8_MARK) {
         return Ok(text.into());
@@ -60,13 +60,14 @@ pub(crate) fn in_utf_8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     }
 }
 
-/// Reads an age such as `7d`. A bare `m` is none: who means months would lose all that is older than minutes.
+/// Parses an age such as `7d`. A bare `m` is rejected, because a user who meant months would lose everything older than
+/// that many minutes.
 pub fn parse_age(text: &str) -> Option<Duration> {
     let has_bare_m = text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "m");
     humantime::parse_duration(text).ok().filter(|_| !has_bare_m)
 }
 
-/// A text in every way that people save it, each with its name.
+/// Returns `text` in each encoding and line-ending style that users save, with a name for each.
 #[doc(hidden)]
 pub fn as_saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let utf_16 =
@@ -88,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_looks_the_same_reads_the_same() {
+    fn all_encodings_and_line_endings_decode_equally() {
         let text = "# Zürich → 🦀\na = 1\n\nb = 2\n";
         assert_eq!(decode(text.into()).unwrap(), text);
         for (how, bytes) in as_saved(text) {

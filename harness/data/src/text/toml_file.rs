@@ -1,4 +1,4 @@
-//! Files of TOML as types, with errors on one line: where, what, and what to write instead.
+//! Deserializes TOML files, with one-line errors that give the location, the problem and the fix.
 
 use std::collections::BTreeSet;
 
@@ -10,32 +10,33 @@ use toml::de::{DeTable, DeValue, Error};
 
 use crate::output::printable;
 
-/// Characters of a file's line that an error repeats, at most.
+/// The maximum number of characters of a file's line that an error message shows.
 const SHOWN_CHARACTERS: usize = 60;
 
-/// Reads the text of a file. An error is one line without the file's name.
+/// Parses the text of a file. An error is one line without the file's name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|error| explained::<T>(&error, text))
 }
 
-/// An error in a file of this type, with its line and what to write instead.
+/// Formats a parse error for a file of type `T`, with its line and a suggested fix.
 pub(crate) fn explained<T: JsonSchema>(error: &Error, text: &str) -> String {
     one_line(error, text) + &remedy::<T>(error, text)
 }
 
-/// The number of the line with this byte, from 1.
+/// Returns the number of the line that contains the byte at `offset`, counted from 1.
 pub(crate) fn line_at(text: &str, offset: usize) -> usize {
     text.as_bytes()[..offset.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
 }
 
-/// The parser's message with line and key, without its drawing of the source.
+/// Formats the parser's message with the line's number and text, but without the parser's multi-line excerpt.
 pub fn one_line(error: &Error, text: &str) -> String {
     let message = error.message().trim().replace('\n', "; ");
     let of_key = Written::unknown(error, &Written::all(text)).map(|key| key.offset);
     at_offset(text, of_key.or(error.span().map(|span| span.start)), &message)
 }
 
-/// A message about the value of a key, with its line if the file has that key. `index` chooses among several tables of one name.
+/// Formats a message about the value of a key, with its line if the file has that key. `index` chooses among several
+/// tables with the same name.
 pub fn at_key(text: &str, path: &[String], index: usize, message: &str) -> String {
     let keys = Written::all(text);
     let table = keys.iter().filter(|key| key.path == path[..path.len() - 1]).map(|key| key.table_offset);
@@ -58,11 +59,11 @@ fn at_offset(text: &str, offset: Option<usize>, message: &str) -> String {
         }
         None => message.into(),
     };
-    // A key of the file may hold any character, and the parser repeats it.
+    // The parser quotes keys from the file, which may contain any character.
     printable(&reason)
 }
 
-/// What to write instead, to follow the parser's message; empty where that says it all.
+/// Returns a suggested fix to append to the parser's message, or an empty string if there is none.
 pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let schema = schemars::schema_for!(T).to_value();
     let mut tables = Tables { schema: &schema, keys: Vec::new() };
@@ -84,7 +85,8 @@ pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default()
 }
 
-/// A character that word processors and web pages put in place of one of TOML, in the line where the syntax breaks.
+/// Looks in the line with the syntax error for a character that word processors and web pages substitute for a TOML
+/// character.
 fn look_alike(error: &Error, text: &str) -> Option<String> {
     let line =
         text.lines().nth(line_at(text, error.span().filter(|_| DeTable::parse(text).is_err())?.start) - 1)?;
@@ -102,7 +104,8 @@ fn look_alike(error: &Error, text: &str) -> Option<String> {
     })
 }
 
-/// The one expected key or value that differs from the unknown one only in its case, its separators or one typing error.
+/// Suggests the only expected key or value that differs from the unknown one just in case, in separators or by one
+/// typo.
 fn right_spelling(error: &Error) -> Option<String> {
     let message = error.message();
     let (_, rest) =
@@ -127,7 +130,7 @@ fn right_spelling(error: &Error) -> Option<String> {
     near.first().filter(|_| near.len() == 1).map(|name| format!("write `{name}` instead"))
 }
 
-/// A name with a point, such as that of a file, which TOML takes for a table and a key.
+/// Suggests quoting a key with a dot, such as a file name, which TOML otherwise reads as a table and a key.
 fn quoted_name(error: &Error, text: &str) -> Option<String> {
     let line = text.lines().nth(line_at(text, error.span()?.start) - 1)?;
     let name = Some(line.split_once('=')?.0.trim())
@@ -136,7 +139,7 @@ fn quoted_name(error: &Error, text: &str) -> Option<String> {
         .then(|| printable(&format!("write \"{name}\" with the quotation marks")))
 }
 
-/// The list that was meant by a text with several words.
+/// Suggests a list where the file has a string of words.
 fn as_list(error: &Error) -> Option<String> {
     let words = error
         .message()
@@ -148,7 +151,7 @@ fn as_list(error: &Error) -> Option<String> {
     Some(printable(&format!("write a list, as in [{}]", Vec::from_iter(words.map(item)).join(", "))))
 }
 
-/// A table that exists only in the head of one below it, and so lacks its own keys.
+/// Suggests writing a table that is only implied by the header of a subtable, and therefore lacks its own keys.
 fn unwritten_table(error: &Error, text: &str) -> Option<String> {
     let (key, span) = (error.message().strip_prefix("missing field ")?.trim(), error.span()?);
     let start = text.get(..span.start)?.rfind('\n').map_or(0, |index| index + 1);
@@ -162,7 +165,7 @@ fn unknown_key(error: &Error) -> Option<&str> {
     rest.split_once('`').map(|(key, _)| key)
 }
 
-/// Whether something stands where a number should, or was meant as one: `1s`, `0,5`, `"3"`, `1e3`.
+/// Returns whether the error concerns a value that should be a number or was meant as one: `1s`, `0,5`, `"3"`, `1e3`.
 fn is_about_a_number(error: &Error, text: &str) -> bool {
     let message = error.message();
     if let Some((_, expected)) =
@@ -179,21 +182,21 @@ fn is_about_a_number(error: &Error, text: &str) -> bool {
     begins_like_one && text.parse::<toml::Table>().is_err() && !message.contains("duplicate key")
 }
 
-/// A key as a file has it.
+/// An occurrence of a key in a file.
 struct Written {
     name: String,
     offset: usize,
-    /// The table that it stands in, and where that begins.
+    /// The path of the enclosing table, which begins at `table_offset`.
     path: Vec<String>,
     table_offset: usize,
-    /// Whether it holds a table, or several.
+    /// Whether the value is a table or an array of tables.
     is_table: bool,
-    /// Its value, if that is a text.
+    /// The value, if it is a string.
     text: Option<String>,
 }
 
 impl Written {
-    /// All keys of a file; none of a text that is no TOML.
+    /// Returns all keys of a file. The list is empty if the text is not valid TOML.
     fn all(text: &str) -> Vec<Written> {
         let mut keys = Vec::new();
         if let Ok(file) = DeTable::parse(text) {
@@ -218,7 +221,8 @@ impl Written {
         }
     }
 
-    /// The key that an error calls unknown. In a table with a `kind`, the parser points at the table instead.
+    /// Finds the key that an error reports as unknown. In a table tagged with `kind`, the parser points at the table
+    /// instead of the key.
     fn unknown<'a>(error: &Error, file: &'a [Written]) -> Option<&'a Written> {
         let (name, start) = (unknown_key(error)?, error.span()?.start);
         let named = file.iter().filter(|key| key.name == name && key.offset >= start);
@@ -236,7 +240,7 @@ struct Table<'a> {
     kind: Option<&'a str>,
 }
 
-/// What a file may hold, as its type's schema says it.
+/// The keys and tables that a file may contain, according to its type's schema.
 struct Tables<'a> {
     schema: &'a Value,
     keys: Vec<(&'a str, Table<'a>)>,
@@ -262,7 +266,8 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// Where a key belongs; the outermost place where there are several. A key of a distant table means something else.
+    /// Suggests the table in which a key belongs, preferring the outermost one. Distant tables are ignored, because the
+    /// key has another meaning there.
     fn place_of(&self, key: &str, written: Option<&Written>, file: &[Written]) -> Option<String> {
         let fits = |table: &&Table| {
             written.is_none_or(|written| {
@@ -280,7 +285,7 @@ impl<'a> Tables<'a> {
         let has_kind = file
             .iter()
             .filter(|key| key.name == "kind" && key.path == place.path)
-            // Of several such tables, the one that the key stands in counts.
+            // If there are several such tables, use the one that contains the key.
             .filter(|key| {
                 written.is_none_or(|one| one.path != key.path || one.table_offset == key.table_offset)
             })
@@ -297,7 +302,7 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// The table that a key of this table holds, if it holds one.
+    /// Returns the subtable of `table` under `key`, if there is one.
     fn below(&self, table: &Table, key: &str) -> Option<&Table<'a>> {
         let mut tables = self.keys.iter().map(|(_, table)| table);
         tables.find(|one| {
@@ -305,7 +310,8 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// The one expected key that has all words of this one, or another unit, or is its singular.
+    /// Suggests the only expected key that contains all words of the written key, differs only in the unit, or is its
+    /// singular.
     fn similar_to(&self, written: &Written, error: &Error) -> Option<String> {
         let key = written.name.as_str();
         let stem = |name: &str| name.rsplit_once('_').map(|(stem, _)| stem.to_string());
@@ -321,7 +327,7 @@ impl<'a> Tables<'a> {
         similar.first().filter(|_| similar.len() == 1).map(|name| format!("write `{name}` instead"))
     }
 
-    /// The first head of a table with one bracket instead of two, or the other way round.
+    /// Finds the first table header that has single brackets instead of double ones, or the reverse.
     fn right_brackets(&self, text: &str) -> Option<String> {
         text.lines().find_map(|line| {
             let line = line.trim();

@@ -1,12 +1,12 @@
-//! Shapes and ranges of a topology, with errors that name file, key and remedy on one line.
+//! Checks the shapes and ranges of a topology. Each error is one line with the file, the key and the remedy.
 
 use super::{PerLink, Topology, TopologyError};
 use crate::output::shown;
 
-/// What names of topologies and regions are made of: they stand in file names and in tables.
+/// The characters allowed in names of topologies and regions, which appear in file names and tables.
 const NAME: &str = "letters, digits, `_` and `-`";
 
-/// Checks a topology; `file` names it in errors.
+/// Checks a topology. `file` is its name in error messages.
 pub(super) fn check(file: &str, topology: &Topology) -> Result<(), TopologyError> {
     Checker { file, regions: &topology.regions }.check(topology)
 }

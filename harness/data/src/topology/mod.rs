@@ -1,4 +1,4 @@
-//! Topologies as plain data: where replicas stand, and how long a message takes from each to each.
+//! Topologies as plain data: the locations of replicas, and the delays between them.
 
 mod check;
 #[cfg(test)]
@@ -98,7 +98,7 @@ impl PerLink {
     }
 }
 
-/// Why a topology can't be used. One line that names the file, the key and the remedy.
+/// The reason why a topology can't be used. The message is one line that names the file, the key and the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum TopologyError {
@@ -112,7 +112,7 @@ pub enum TopologyError {
     #[error("{file}: {reason}")]
     Syntax {
         file: String,
-        /// What and where, on one line.
+        /// The problem and its location, on one line.
         reason: String,
     },
     /// A matrix, or a row of one, without exactly one entry for each region.
@@ -121,18 +121,18 @@ pub enum TopologyError {
         file: String,
         /// The matrix, or its row.
         key: String,
-        /// How many entries there are.
+        /// The number of entries found.
         found: usize,
-        /// What they are: rows, or values.
+        /// The kind of entries: rows or values.
         entries: &'static str,
-        /// How many regions there are.
+        /// The number of regions.
         regions: usize,
     },
     /// A value outside its range.
     #[error("{file}: {key} = {value}; expected {allowed}")]
     OutOfRange {
         file: String,
-        /// Key; of a matrix with the names of both regions.
+        /// The key. For a matrix it includes the names of both regions.
         key: String,
         value: String,
         allowed: &'static str,
@@ -140,11 +140,11 @@ pub enum TopologyError {
     /// A region that is given twice.
     #[error("{file}: regions names `{region}` twice; rename one of them")]
     RepeatedRegion { file: String, region: String },
-    /// A region that isn't there.
+    /// A reference to a region that does not exist.
     #[error("{}: {key} = `{region}` is not in `regions`; available: {known}", with_line(file, key))]
     UnknownRegion { file: String, key: String, region: String, known: String },
-    /// Fewer places than replicas. It is known only together with the cluster, when the file is not
-    /// at hand any more.
+    /// The placement has fewer entries than the cluster has replicas. This is detected only once the cluster's size is
+    /// known, when the file's name is no longer available.
     #[error(
         "topology `{topology}`: placement has {places} regions for {replicas} replicas; name one for each \
          replica, or leave it out to place them round-robin"
@@ -152,20 +152,21 @@ pub enum TopologyError {
     PlacementTooSmall {
         /// Name of the topology.
         topology: String,
-        /// How many replicas are placed.
+        /// The number of entries in the placement.
         places: usize,
-        /// How many there are.
+        /// The number of replicas.
         replicas: usize,
     },
 }
 
-/// A file's name, with the line of a key if the file can be read. The released error has no field for a line.
+/// Returns the file's name, with the line of `key` if the file can be read. The released error type has no field for a
+/// line.
 fn with_line(file: &str, key: &str) -> String {
     let line = text::read(Path::new(file)).ok().and_then(|text| line_of(&text, key));
     line.map_or_else(|| file.into(), |line| format!("{file}: line {line}"))
 }
 
-/// The line of a key such as `client`, or of an entry such as `placement[1]`.
+/// Returns the line of a key such as `client`, or of an entry such as `placement[1]`.
 fn line_of(text: &str, key: &str) -> Option<usize> {
     let (name, index) = key.trim_end_matches(']').split_once('[').unwrap_or((key, ""));
     let table = DeTable::parse(text).ok()?.into_inner();
@@ -174,7 +175,7 @@ fn line_of(text: &str, key: &str) -> Option<usize> {
     Some(text::line_at(text, entry.unwrap_or(value).span().start))
 }
 
-/// The names of the built-in topologies.
+/// Returns the names of the built-in topologies.
 pub fn names() -> Vec<&'static str> {
     BUILT_IN.map(|(name, _)| name).into()
 }
@@ -183,7 +184,7 @@ fn known() -> String {
     names().join(", ")
 }
 
-/// A built-in topology.
+/// Returns the built-in topology with this name.
 pub fn built_in(name: &str) -> Result<Topology, TopologyError> {
     let (_, text) = BUILT_IN
         .iter()
@@ -192,15 +193,15 @@ pub fn built_in(name: &str) -> Result<Topology, TopologyError> {
     parse(&format!("topology {name}"), text)
 }
 
-/// A built-in topology by its name, or else one from the file of that path. A built-in name wins
-/// over a file of the same name, which `./name` still reaches.
+/// Returns the built-in topology with this name, or else reads the file with this path. A built-in name takes
+/// precedence over a file of the same name, which can still be given as `./name`.
 pub fn resolve(reference: &str) -> Result<Topology, TopologyError> {
     let path = Path::new(reference);
     if is_path(reference, path) { read(path) } else { built_in(reference) }
 }
 
-/// What a file in `folder` means by a reference, for [`resolve`]: a path in it is relative to that folder. One that leads
-/// only from the working directory to a file is left as it is.
+/// Rewrites a reference from a file in `folder` for [`resolve`], making a path relative to that folder. A path that
+/// names a file only relative to the working folder stays unchanged.
 pub(crate) fn beside(folder: &Path, reference: &str) -> String {
     let path = folder.join(reference);
     let only_from_here = !path.is_file() && Path::new(reference).is_file();
@@ -210,20 +211,20 @@ pub(crate) fn beside(folder: &Path, reference: &str) -> String {
     }
 }
 
-/// Whether a reference is meant as a path, which leads to `path`.
+/// Returns whether a reference is meant as a path. `path` is the location that it would refer to.
 fn is_path(reference: &str, path: &Path) -> bool {
     let relative = Path::new(reference);
     let looks_like_one = relative.extension().is_some() || relative.components().count() > 1;
     !names().contains(&reference) && (looks_like_one || path.is_file())
 }
 
-/// The topology of a file.
+/// Reads a topology from a file.
 pub fn read(path: &Path) -> Result<Topology, TopologyError> {
     let text = text::read(path).map_err(|source| TopologyError::Unreadable { path: path.into(), source })?;
     parse(&path.display().to_string(), &text)
 }
 
-/// Reads and checks a topology; `file` names it in errors.
+/// Parses and checks a topology. `file` is its name in error messages.
 pub fn parse(file: &str, text: &str) -> Result<Topology, TopologyError> {
     let topology: Topology =
         text::parse(text).map_err(|reason| TopologyError::Syntax { file: file.into(), reason })?;
@@ -232,18 +233,18 @@ pub fn parse(file: &str, text: &str) -> Result<Topology, TopologyError> {
 }
 
 impl Topology {
-    /// Checks every value against its range; `file` names the topology in errors.
+    /// Checks every value against its range. `file` is the topology's name in error messages.
     pub fn check(&self, file: &str) -> Result<(), TopologyError> {
         check::check(file, self)
     }
 
-    /// The region of a replica. A replica beyond `placement` starts over at its front, so that this
-    /// has an answer for all; [`Topology::links`] refuses such a cluster.
+    /// Returns the region of a replica. Indices beyond `placement` wrap around, so every replica has a region, but
+    /// [`Topology::links`] refuses such a cluster.
     pub fn region_of(&self, replica: usize) -> &str {
         &self.regions[self.region_index(replica)]
     }
 
-    /// Checks that the placement has a region for each of so many replicas.
+    /// Checks that the placement has a region for each of `replicas` replicas.
     pub(crate) fn check_size(&self, replicas: usize) -> Result<(), TopologyError> {
         if let Some(placement) = self.placement.as_ref().filter(|placement| placement.len() < replicas) {
             let (topology, places) = (self.name.clone(), placement.len());
@@ -252,14 +253,14 @@ impl Topology {
         Ok(())
     }
 
-    /// The link from each replica to each: rows are senders, columns are receivers.
+    /// Returns the matrix of links between replicas. Rows are senders and columns are receivers.
     pub fn links(&self, replicas: usize) -> Result<Vec<Vec<LinkSpec>>, TopologyError> {
         self.check_size(replicas)?;
         let link = |from, to| if from == to { LinkSpec::default() } else { self.link(from, to) };
         Ok((0..replicas).map(|from| (0..replicas).map(|to| link(from, to)).collect()).collect())
     }
 
-    /// Half the round trip between the clients' region and each replica, without jitter.
+    /// Returns half the round trip between the clients' region and each replica, without jitter.
     pub fn client_delays(&self, replicas: usize) -> Vec<Duration> {
         let client = match &self.client {
             Some(region) => self.index_of(region),
@@ -273,8 +274,8 @@ impl Topology {
         (0..replicas).map(|replica| millis(mean(self.region_index(replica)))).collect()
     }
 
-    /// The longest that a message from one replica to another can be under way, loss, bandwidth and
-    /// queues apart: delay and jitter of the slowest link. Failure detection has to wait longer.
+    /// Returns the longest one-way time between two replicas: the delay plus jitter of the slowest link, ignoring loss,
+    /// bandwidth and queues. Failure detection has to wait longer than this.
     pub fn largest_one_way(&self, replicas: usize) -> Duration {
         (0..replicas)
             .flat_map(|from| (0..replicas).filter(move |to| *to != from).map(move |to| (from, to)))
@@ -284,7 +285,7 @@ impl Topology {
             .unwrap_or_default()
     }
 
-    /// The link between two different replicas.
+    /// Returns the link between two different replicas.
     fn link(&self, from: usize, to: usize) -> LinkSpec {
         let (from, to) = (self.region_index(from), self.region_index(to));
         LinkSpec {
@@ -305,7 +306,7 @@ impl Topology {
         }
     }
 
-    /// The region's place in `regions`, where the check made sure that it is.
+    /// Returns the index of a region in `regions`. The topology's check guarantees that the region exists.
     fn index_of(&self, region: &str) -> usize {
         let index = self.regions.iter().position(|known| known == region);
         assert!(index.is_some(), "region `{region}` of an unchecked topology");
@@ -313,7 +314,8 @@ impl Topology {
     }
 }
 
-/// Half the round trip between a region and each replica, without jitter; none if the topology has no such region.
+/// Returns half the round trip between a region and each replica, without jitter, or `None` if the topology has no such
+/// region.
 pub fn delays_from(topology: &Topology, region: &str, replicas: usize) -> Option<Vec<Duration>> {
     Some(topology.delays_from(topology.regions.iter().position(|known| known == region)?, replicas))
 }

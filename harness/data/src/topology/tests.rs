@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Two regions, with different delays there and back, and what else a line each adds.
+/// Parses a topology of two regions with asymmetric delays, and with the extra lines `more`.
 fn two_regions(more: &str) -> Result<Topology, TopologyError> {
     let required = "name = \"two\"\nregions = [\"a\", \"b\"]\none_way_ms = [[0.5, 10], [20, 1.5]]\n";
     parse("two.toml", &format!("{required}{more}"))
@@ -44,7 +44,7 @@ fn every_built_in_topology_is_sourced_and_symmetric_as_its_source_says() {
 }
 
 #[test]
-fn the_smaller_wide_areas_are_the_corner_of_the_planet() {
+fn wan3_and_wan5_are_submatrices_of_planet13() {
     let planet = built_in("planet13").unwrap();
     assert_eq!(planet.regions.len(), 13);
     for (name, size) in [("wan3", 3), ("wan5", 5)] {
@@ -56,8 +56,8 @@ fn the_smaller_wide_areas_are_the_corner_of_the_planet() {
     }
 }
 
-/// Averages of both directions as the source has them: 141.142 and 141.152, 338.122 and 338.124,
-/// 412.886 and 412.888, 15.116 and 15.118 ms.
+/// The expected values are averages of both directions in the source: 141.142 and 141.152, 338.122 and 338.124, 412.886
+/// and 412.888, 15.116 and 15.118 ms.
 #[test]
 fn wide_area_delays_are_half_of_the_published_round_trips() {
     let planet = built_in("planet13").unwrap();
@@ -75,7 +75,7 @@ fn wide_area_delays_are_half_of_the_published_round_trips() {
 }
 
 #[test]
-fn replicas_go_round_the_regions_and_rows_send_to_columns() {
+fn placement_is_round_robin_and_matrix_rows_are_senders() {
     let topology = two_regions("").unwrap();
     assert_eq!(["a", "b", "a"], [0, 1, 2].map(|replica| topology.region_of(replica)));
     let links = topology.links(3).unwrap();
@@ -228,7 +228,7 @@ fn a_reference_is_a_name_or_else_a_path() {
     assert_eq!(resolve(path.to_str().unwrap()).unwrap(), two_regions("").unwrap());
 }
 
-/// Texts near the grammar: they get further than arbitrary ones.
+/// Generates nearly valid topologies, which get further through the parser than arbitrary text.
 fn topology_text() -> impl Strategy<Value = String> {
     let number = || {
         prop_oneof![
@@ -262,7 +262,7 @@ fn topology_text() -> impl Strategy<Value = String> {
     })
 }
 
-/// Parses, and asks what was accepted for everything.
+/// Parses `text`, and checks either the accessors of the topology or the form of the error.
 fn parses_or_says_why(text: &str) -> Result<(), TestCaseError> {
     match parse("x.toml", text) {
         Ok(topology) => {
@@ -307,7 +307,7 @@ proptest! {
 }
 
 proptest! {
-    /// One region, so that the shapes are right and values, names and numbers decide.
+    /// With one region the shapes are always valid, so only the values decide.
     #[test]
     fn accepted_links_are_within_their_ranges(
         delay in -1e5..1e5f64,

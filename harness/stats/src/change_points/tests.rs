@@ -19,12 +19,12 @@ fn indices(values: &[f64]) -> Vec<usize> {
     change_points(values, 0.01, 1).iter().map(|change| change.index).collect()
 }
 
-/// Twelve uniforms less six: a normal with mean 0 and variance 1.
+/// Approximates a normal with mean 0 and variance 1 as the sum of twelve uniforms minus six.
 fn normal(random: &mut ChaCha8Rng) -> f64 {
     (0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0
 }
 
-/// Levels with normal noise, each as often as it says.
+/// Repeats each level the given number of times, and adds normal noise.
 fn steps(levels: &[(f64, usize)], noise: f64, seed: u64) -> Vec<f64> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     levels
@@ -34,13 +34,13 @@ fn steps(levels: &[(f64, usize)], noise: f64, seed: u64) -> Vec<f64> {
         .collect()
 }
 
-/// The statistic as the paper writes it, over all divisions, from the pairs themselves.
+/// Computes the statistic of every split directly from the pairs, as the paper defines it.
 fn by_definition(values: &[f64]) -> Vec<(usize, f64)> {
     let mean_distance = |left: &[f64], right: &[f64]| {
         let sum: f64 = left.iter().flat_map(|a| right.iter().map(move |b| (a - b).abs())).sum();
         sum / (left.len() * right.len()) as f64
     };
-    // Every pair twice, and each value with itself, which is not a pair.
+    // The mean distance counts every pair twice and includes each value with itself, so correct for the latter.
     let mean_within = |values: &[f64]| {
         let count = values.len() as f64;
         mean_distance(values, values) * count / (count - 1.0)
@@ -68,14 +68,14 @@ fn planted_steps_are_found_where_they_are() {
 }
 
 #[test]
-fn a_change_of_the_spread_alone_is_one_too() {
+fn change_in_spread_alone_is_detected() {
     let mut values = steps(&[(100.0, 60)], 0.1, 5);
     values.extend(steps(&[(100.0, 60)], 10.0, 6));
     let found = indices(&values);
     assert!(found.len() == 1 && (57..=63).contains(&found[0]), "{found:?}");
 }
 
-/// The flow fell when the dam was built: from 1899 on, as other methods have it too (Cobb 1978).
+/// The flow fell from 1899 on, when the dam was built. Other methods find the same year (Cobb 1978).
 #[test]
 fn the_nile_changed_in_1899() {
     assert_eq!(NILE.iter().sum::<f64>(), 91_935.0);
@@ -84,14 +84,14 @@ fn the_nile_changed_in_1899() {
 
 #[test]
 fn the_statistic_of_a_clean_step_is_that_by_hand() {
-    // Distance 1 between all, none within: 6 · 6 / 12 · 2.
+    // All distances between the sides are 1 and all within them are 0: 6 · 6 / 12 · 2.
     let division = divide(&steps(&[(0.0, 6), (1.0, 6)], 0.0, 1)).unwrap();
     assert_eq!((division.at, division.statistic), (6, 6.0));
 }
 
 #[test]
-fn p_is_that_of_all_orders() {
-    // Of ones and zeros there are few enough orders to look at each.
+fn p_matches_the_exhaustive_permutation_test() {
+    // A series of ones and zeros has few enough permutations to enumerate.
     let orders: Vec<Vec<f64>> = (0u32..1 << 12)
         .filter(|bits| bits.count_ones() == 6)
         .map(|bits| (0..12).map(|bit| f64::from(bits >> bit & 1)).collect())
@@ -110,7 +110,7 @@ fn p_is_that_of_all_orders() {
 }
 
 #[test]
-fn without_a_change_alarms_are_as_rare_as_they_should_be() {
+fn false_alarm_rate_stays_within_the_significance() {
     let alarms = |value: fn(&mut ChaCha8Rng) -> f64| {
         (0..200u64)
             .filter(|&seed| {
@@ -130,7 +130,7 @@ fn without_a_change_alarms_are_as_rare_as_they_should_be() {
 }
 
 #[test]
-fn what_can_not_be_judged_has_no_change() {
+fn short_or_non_finite_series_has_no_change_points() {
     let step = |count: usize| steps(&[(0.0, count / 2), (1.0, count - count / 2)], 0.0, 1);
     assert_eq!(indices(&step(FEWEST_VALUES)), [FEWEST_VALUES / 2]);
     assert!(indices(&step(FEWEST_VALUES - 1)).is_empty());
@@ -190,7 +190,7 @@ proptest! {
     }
 
     #[test]
-    fn change_points_are_apart_and_as_sure_relied_on(
+    fn change_points_are_separated_significant_and_deterministic(
         values in proptest::collection::vec(any::<f64>(), 0..30), significance in 0.001f64..0.1,
     ) {
         let found = change_points(&values, significance, 3);

@@ -6,7 +6,7 @@ use super::*;
 
 const LOADS: [f64; 7] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0];
 
-/// Throughput by load, of a form.
+/// Returns one round per load, with the throughput given by `form`.
 fn exact(loads: &[f64], form: impl Fn(f64) -> f64) -> Vec<(f64, Vec<f64>)> {
     loads.iter().map(|&clients| (clients, vec![form(clients)])).collect()
 }
@@ -21,7 +21,7 @@ fn near(value: f64, expected: f64, relative: f64) -> bool {
     (value - expected).abs() <= relative * expected.abs()
 }
 
-/// A normal with mean 0 and variance 1: twelve uniforms less six.
+/// Approximates a normal with mean 0 and variance 1 as the sum of twelve uniforms minus six.
 fn normal(random: &mut ChaCha8Rng) -> f64 {
     (0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0
 }
@@ -44,7 +44,7 @@ fn the_parameters_of_exact_data_are_recovered() {
 }
 
 #[test]
-fn intervals_hold_the_parameters_of_noisy_data_about_as_often_as_they_say() {
+fn parameter_intervals_have_about_nominal_coverage() {
     let law = Usl { lambda: 1_000.0, sigma: 0.05, kappa: 0.0004 };
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let mut covered = [0; 5];
@@ -92,13 +92,13 @@ fn the_fit_of_a_published_benchmark_is_near_the_published_one() {
 }
 
 #[test]
-fn throughput_that_does_not_bend_has_an_honest_end() {
+fn curves_without_an_inner_peak_are_reported_correctly() {
     // Constant: nothing is gained by a second client.
     let constant = fit(&exact(&LOADS, |_| 500.0), 0).unwrap();
     assert_eq!(constant.peak_clients, Some(1.0), "{constant:?}");
     assert!(near(constant.highest.unwrap(), 500.0, 1e-6) && constant.r_squared == 1.0, "{constant:?}");
 
-    // Proportional: there is no sign of an end.
+    // Proportional: there is no sign of a limit.
     let linear = fit(&exact(&LOADS, |clients| 500.0 * clients), 0).unwrap();
     assert_eq!((linear.peak_clients, linear.highest), (None, None), "{linear:?}");
     assert!(near(linear.law.lambda, 500.0, 1e-6) && linear.r_squared > 1.0 - 1e-9, "{linear:?}");
@@ -114,14 +114,14 @@ fn throughput_that_does_not_bend_has_an_honest_end() {
     assert_eq!(falling.peak_clients, Some(1.0), "{falling:?}");
     assert!(falling.law.sigma <= 1.0 && falling.law.kappa > 0.1, "{falling:?}");
 
-    // Rising faster than the load: the law has no such thing, and claims no peak from it.
+    // Superlinear: the law cannot represent this, and must not report a peak.
     let superlinear = fit(&exact(&LOADS, |clients| 500.0 * clients.powf(1.2)), 0).unwrap();
     assert_eq!((superlinear.peak_clients, superlinear.law.sigma), (None, 0.0), "{superlinear:?}");
     assert!(superlinear.r_squared < 0.95, "{superlinear:?}");
 }
 
 #[test]
-fn a_peak_is_believed_up_to_a_hundred_times_the_largest_load() {
+fn peak_is_reported_up_to_100_times_the_largest_load() {
     let peak_at = |clients: f64| {
         let law = Usl { lambda: 100.0, sigma: 0.2, kappa: 0.8 / (clients * clients) };
         fit(&exact(&LOADS, |clients| law.throughput(clients)), 0).unwrap()
@@ -134,7 +134,7 @@ fn a_peak_is_believed_up_to_a_hundred_times_the_largest_load() {
 
 #[test]
 fn a_peak_that_some_resamples_do_not_have_is_open_above() {
-    // Rounds that scatter evenly about a law without coherency: as many resamples bend as don't.
+    // The rounds scatter evenly around a law with κ = 0, so about half of the resamples have a peak.
     let law = Usl { lambda: 100.0, sigma: 0.1, kappa: 0.0 };
     let rounds: Vec<(f64, Vec<f64>)> = LOADS
         .iter()
@@ -172,7 +172,7 @@ fn one_round_gives_no_interval_and_equal_seeds_give_equal_ones() {
     assert_eq!(first, fit(&rounds, 50).unwrap());
 }
 
-/// Whether everything is a number within its bounds.
+/// Returns whether all values are numbers within their bounds.
 fn is_sound(found: &UslFit) -> bool {
     let law = found.law;
     let positive = |value: f64| value > 0.0 && value.is_finite();
@@ -193,7 +193,7 @@ fn is_sound(found: &UslFit) -> bool {
 }
 
 #[test]
-fn an_interval_that_no_number_bounds_is_left_out() {
+fn unbounded_intervals_are_omitted() {
     let rounds =
         [(2.6e66, vec![4.3e134, 1.5e32]), (7.2e34, vec![2.2e-206, 2.8e142]), (1.0, vec![7.6e-309, 4.1e-26])];
     let found = fit(&rounds, 2).unwrap();
@@ -217,7 +217,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_floating_point_can_hold_gives_numbers_or_a_reason(
+    fn arbitrary_floats_give_a_valid_fit_or_an_error(
         points in vec((any::<f64>(), vec(any::<f64>(), 0..3)), 3..6), positive in any::<bool>(),
     ) {
         let rounds: Vec<(f64, Vec<f64>)> = points

@@ -1,4 +1,5 @@
-//! The answer to "is B worse than A?" on one screen: a grid of verdicts, then what changed and why.
+//! Shows on one screen whether the head (B) is worse than the base (A): a grid of verdicts, followed by the changes and
+//! their causes.
 
 use std::fmt::Write;
 
@@ -10,12 +11,12 @@ use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::{Change, JudgedComparison, Verdict};
 
-/// Lines on changes, and on what was left out, at most.
+/// The maximum number of lines for the changes, and for the omitted results.
 const MOST_LINES: usize = 16;
-/// A larger relative change, such as that of a pause where there was none, is shown in its unit.
+/// A larger relative change, such as a pause where there was none before, is shown as an absolute value.
 const LARGEST_SHARE: f64 = 9.0;
 
-/// A comparison with all that explains it.
+/// A comparison with everything that is needed to explain it.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The stored numbers and the verdicts.
@@ -24,9 +25,10 @@ pub struct Answer {
     pub cells: Vec<Cell>,
     /// Response times of both sides against the offered rate.
     pub curves: Vec<Curve>,
-    /// What else a reader has to know, a line each.
+    /// Further notes for the reader, one line each.
     pub notes: Vec<String>,
-    /// The exit code whatever the verdicts are: that of a failure or violation of B, or of an incomplete baseline.
+    /// The exit code that applies regardless of the verdicts, for a failure or violation of the head or an incomplete
+    /// baseline.
     pub least_exit_code: u8,
 }
 
@@ -35,44 +37,44 @@ pub struct Answer {
 pub struct Cell {
     /// The protocol, or the row.
     pub line: String,
-    /// The quantity, as its column is headed.
+    /// The column heading of the quantity.
     pub column: String,
-    /// What to make of it.
+    /// The verdict.
     pub verdict: Verdict,
-    /// What the verdict rests on.
+    /// The evidence for the verdict.
     pub basis: Basis,
     /// The causes of a change, such as the functions whose CPU time grew, a line each.
     pub causes: Vec<String>,
 }
 
-/// What a verdict rests on.
+/// The evidence for a verdict.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs)]
 pub enum Basis {
-    /// Both programs ran in turn. `change` and `tolerance` are relative.
+    /// Both programs ran in interleaved blocks. `change` and `tolerance` are relative.
     Blocks { unit: &'static str, before: f64, change: f64, interval: Change, tolerance: f64 },
     /// A number from virtual time.
     Simulated { unit: &'static str, before: f64, after: f64 },
-    /// All counts; if any has changed, with the line that names the most basic one.
+    /// All exact counts. If any changed, `cause` names the most basic change.
     Counts { cause: Option<String> },
     /// Both sides are one program with the same settings.
     SameProgram,
-    /// Nothing, because the machine was busy.
+    /// There is no evidence, because the machine was busy.
     Busy,
-    /// Nothing, for a reason that the comparison names.
+    /// There is no evidence, for a reason that the comparison states.
     LeftOut,
 }
 
-/// What both sides of a protocol did at some offered rates.
+/// The measurements of a protocol's base and head at several offered rates.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Curve {
     /// The protocol.
     pub protocol: String,
-    /// By ascending rate.
+    /// The points, by ascending rate.
     pub points: Vec<CurvePoint>,
 }
 
-/// The medians of the blocks at one rate. Each pair has A first.
+/// The medians of the blocks at one rate. In each pair the base comes first.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[allow(missing_docs)]
 pub struct CurvePoint {
@@ -83,7 +85,7 @@ pub struct CurvePoint {
 }
 
 impl Cell {
-    /// A cell without causes.
+    /// Creates a cell without causes.
     pub fn new(line: &str, column: &str, verdict: Verdict, basis: Basis) -> Cell {
         Cell { line: line.into(), column: column.into(), verdict, basis, causes: Vec::new() }
     }
@@ -118,7 +120,7 @@ impl Cell {
         }
     }
 
-    /// From which value to which.
+    /// Describes the change, with the values before and after.
     fn change(&self) -> String {
         let values = |before, after, unit| {
             let [before, after] = [before, after].map(|value| quantity::in_unit(value, unit));
@@ -126,7 +128,7 @@ impl Cell {
         };
         match &self.basis {
             Basis::Blocks { unit, before, change, .. } if *change > LARGEST_SHARE => {
-                // A side that had nothing is stored as 1, so that the change is finite.
+                // A side with a value of zero is stored as 1, so that the change is finite.
                 values(if *before > 1.0 { *before } else { 0.0 }, before * (1.0 + change), *unit)
             }
             Basis::Blocks { unit, before, change, interval, .. } => {
@@ -141,7 +143,7 @@ impl Cell {
 }
 
 impl Answer {
-    /// As that of the verdicts, but a failure, a violation or a damaged baseline never passes.
+    /// Returns the exit code of the verdicts, except that a failure, a violation or a damaged baseline never passes.
     pub fn exit_code(&self, fail_on_regression: bool) -> u8 {
         let is_damaged = self.judged.side_by_side.iter().any(|row| row.lost_program);
         match (self.least_exit_code, self.judged.exit_code(fail_on_regression)) {
@@ -150,7 +152,7 @@ impl Answer {
         }
     }
 
-    /// The screen. With `all`, every stored number follows it.
+    /// Returns the text of the screen. With `all`, every stored number is appended.
     pub fn shown(&self, all: bool) -> String {
         let comparison = &self.judged.comparison;
         let mut text = format!("A = {}, B = {}; changes are from A to B", comparison.a, comparison.b);
@@ -166,7 +168,7 @@ impl Answer {
         text
     }
 
-    /// A line for each protocol or row, and a column for each quantity.
+    /// Returns the grid, with a line for each protocol or row and a column for each quantity.
     pub fn grid(&self) -> Table {
         let lines = distinct(self.cells.iter().map(|cell| cell.line.as_str()));
         let columns = distinct(self.cells.iter().map(|cell| cell.column.as_str()));
@@ -183,7 +185,7 @@ impl Answer {
         table.right_aligned(&Vec::from_iter(1..=columns.len()))
     }
 
-    /// What the words of the grid mean.
+    /// Returns the lines that explain the words in the grid.
     pub fn legend(&self) -> Vec<String> {
         let mut tolerances: Vec<(String, Vec<&str>)> = Vec::new();
         for cell in &self.cells {
@@ -218,7 +220,8 @@ impl Answer {
         lines
     }
 
-    /// What changed, the worse first, each with the functions behind it if those are asked for.
+    /// Returns the lines that describe the changes, regressions first. With `with_functions`, each change is followed
+    /// by the functions that caused it.
     pub fn changes(&self, with_functions: bool) -> Vec<String> {
         let mut changed = Vec::from_iter(self.cells.iter().filter(|cell| cell.has_changed()));
         changed.sort_by_key(|cell| cell.verdict != Verdict::Worse);
@@ -239,7 +242,7 @@ impl Answer {
         }
     }
 
-    /// What has no verdict, and why: each reason once.
+    /// Returns the lines that list the results without a verdict, giving each reason once.
     pub fn left_out(&self) -> Vec<String> {
         let comparison = &self.judged.comparison;
         let busy = distinct(

@@ -1,5 +1,5 @@
-//! Exact metrics against the committed ones: what is counted in virtual time is the same on every machine,
-//! so whatever differs was changed by someone.
+//! Compares exact metrics with the committed ones. Counts in virtual time are the same on every machine, so every
+//! difference is a real change.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +14,7 @@ use super::RefusedRow;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::NOTHING;
 
-/// More rows of one side than these are counted and not named.
+/// If more rows than this exist on only one side, they are counted instead of named.
 const ROWS_NAMED: usize = 8;
 
 /// What [`compare_exact`] found.
@@ -52,7 +52,7 @@ pub struct ExactChange {
 }
 
 impl ExactComparison {
-    /// Whether both sides have the same rows with the same metrics and values.
+    /// Returns whether both sides have the same rows with the same metrics and values.
     pub fn is_same(&self) -> bool {
         *self == ExactComparison { compared: self.compared, ..ExactComparison::default() }
     }
@@ -85,8 +85,8 @@ pub fn compare_exact(old: &ExactValues, new: &ExactValues) -> ExactComparison {
     found
 }
 
-/// Compares rows with the committed values. Each row comes with how it ran otherwise than the committed one, if it did.
-/// Such rows are refused, and so are those without numbers; rows in real time are left out.
+/// Compares rows with the committed values. Each row is paired with a description of how its work differed from the
+/// committed row's, if it did. Such rows are refused, as are rows without numbers. Real-time rows are ignored.
 pub fn compare_rows_exact<'a>(
     committed: &ExactValues,
     rows: impl IntoIterator<Item = (&'a Row, Option<String>)>,
@@ -105,7 +105,8 @@ pub fn compare_rows_exact<'a>(
     found
 }
 
-/// Names a setting of a row that the committed one did not have; none where `committed` has all of them.
+/// Describes a setting of the row that the committed row did not have, or returns `None` if `committed` has all of
+/// them.
 pub fn other_settings(row: &Row, committed: &BTreeMap<String, f64>) -> Option<String> {
     let (name, value) = row.settings.iter().find(|(name, value)| committed.get(*name) != Some(value))?;
     Some(format!("it ran with {name} = {value}, the committed one with the defaults"))
@@ -141,7 +142,7 @@ impl fmt::Display for ExactComparison {
     }
 }
 
-/// The scenarios of rows, each once.
+/// Returns the distinct scenarios of the rows.
 fn scenarios_of(rows: &[String]) -> Vec<&str> {
     let mut scenarios: Vec<&str> = rows.iter().filter_map(|row| row.split('/').next()).collect();
     scenarios.dedup();
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn files_leave_zeros_out_and_counts_on_the_spot_keep_them() {
+    fn files_omit_zeros_and_live_counts_keep_them() {
         let run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
         let mut result = run.results[0].clone();
         result.metrics.truncate(2);
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_is_said_in_one_line_and_nothing_to_compare_too() {
+    fn equal_and_empty_comparisons_are_summarised_briefly() {
         let side = values(&[("cost/a", &[("messages", 0.1 + 0.2)])]);
         let text = side.to_text().unwrap();
         let found = compare_exact(&side, &serde_json::from_str(&text).unwrap());
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_ran_otherwise_than_the_committed_ones_are_refused() {
+    fn rows_with_other_work_than_committed_are_refused() {
         let scenarios = scenario::profile("quick").unwrap();
         let expected =
             |result: &ScenarioResult| scenario::find(&scenarios, &result.scenario.name).ok().cloned();
@@ -247,7 +248,7 @@ mod tests {
         let mut other = result.clone();
         other.outcome = Outcome::Interrupted;
         assert_eq!(refused(&other).unwrap(), "it was interrupted");
-        // Rows of real time have nothing to do with it.
+        // Real-time rows are ignored.
         let mut other = result;
         other.scenario = scenarios[0].clone();
         let found = compare_run_exact(&committed, [&other], expected);

@@ -1,4 +1,5 @@
-//! A comparison with what running both programs in turn showed: that alone is judged, and stored numbers stand beside it.
+//! A comparison with the results of running both programs interleaved. Only these results decide the verdicts on
+//! timings; the stored numbers are shown for reference.
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::results::Class;
@@ -6,45 +7,45 @@ use serde::{Deserialize, Serialize};
 
 use super::{Change, ComparedRow, Comparison, ONLY_IN_A, Verdict};
 
-/// Rows that one line names, at most.
+/// The maximum number of rows that one line names.
 const ROWS_NAMED: usize = 3;
 
-/// A comparison whose verdicts on what the clock says come from running both sides in turn.
+/// A comparison whose verdicts on timings come from running both sides interleaved.
 #[derive(Clone, Debug, Serialize)]
 pub struct JudgedComparison {
     /// Both sides' results.
     #[serde(flatten)]
     pub comparison: Comparison,
-    /// What running them showed, row by row.
+    /// The results of the interleaved runs, row by row.
     pub side_by_side: Vec<RanRow>,
 }
 
-/// What running both sides of a row in turn showed.
+/// The results of running both sides of a row interleaved.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RanRow {
     /// Scenario and row.
     pub name: String,
     /// The metrics that could be judged.
     pub metrics: Vec<RanMetric>,
-    /// Why not all of them were, or none.
+    /// The reason why some or all metrics could not be judged.
     pub why_not: Option<String>,
-    /// Whether a program that was kept for it can't be used.
+    /// Whether a program that was stored for this row can't be used.
     #[serde(skip)]
     pub lost_program: bool,
 }
 
-/// A metric of both sides, from blocks next to each other.
+/// A metric of both sides, measured in adjacent blocks.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RanMetric {
     /// Name, ending in its unit.
     pub name: String,
-    /// The second side over the first.
+    /// The ratio of the head to the base.
     pub ratio: f64,
     /// 95 % interval of the relative change.
     pub change: Change,
-    /// Pairs of blocks that it rests on.
+    /// The number of pairs of blocks.
     pub pairs: usize,
-    /// What to make of it.
+    /// The verdict.
     pub verdict: Verdict,
 }
 
@@ -55,11 +56,11 @@ impl RanRow {
 }
 
 impl JudgedComparison {
-    /// Enters what running both sides of a row showed.
+    /// Adds the results of running both sides of a row interleaved.
     pub fn enter(&mut self, ran: RanRow) {
         if let Some(row) = self.comparison.rows.iter_mut().find(|row| row.name == ran.name) {
             for metric in &ran.metrics {
-                // A run that served nothing is worse whatever its program does now.
+                // Keep existing verdicts: a run that served nothing is worse, however its program performs now.
                 let stored = row.metrics.iter_mut().find(|stored| stored.name == metric.name);
                 if let Some(stored) = stored.filter(|stored| stored.verdict == Verdict::Unknown) {
                     stored.verdict = metric.verdict;
@@ -69,7 +70,7 @@ impl JudgedComparison {
         self.side_by_side.push(ran);
     }
 
-    /// Whether anything is worse.
+    /// Returns whether any metric is worse.
     pub(crate) fn has_regressed(&self) -> bool {
         self.verdicts().any(|verdict| verdict == Verdict::Worse)
     }
@@ -80,7 +81,7 @@ impl JudgedComparison {
         stored.chain(ran)
     }
 
-    /// Whether both sides of a row were run again, or all its numbers are counts that both have.
+    /// Returns whether both sides of a row were run again, or all its metrics are exact counts that both sides have.
     fn is_compared(&self, row: &ComparedRow) -> bool {
         if let Some(ran) = self.side_by_side.iter().find(|ran| ran.name == row.name) {
             return ran.is_whole();
@@ -89,8 +90,8 @@ impl JudgedComparison {
         is_counted && !row.metrics.is_empty() && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_A))
     }
 
-    /// One line on the rows of the second side in which a regression would not have shown; none if there are none. Rows
-    /// that only the first side has were not asked for.
+    /// Returns one line that names the head's rows in which a regression could have been missed, or `None` if there are
+    /// none. Rows that only the base has are ignored, because they were not requested.
     pub fn not_compared(&self) -> Option<String> {
         let Comparison { rows, refused, only_in_b, .. } = &self.comparison;
         let open = rows.iter().filter(|row| !self.is_compared(row)).map(|row| &row.name);
@@ -109,7 +110,7 @@ impl JudgedComparison {
             all => format!(" and {} more", all - ROWS_NAMED),
         };
         let named = names[..names.len().min(ROWS_NAMED)].join("; ");
-        // Another baseline helps only where this one lacks a row, has another scenario, or has lost its program.
+        // A new baseline helps only if this one lacks a row, has a different scenario, or has lost its program.
         let is_outdated = !(refused.is_empty() && only_in_b.is_empty())
             || self.side_by_side.iter().any(|ran| ran.lost_program);
         let or_save = if is_outdated { ", or save the baseline again" } else { "" };
@@ -118,9 +119,9 @@ impl JudgedComparison {
         ))
     }
 
-    /// The exit code: 5 when nothing could be compared, or nothing could be judged because a program that was kept
-    /// can't be used. `fail_on_regression` gives 3 for what is worse, and otherwise 5 where nothing at all was judged or a
-    /// row was [not compared](Self::not_compared).
+    /// Returns the exit code. It is 5 if nothing could be compared, or if nothing could be judged because a stored
+    /// program can't be used. With `fail_on_regression` it is 3 for a regression, and otherwise 5 if nothing at all was
+    /// judged or a row was [not compared](Self::not_compared).
     pub fn exit_code(&self, fail_on_regression: bool) -> u8 {
         let judged = self.verdicts().any(|verdict| verdict != Verdict::Unknown);
         let lost = self.side_by_side.iter().any(|row| row.lost_program);

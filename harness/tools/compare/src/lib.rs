@@ -1,5 +1,6 @@
-//! Two sets of results, row by row and metric by metric: which exact counts changed, and, where the programs of both
-//! are here, which numbers of the clock. What can't be compared is refused with its reason.
+//! Compares two sets of results, the base (A) and the head (B), row by row and metric by metric. It finds the exact
+//! counts that changed, and also the timings that changed if both programs are available. Rows that can't be compared
+//! are refused with a reason.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
@@ -11,9 +12,9 @@ use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Commits per second: a side that has none served nothing.
+/// The metric of commits per second. A side on which it is zero served nothing.
 const THROUGHPUT: &str = "throughput_per_s";
-/// How the note on a metric ends that the second side lacks.
+/// The end of the note for a metric that the head lacks.
 const ONLY_IN_A: &str = "only A has it";
 
 pub mod answer;
@@ -142,12 +143,12 @@ pub enum Verdict {
     Unknown,
 }
 
-/// What pairs rows: scenario, protocol, network and storage.
+/// Returns the name by which rows are paired: scenario, protocol, network and storage.
 pub fn name_of(result: &ScenarioResult) -> String {
     format!("{} {}", result.scenario.name, result.row_name())
 }
 
-/// Compares the rows that both sides have, in the order of the first side.
+/// Compares the rows that both sides have, in the order of the base.
 pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
     let mut comparison = Comparison {
         a: a.name.clone(),
@@ -176,7 +177,7 @@ pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
     comparison
 }
 
-/// The rows that both sides have once, by their names.
+/// Returns the rows that each side has exactly once, with their names.
 pub fn rows_of_both<'a>(
     a: &'a RecordedRows,
     b: &'a RecordedRows,
@@ -184,7 +185,7 @@ pub fn rows_of_both<'a>(
     once_in_both(by_name(a.rows(), b.rows(), |one| name_of(one.row)))
 }
 
-/// A name with what each side has under it.
+/// A name with the rows that each side has under it.
 type Named<T> = (String, Vec<T>, Vec<T>);
 
 fn once_in_both<T: Copy>(all: Vec<Named<T>>) -> Vec<(String, T, T)> {
@@ -195,7 +196,7 @@ fn once_in_both<T: Copy>(all: Vec<Named<T>>) -> Vec<(String, T, T)> {
     all.into_iter().filter_map(once).collect()
 }
 
-/// All rows by their names, in the order in which these first come, and those of the first side before others.
+/// Groups all rows by name, in order of first appearance, starting with the base.
 fn by_name<T>(
     a: impl Iterator<Item = T>,
     b: impl Iterator<Item = T>,
@@ -248,7 +249,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
                 if !numbers.iter().all(|number| number.kind.is_value()) {
                     bounds.push(metric.name.as_str());
                 }
-                // Counts are compared as they were counted, and a range is not a 95 % interval.
+                // Compare the stored values rather than bounds, and use only true 95 % intervals, not ranges.
                 let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(side, number)| {
                     let (lower, upper) = number.interval().unzip();
                     Metric { lower, upper, ..side.row.metric(&metric.name).unwrap_or(metric).clone() }
@@ -283,7 +284,8 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     })
 }
 
-/// A row can have thousands. Of two with one name, the first counts.
+/// Indexes a row's metrics by name, because a row can have thousands. Of two metrics with the same name, the first is
+/// used.
 fn sound_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
     let mut by_name = BTreeMap::new();
     for metric in result.sound_metrics() {
@@ -292,7 +294,7 @@ fn sound_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
     by_name
 }
 
-/// Differences that do not prevent a comparison, because they may be its subject.
+/// Returns notes on differences that do not prevent a comparison, because they may be its subject.
 fn differences_to_know(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     let commit = |one: RowOfRun| one.run.manifest.commit.clone().unwrap_or_else(|| "none".into());
     let pairs = [
@@ -338,7 +340,7 @@ fn estimate(metric: &Metric) -> Estimate {
     Estimate { value: metric.value, interval: metric.lower.zip(metric.upper) }
 }
 
-/// Which sides of a row served anything.
+/// The sides of a row that served any requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Served {
     /// Both, or neither, or it was not measured.
@@ -358,8 +360,8 @@ impl Served {
     }
 }
 
-/// Counts that are exact are equal or not. What depends on the clock gets no verdict from numbers that were stored at
-/// different times, unless one side served nothing: then it is worse by everything, however fast it failed.
+/// Judges a stored metric. Exact counts are compared for equality. Timings stored at different times get no verdict,
+/// unless one side served nothing. That side is then worse in every metric, however fast it failed.
 fn verdict(a: &Metric, b: &Metric, served: Served) -> Verdict {
     match (a.class, served, a.better) {
         (Class::Exact, ..) if a.value == b.value => Verdict::Same,

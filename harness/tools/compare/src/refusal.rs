@@ -1,4 +1,4 @@
-//! Why two rows of one name can't be compared: the first reason that is found, on one line.
+//! Finds the first reason why two rows with the same name can't be compared, and states it on one line.
 
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::RowOfRun;
@@ -8,7 +8,7 @@ use consensus_bench_data::task::{Difference, difference, links_of};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-/// An error says why the rows can't be compared.
+/// Checks that the rows are comparable. The error is the reason why they are not.
 pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     same("results schema", &a.run.schema_version, &b.run.schema_version)?;
     for (side, row) in [("A", a.row), ("B", b.row)] {
@@ -26,7 +26,7 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     same("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
         Some(other @ Difference::Scenario(_)) => return Err(other.to_string()),
-        // Baselines of released versions stay comparable, and a note says this.
+        // Baselines of released versions stay comparable, and the comparison gets a note instead.
         Some(Difference::Rules) => {}
         Some(other) => {
             return Err(format!("{other}; save the baseline again, or give the scenario another name"));
@@ -34,7 +34,7 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
         None => {}
     }
     same_networks(a, b)?;
-    // A time that a setting puts in force is listed as that setting.
+    // A time that was changed through a setting is reported as that setting, not as a difference in timing.
     let is_set = |name: &String| [a, b].iter().any(|one| one.row.settings.contains_key(name));
     let unset = |one: RowOfRun| -> Map<String, Value> {
         let times = json!(one.row.timing).as_object().cloned().unwrap_or_default();
@@ -43,7 +43,8 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     same("timing", &unset(a), &unset(b))
 }
 
-/// A scenario names the files of its topologies, and a file may have changed since. Older results do not hold the files.
+/// Checks that the topology files are equal. A scenario only names its files, and a file may have changed between the
+/// runs. Older results do not contain the files, so they pass.
 fn same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     // The same file may be in another folder on the other side.
     for (of_a, of_b) in a.row.work.topologies().into_iter().zip(b.row.work.topologies()) {
@@ -56,7 +57,8 @@ fn same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     Ok(())
 }
 
-/// How targets and hooks differ. They change no load, but a reader has to know.
+/// Describes the differences in latency targets and hooks. They do not change the load, but the reader needs to know
+/// them.
 pub(super) fn different_aims(a: &Scenario, b: &Scenario) -> Vec<String> {
     let target = |scenario: &Scenario| json!({ "target": scenario.target });
     let hooks = |scenario: &Scenario| json!({ "hooks": scenario.hooks });

@@ -1,4 +1,4 @@
-//! The released functions, which get results without their plans.
+//! The released functions, which receive results without their plans.
 
 use std::collections::BTreeMap;
 
@@ -20,13 +20,13 @@ pub struct Row<'a> {
     pub result: &'a ScenarioResult,
 }
 
-/// Compares the rows that both sides have, in the order of the first side. Timelines are refused, because results alone do
-/// not hold their events.
+/// Compares the rows that both sides have, in the order of the base. Timelines are refused, because results alone do
+/// not contain their events.
 pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
     compare_rows(&a.into(), &b.into())
 }
 
-/// The rows that both sides have once.
+/// Returns the rows that each side has exactly once.
 pub fn paired_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> impl Iterator<Item = (String, Row<'a>, Row<'a>)> {
     let rows = |side: &'a Recorded| {
         side.runs.iter().flat_map(|run| run.results.iter().map(move |result| Row { run, result }))
@@ -34,14 +34,14 @@ pub fn paired_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> impl Iterator<Item =
     once_in_both(by_name(rows(a), rows(b), |row| name_of(row.result))).into_iter()
 }
 
-/// An error says what differs.
+/// Checks that two scenarios measure the same thing. The error describes the first difference.
 pub fn same_scenario(a: &Scenario, b: &Scenario) -> Result<(), String> {
     same("scenario", &a.as_measured(), &b.as_measured())
 }
 
-/// Compares a run with the committed values, which are those of the scenarios that `expected` gives for a row,
-/// with the protocols' default settings. Rows that ran otherwise are refused, and so are those without numbers; rows
-/// without exact metrics are left out.
+/// Compares a run with the committed values. These are assumed to come from the scenario that `expected` returns for
+/// each row, with the protocol's default settings. Rows that ran differently are refused, as are rows without numbers.
+/// Rows without exact metrics are ignored.
 pub fn compare_run_exact<'a>(
     committed: &ExactValues,
     run: impl IntoIterator<Item = &'a ScenarioResult>,

@@ -16,7 +16,7 @@ fn side(name: &str, runs: Vec<RunResults>) -> Recorded {
     Recorded { name: name.into(), runs }
 }
 
-/// The sample against itself after a change.
+/// Compares the sample with a modified copy of itself.
 fn against(change: impl FnOnce(&mut RunResults)) -> Comparison {
     let mut changed = run();
     change(&mut changed);
@@ -35,7 +35,7 @@ fn verdict_of(row: &ComparedRow, name: &str) -> Verdict {
 }
 
 #[test]
-fn numbers_of_the_clock_that_were_stored_get_no_verdict_however_far_apart_they_are() {
+fn stored_timings_never_get_a_verdict() {
     let comparison = against(|run| scale(&mut run.results[0], "cpu_ns_per_commit", 9.0));
     assert_eq!(comparison.rows.len(), 2);
     let mut metrics = comparison.rows.iter().flat_map(|row| &row.metrics);
@@ -49,7 +49,7 @@ fn numbers_of_the_clock_that_were_stored_get_no_verdict_however_far_apart_they_a
 }
 
 #[test]
-fn a_run_that_serves_nothing_is_worse_by_what_it_served_before() {
+fn run_that_serves_nothing_is_worse() {
     let comparison = against(|run| scale(&mut run.results[0], "throughput_per_s", 0.0));
     assert_eq!(verdict_of(&comparison.rows[0], "throughput_per_s"), Verdict::Worse);
 }
@@ -125,7 +125,7 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
 }
 
 #[test]
-fn what_was_set_on_purpose_is_compared_and_listed() {
+fn deliberate_setting_changes_are_compared_and_listed() {
     let comparison = against(|run| {
         let result = &mut run.results[0];
         result.timing.election_min_ms = 1_000.0;
@@ -153,7 +153,7 @@ fn the_folder_of_a_topology_is_not_a_difference() {
     assert!(same_scenario(&over("maps/ours.toml"), &over("maps/theirs.toml")).is_err());
 }
 
-/// A run over a topology of one's own, as the file was then.
+/// Returns a run over a custom topology, with the file's content stored in the manifest.
 fn over_links(file: &str, one_way_ms: f64, about: &str) -> RunResults {
     let mut run = run();
     run.results.truncate(1);
@@ -244,15 +244,15 @@ fn a_response_time_is_compared_as_the_runs_show_it() {
     let shown = |a, b| compare(&side("a", vec![with(a)]), &side("b", vec![with(b)])).to_string();
     let calm = shown(0.1, 0.2);
     assert!(calm.contains("response_ns_p99_outside_stalls") && !calm.contains("response_ns_p99 "), "{calm}");
-    // One side has left out nearly all, and its three fastest requests are nothing to compare with.
+    // One side excluded nearly all requests, and its three fastest requests are no basis for a comparison.
     let busy = shown(0.1, 0.998);
     assert!(busy.contains("response_ns_p99 "), "{busy}");
     assert!(!busy.lines().any(|line| line.contains("outside_stalls") && line.contains("7.00 ns")), "{busy}");
 }
 
-/// A beginning that tells only of what was judged would hide a change that could not be excluded.
+/// A summary of only the judged metrics would hide a change that could not be excluded.
 #[test]
-fn what_is_inconclusive_is_told_first_too() {
+fn summary_lists_inconclusive_metrics() {
     let judged = |verdicts: [Verdict; 2], why_not: Option<String>| {
         let comparison = against(|_| {});
         let name = comparison.rows[0].name.clone();
@@ -299,7 +299,7 @@ fn an_empty_comparison_says_so_without_a_verdict_to_explain() {
 }
 
 #[test]
-fn a_row_that_was_not_compared_fails_where_regressions_do() {
+fn uncompared_row_fails_with_fail_on_regression() {
     let counted = || {
         let mut run = run();
         run.results

@@ -1,4 +1,4 @@
-//! A comparison for people: what changed comes first, then the numbers that a row is about.
+//! Formats a comparison as text: first the changes, then each row's main metrics.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,16 +13,16 @@ use super::{
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 
-/// What a row is about; the others are shown when they changed, or when all are asked for.
+/// The main metrics of a row. Other metrics are shown if they changed or if all are requested.
 const HEADLINES: [&str; 5] =
     ["throughput_per_s", "response_ns_p50", "response_ns_p99", "cpu_ns_per_commit", "messages_per_commit"];
-/// Of a row without these, as many stored numbers are shown: those that moved most.
+/// The number of metrics shown for a row without main metrics. Those that changed most are chosen.
 const MOVED_LISTED: usize = 6;
-/// Changes that the beginning lists, at most.
+/// The maximum number of changes that the summary lists.
 const CHANGES_LISTED: usize = 20;
-/// Inconclusive metrics that the beginning names, at most.
+/// The maximum number of inconclusive metrics that the summary names.
 const OPEN_LISTED: usize = 5;
-/// Said once where numbers have no verdict.
+/// The note that is printed once if any number has no verdict.
 const CAVEAT: &str = "\
 Numbers without a verdict were measured at different times, so they also differ in background load.
 They are only indicative.";
@@ -30,13 +30,13 @@ They are only indicative.";
 /// A comparison as text.
 pub(crate) struct Shown<'a> {
     comparison: &'a Comparison,
-    /// By the names of their rows.
+    /// The results of the interleaved runs, by row name.
     ran: BTreeMap<&'a str, &'a RanRow>,
     all: bool,
 }
 
 impl JudgedComparison {
-    /// The text: every metric, or those that a row is about.
+    /// Returns the comparison as text, with all metrics or only each row's main metrics.
     pub fn shown(&self, all: bool) -> impl fmt::Display + '_ {
         let ran = self.side_by_side.iter().map(|row| (row.name.as_str(), row)).collect();
         Shown { comparison: &self.comparison, ran, all }
@@ -85,7 +85,7 @@ impl Shown<'_> {
         self.ran.get(row)?.metrics.iter().find(|ran| ran.name == metric)
     }
 
-    /// What is worse, better and otherwise different, a line each.
+    /// Returns the summary, with one line for each metric that is worse, better or otherwise different.
     fn what_changed(&self) -> String {
         let (mut changed, mut judged, mut open) = (Vec::new(), 0, Vec::new());
         for row in &self.comparison.rows {
@@ -106,7 +106,7 @@ impl Shown<'_> {
                 changed.push((order, format!("{word}: {}: {} {change}", row.name, metric.name)));
             }
         }
-        // Those of one kind stay in the order of their rows.
+        // The sort is stable, so changes of one kind stay in the order of their rows.
         changed.sort_by_key(|(order, _)| *order);
         let more = changed.len().saturating_sub(CHANGES_LISTED);
         let mut lines: Vec<String> = changed.into_iter().map(|(_, line)| line).take(CHANGES_LISTED).collect();
@@ -140,8 +140,7 @@ impl Shown<'_> {
             lines.push(format!("  disturbed: {}", row.disturbed.join("; ")));
         }
         lines.extend(row.settings.iter().map(of_setting));
-        // An earlier version lacks many metrics, which is not a finding.
-        // A count that is gone is one, though.
+        // Results of earlier versions lack many metrics, which is not worth a note. A count that has disappeared is.
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
         let is_shown = |note: &&String| {
             self.all || !note.ends_with(" has it") || (is_counted && note.ends_with(ONLY_IN_A))
@@ -155,7 +154,7 @@ impl Shown<'_> {
         };
         let metrics: Vec<&ComparedMetric> = row.metrics.iter().filter(is_shown).collect();
         if !metrics.is_empty() {
-            // A change of both sides run in turn is not that of the stored numbers beside it.
+            // The change comes from the interleaved runs rather than from the stored numbers, so the headings say so.
             let has_run = metrics.iter().any(|metric| self.ran(&row.name, &metric.name).is_some());
             let heads = match has_run {
                 true => [
@@ -183,8 +182,8 @@ impl Shown<'_> {
         lines.join("\n")
     }
 
-    /// Whether a row is about a metric. Of two values of a response time it is the one that tables of runs show, and the
-    /// one that was judged.
+    /// Returns whether a metric is one of the row's main metrics. Of the two variants of a response time, these are the
+    /// one that tables of runs show and the one that was judged.
     fn is_headline(&self, row: &ComparedRow, metric: &ComparedMetric) -> bool {
         let has_other =
             |name: &str| row.metrics.iter().any(|other| other.name != name && shown_as(&other.name) == name);
@@ -207,8 +206,8 @@ impl Shown<'_> {
         vec![metric.name.clone(), of(metric.a), of(metric.b), self.of_change(row, metric), verdict.into()]
     }
 
-    /// The change that a verdict rests on: of both sides run in turn, or of stored numbers, which have no interval that
-    /// covers what the machine did between them.
+    /// Formats the change that a verdict is based on. A change from interleaved runs has an interval. A change between
+    /// stored numbers has none, because no interval covers the machine's drift between the runs.
     fn of_change(&self, row: &ComparedRow, metric: &ComparedMetric) -> String {
         match self.ran(&row.name, &metric.name) {
             Some(RanMetric { ratio, change: Change { lower, upper }, .. }) => {
@@ -219,7 +218,7 @@ impl Shown<'_> {
         }
     }
 
-    /// Why rows were not judged, or not in full, each reason once with the number of its rows.
+    /// Returns each reason why rows were not fully judged, with its number of rows.
     fn reasons(&self) -> BTreeMap<&str, usize> {
         let mut reasons = BTreeMap::new();
         for reason in self.ran.values().filter_map(|row| row.why_not.as_deref()) {
@@ -229,7 +228,7 @@ impl Shown<'_> {
     }
 }
 
-/// The numbers without a verdict whose stored values are furthest apart.
+/// Returns the metrics without a verdict whose stored values differ most.
 fn moved_most(row: &ComparedRow) -> Vec<&ComparedMetric> {
     let is_open =
         |metric: &&ComparedMetric| metric.verdict == Verdict::Unknown && metric.better != Better::Neither;

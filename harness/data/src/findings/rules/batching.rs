@@ -1,4 +1,4 @@
-//! Batches that are too small, that wait too long to fill, or too few of which are under way.
+//! Rules for batches that are too small or wait too long to fill, and for windows that allow too few batches in flight.
 
 use std::collections::BTreeMap;
 
@@ -13,25 +13,27 @@ use crate::scenario::plan::Work;
 
 /// The name of the rule that recommends a linger.
 pub const UNBATCHED: &str = "unbatched-commands";
-/// The linger that it recommends, and the share of the target for p99 that a linger may take where cost is measured.
+/// The recommended linger, and the share of the p99 target that a linger may take in scenarios that measure cost.
 const LINGER_NS: f64 = 1e6;
 const AFFORDABLE: f64 = 0.1;
-/// Commands in a proposal below which it is unbatched, and those that have to arrive during the linger.
+/// Proposals with fewer than `FEW` commands count as unbatched. At least `ARRIVING` commands must arrive during the
+/// linger.
 const FEW: f64 = 4.0;
 const ARRIVING: f64 = 8.0;
-/// A batch of this many commands shares what a batch costs well enough: doubling it saves at most 1 in 128 of that.
+/// A batch of this many commands amortises its fixed cost well enough: doubling it saves at most 1/128 of that cost per
+/// command.
 const ENOUGH_COMMANDS: f64 = 64.0;
-/// Requests under way for each one that a batch may carry, below which the limit is not felt.
+/// A batch limit matters only if at least this many requests are in flight for each command that a batch may hold.
 const WAITING: f64 = 2.0;
-/// Messages over the floor, at most, of a proposal that goes out in one piece: protocols that inform
-/// followers of a commit by separate messages have 2.
+/// The maximum ratio of messages to the floor for a proposal that is sent in one piece. Protocols that announce commits
+/// to followers in separate messages have a ratio of 2.
 const WHOLE: f64 = 2.0;
-/// Of the limit, how much larger batches may come out and still be held by it.
+/// Batches may exceed the limit by this factor and still count as constrained by it.
 const HELD: f64 = 1.25;
-/// Share of the response that a time a command waited must have, to be worth fixing.
+/// The minimum share of the response time that a wait must take to be worth fixing.
 const WAIT_SHARE: f64 = 0.25;
-/// Of the linger that is set, the share by which responses must exceed what the links take. On average a command
-/// that comes at any time waits for half of it.
+/// The share of the configured linger by which responses must exceed the delay of the links. A command that arrives at
+/// a random time waits half the linger on average.
 const LINGER_SEEN: f64 = 0.4;
 /// A window of more proposals than this delays a proposal by less than a thirtieth of a round trip.
 const WIDE_WINDOW: f64 = 16.0;
@@ -77,7 +79,7 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     })
 }
 
-/// The default where that is room enough, else the next power of two that is.
+/// Returns the default if it allows large enough batches, and otherwise the next power of two that does.
 fn enough(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
     let default = Knob { value: knob.default, ..knob.clone() };
     if default.commands(payload_bytes) >= in_flight.min(2.0 * ENOUGH_COMMANDS) {
@@ -87,7 +89,7 @@ fn enough(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
     knob.within((in_flight.max(ENOUGH_COMMANDS).log2().ceil()).exp2() * each)
 }
 
-/// The wait that a scenario about cost can afford; none for other scenarios.
+/// Returns the wait that a scenario which measures cost can afford, or `None` for other scenarios.
 fn affordable_ns(row: &Row) -> Option<f64> {
     (row.work == Work::Resources).then_some(AFFORDABLE * row.scenario.target.response_p99_ms * 1e6)
 }
@@ -115,7 +117,7 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
     )
 }
 
-/// Whether a finding objects to a linger that [`unbatched`] would recommend.
+/// Returns whether a finding objects to a linger that [`unbatched`] would recommend.
 pub(in crate::findings) fn is_affordable_linger(found: &Finding, row: &Row) -> bool {
     let response = found.evidence.first().filter(|_| found.rule == "linger-too-long");
     response.zip(affordable_ns(row)).is_some_and(|(response, most)| response.value <= most)
@@ -150,14 +152,15 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
     Some(Finding { with, ..found })
 }
 
-/// A batch that waits for more commands than are under way never fills, and waits its time in full.
+/// Finds a minimum batch size above the number of requests in flight. Such a batch never fills, and always waits its
+/// full time.
 fn waits_to_fill(facts: &Facts, in_flight: f64, excess: f64) -> Option<(&Knob, f64, f64)> {
     let unfilled = |knob: &&Knob| knob.value > knob.range.0.max(1.0) && knob.value > in_flight;
     let knob = facts.knobs_of(Role::MinimumBatch).find(unfilled)?;
     Some((knob, excess, knob.within(knob.default.min(in_flight.floor()).max(1.0))))
 }
 
-/// Commands wait for a time that is set.
+/// Finds a configured linger that explains the excess response time.
 fn waits_by_clock(facts: &Facts, excess: f64) -> Option<(&Knob, f64, f64)> {
     let seen = |knob: &&Knob| {
         let linger = knob.nanoseconds().unwrap_or(0.0);
@@ -174,14 +177,14 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
     let whole_floor = facts.response_floor_ns()?;
     let knob = facts.knobs_of(Role::Window).min_by(|a, b| a.value.total_cmp(&b.value))?;
     let window = knob.value;
-    // Proposals under way at once, by Little's law over the time that one needs at least.
+    // The number of proposals in flight, by Little's law with the minimum time of a proposal.
     let under_way = rate / batch * floor / 1e9;
     let waited = response - whole_floor;
     let is_full = under_way >= 0.7 * window && facts.in_flight? >= WAITING * window;
     if window > WIDE_WINDOW || !is_full || waited < 0.1 * response {
         return None;
     }
-    // As if each command were proposed by itself: then none waits for the window.
+    // Size the window as if each command were proposed separately, so that no command waits for it.
     let all = (rate * floor / 1e9).max(WIDE_WINDOW).log2().ceil().exp2();
     let to = if knob.default >= 2.0 * window { knob.default } else { knob.within(all) };
     let reason = format!(

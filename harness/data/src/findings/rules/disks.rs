@@ -1,4 +1,4 @@
-//! What faults of disks showed, which is in the result and not in the facts of a load.
+//! Rules for disk faults. They read the row itself, because the facts describe only loads.
 
 use crate::findings::facts::Facts;
 use crate::findings::faults::{LeaderFault, at_leader, measured, metric};
@@ -8,10 +8,10 @@ use crate::row::Row;
 use crate::scenario::DiskTrouble;
 use crate::scenario::plan::{Event, EventKind};
 
-/// An outage that lasts for this share of the fault lasts as long as it.
+/// An outage of at least this share of the fault's duration counts as lasting throughout the fault.
 const ALL_THE_TIME: f64 = 0.9;
 
-/// A leader whose disk stands still keeps its place, which is an outage.
+/// Finds a leader that remains leader while its disk stalls, which causes an outage.
 pub(in crate::findings) fn stalled_leader(row: &Row) -> Option<Finding> {
     at_leader(row, EventKind::Disk(DiskTrouble::Stall)).iter().find_map(kept_its_place)
 }
@@ -29,7 +29,7 @@ fn kept_its_place(stall: &LeaderFault) -> Option<Finding> {
     Some(of_disks("disk-stall", reason).seen(&facts(fault), "unavailability_ns", outage, Some(lasted), "ns"))
 }
 
-/// A replica whose flush failed runs on, and takes no part.
+/// Finds a replica that keeps running after a failed flush but no longer takes part.
 pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
     let fails =
         |event: &Event| matches!(event.disk_trouble(), Some(DiskTrouble::FailOnce | DiskTrouble::Fail));
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
     use crate::results::{FaultCycle, Metric};
 
-    /// A row with one fault, in the list of this name.
+    /// Returns a row with one fault, in the scenario's list named `list`.
     fn with(list: &str, kind: &str, target: &str, metrics: &[(&str, f64)]) -> Row {
         let mut row =
             crate::task::tests::row(&format!("{list} = [{{ kind = '{kind}', target = '{target}' }}]"));
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_as_long_as_the_stall_is_found_unless_another_leads() {
+    fn stalled_leader_is_found_unless_it_was_replaced() {
         for list in ["fault", "event"] {
             let of = |target: &str, outage: f64, replaced: f64| {
                 let metrics = [("unavailability_ns", outage), ("replaced_share", replaced)];

@@ -1,4 +1,4 @@
-//! Election time-outs that do not fit the links.
+//! Rules for election timeouts that do not fit the links.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,15 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, by_arithmetic, time};
 use crate::results::{Change, Confidence, Resource, Severity, TimingUsed};
 
-/// A time-out this many times the heartbeat interval, and the round trip, outlasts a lost heartbeat or two; etcd's
-/// tuning guide asks for ten round trips.
+/// A timeout of this many heartbeat intervals, and of `ROUND_TRIPS` round trips, survives one or two lost heartbeats.
+/// etcd's tuning guide asks for ten round trips.
 const HEARTBEATS: f64 = 6.0;
 const ROUND_TRIPS: f64 = 12.0;
-/// Beyond this many of both, waiting longer no longer makes a false alarm rarer.
+/// Beyond this many heartbeat intervals and round trips, a longer timeout no longer makes false alarms rarer.
 const TOO_MANY: f64 = 20.0;
 /// A message may carry several entries, and heartbeats wait behind all of them.
 const ENTRIES: f64 = 4.0;
-/// What evidence calls the time that an entry takes over a link.
+/// The name in evidence of an entry's transmission time over a link.
 const ENTRY: &str = "entry_ns";
 
 pub(super) fn too_twitchy(facts: &Facts) -> Option<Finding> {
@@ -24,11 +24,11 @@ pub(super) fn too_twitchy(facts: &Facts) -> Option<Finding> {
     let entry = entry_ns(facts);
     let round_trip = facts.round_trip_ns_max.filter(|&ns| ns + entry > 0.0)?;
     let election = timing.election_min_ms * 1e6;
-    // A heartbeat is heard one interval and one way after the last, and later by the entry that is sent before it. A
-    // vote is back after both ways.
+    // A heartbeat arrives one interval plus the one-way delay after the previous one, plus the transmission time of an
+    // entry queued before it. A vote takes a full round trip.
     let needed = round_trip + entry + timing.heartbeat_ms * 1e6;
     let elections = facts.conduct.as_ref().map_or(0, |conduct| conduct.view_changes);
-    // Candidates that are not elected enter no known view. Quorum registers and gossip have no leader at all.
+    // Failed candidacies are not counted as view changes. Quorum registers and gossip have no leader at all.
     let has_lost_leader = facts.order == Some(Order::Total)
         && facts
             .conduct
@@ -60,24 +60,24 @@ pub(super) fn too_twitchy(facts: &Facts) -> Option<Finding> {
     with_timing(facts, found, fitting(round_trip, entry, timing))
 }
 
-/// Whether a finding is that an entry takes longer than the election time-out. That follows from the scenario alone,
-/// however disturbed the run was, and may itself be why the generator fell behind.
+/// Returns whether a finding says that transmitting an entry takes longer than the election timeout. This follows from
+/// the scenario alone, even in a disturbed run, and may be the reason why the generator fell behind.
 pub(super) fn is_of_entries(found: &Finding) -> bool {
     found.evidence.iter().any(|seen| seen.what == ENTRY)
 }
 
-/// How long a link takes for the payload of one command; nothing without a limit.
+/// Returns the time that a link needs to transmit one command's payload, or 0 if the bandwidth is unlimited.
 fn entry_ns(facts: &Facts) -> f64 {
     facts.bandwidth_bytes_per_s.map_or(0.0, |rate| facts.payload_bytes / rate * 1e9)
 }
 
 pub(super) fn too_slow(facts: &Facts) -> Option<Finding> {
     let (timing, recovery) = (facts.timing?, facts.recovery_ns?);
-    // Over links that are not known, no time-out is too long.
+    // A timeout cannot be judged too long if the links are unknown.
     let round_trip = facts.round_trip_ns_max?;
     let election = timing.election_min_ms * 1e6;
     let enough = TOO_MANY * round_trip.max(timing.heartbeat_ms * 1e6).max(entry_ns(facts));
-    // What is served again before the time-out is over did not wait for it.
+    // If service resumed before the timeout expired, the timeout did not cause the outage.
     if election <= enough || recovery < election {
         return None;
     }
@@ -90,7 +90,7 @@ pub(super) fn too_slow(facts: &Facts) -> Option<Finding> {
         timing.election_min_ms / timing.heartbeat_ms
     );
     let saved = (timing.election_min_ms - to.election_min_ms) * 1e6;
-    // The silence that starts it lies between the shortest and the longest time-out.
+    // The silence before an election lasts between the shortest and the longest timeout.
     let saved_most = (timing.election_max_ms - to.election_max_ms) * 1e6;
     let ratio = |saved: f64| ((recovery - saved) / recovery).max(to.election_min_ms * 1e6 / recovery);
     let basis = "the measured outage minus the reduction in the election time-out";
@@ -103,9 +103,9 @@ pub(super) fn too_slow(facts: &Facts) -> Option<Finding> {
     with_timing(facts, found, to)
 }
 
-/// Times that fit the links, with the heartbeat as it is if that fits.
+/// Returns times that fit the links. The heartbeat interval is kept if it already fits.
 fn fitting(round_trip_ns: f64, entry_ns: f64, timing: TimingUsed) -> TimingUsed {
-    // An answer to a heartbeat has to be back before the next ones are due.
+    // The reply to a heartbeat must arrive before the next heartbeat is due.
     let round_trip_ms = round_trip_ns / 1e6;
     let heartbeat_ms = timing.heartbeat_ms.max(2.0 * round_trip_ms).ceil();
     let election_min_ms =
@@ -113,8 +113,8 @@ fn fitting(round_trip_ns: f64, entry_ns: f64, timing: TimingUsed) -> TimingUsed 
     TimingUsed { heartbeat_ms, election_min_ms, election_max_ms: 2.0 * election_min_ms }
 }
 
-/// The change to these times, by the protocol's tunables or else by the scenario's. Some servers have times of their own that
-/// nobody can set.
+/// Adds the change to the times `to`, through the protocol's tunables or else the scenario's timing. Returns `None` for
+/// servers whose times cannot be set.
 fn with_timing(facts: &Facts, found: Finding, to: TimingUsed) -> Option<Finding> {
     let knob = |role| facts.knobs_of(role).find(|knob| knob.nanoseconds().is_some());
     let Some(election) = knob(Role::ElectionMin) else {

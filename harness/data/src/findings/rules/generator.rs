@@ -1,11 +1,11 @@
-//! The load generator as the limit: then nothing is known of the protocol.
+//! The rule for a load generator that fell behind, in which case the run does not measure the protocol.
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
 use crate::results::{Change, Confidence, Resource, Severity};
 use crate::threshold::ACHIEVED_AT_LEAST;
 
-/// Its name; when it applies, no other rule does.
+/// The name of the rule. When this rule applies, the other rules are skipped.
 pub const GENERATOR_LIMITED: &str = "generator-limited";
 
 pub(super) fn generator_limited(facts: &Facts) -> Option<Finding> {

@@ -1,4 +1,4 @@
-//! Work that a commit takes beside the protocol: the heap and encoding.
+//! Rules for the overhead of a commit: heap allocations and encoding.
 
 use protocol_core::Order;
 
@@ -6,20 +6,22 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
 use crate::results::{Change, Confidence, Evidence, Resource, Severity};
 
-/// Share of CPU time in the allocator, and in encoding, from a profile.
+/// The thresholds for the share of CPU time that a profile shows in the allocator and in encoding.
 const ALLOCATION_SHARE: f64 = 0.25;
 const ENCODING_SHARE: f64 = 0.3;
-/// Allocations that a message may take, made, sent, received and answered: those of this workspace take 2 to 24 …
+/// The allocations allowed for creating, sending, receiving and answering a message. The protocols of this workspace
+/// need 2 to 24.
 const PER_MESSAGE: f64 = 30.0;
-/// … and those that a command may take of its own on each replica.
+/// The additional allocations allowed per command on each replica.
 const PER_REPLICA: f64 = 10.0;
-/// Times what earlier runs of the same took.
+/// The allowed ratio to the allocations of earlier runs.
 const TIMES_USUAL: f64 = 1.5;
 
 pub(super) fn allocation_heavy(facts: &Facts) -> Option<Finding> {
     let found = by_profile(facts).or_else(|| by_count(facts)).or_else(|| by_history(facts))?;
     let places = &facts.places;
-    // Without the sites: what takes most of the time need not be what takes memory.
+    // Without allocation sites, the functions with the most CPU time are only a hint: they need not be the ones that
+    // allocate.
     let (functions, action) = match places.allocations.as_slice() {
         [] => (&places.protocol, "find the allocation sites with an allocation profile"),
         _ => (&places.allocations, "look at its allocations"),
@@ -28,7 +30,7 @@ pub(super) fn allocation_heavy(facts: &Facts) -> Option<Finding> {
     Some(found.change(change).functions(functions))
 }
 
-/// The library, and the first of these functions.
+/// Returns the library's name, followed by the first of these functions.
 fn place(functions: &[Evidence], facts: &Facts) -> String {
     match functions.first() {
         Some(first) => format!("{}, first {}", facts.implementation, first.what),

@@ -1,4 +1,4 @@
-//! Heartbeats that are more than anyone needs.
+//! The rule for needlessly frequent heartbeats.
 
 use protocol_core::Role;
 
@@ -6,10 +6,10 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, by_arithmetic};
 use crate::results::{Change, Confidence, Resource, Severity};
 
-/// An election's time-out holds no more heartbeats than this; six outlast the loss of several.
+/// The maximum number of heartbeats per election timeout. Six are enough to survive the loss of several.
 const PER_ELECTION: f64 = 20.0;
 const ENOUGH_PER_ELECTION: f64 = 6.0;
-/// Heartbeats that are a smaller share of all messages cost next to nothing.
+/// Heartbeats that make up a smaller share of all messages have a negligible cost.
 const SHARE: f64 = 0.2;
 
 pub(super) fn storm(facts: &Facts) -> Option<Finding> {
@@ -20,7 +20,7 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
     if per_election <= PER_ELECTION || !share.is_finite() || share <= SHARE {
         return None;
     }
-    // The round trip bounds it from below: an answer has to be back before the next is due.
+    // The round trip is a lower bound, because a reply must arrive before the next heartbeat is due.
     let round_trip_ms = facts.round_trip_ns_max.unwrap_or(0.0) / 1e6;
     let to_ms = (timing.election_min_ms / ENOUGH_PER_ELECTION).max(2.0 * round_trip_ms).floor();
     let to_ms = to_ms.min(timing.election_min_ms / 2.0);

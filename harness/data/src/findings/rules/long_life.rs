@@ -10,12 +10,12 @@ use crate::summary::{AGEING, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, UNSETTLE
 
 /// The name of the rules about a long life, and of their page.
 pub const LONG_LIFE: &str = "long-life";
-/// A pause is reported from this share of the target's p99.
+/// A pause is reported if it exceeds this share of the latency target's p99.
 const SHARE_OF_TARGET: f64 = 0.1;
 /// A cost is reported when it has grown by this factor.
 const AGES_FROM: f64 = 1.5;
 
-/// Returns the findings of a row, which has none unless it is of a long life.
+/// Returns the long-life findings of a row. Rows of other work have none.
 pub(in crate::findings) fn long_life(row: &Row) -> impl Iterator<Item = Finding> {
     [pause(row), ageing(row), growth(row)].into_iter().flatten()
 }

@@ -1,5 +1,5 @@
-//! The machine as the limit: cores and memory. Symptoms, for which nothing is recommended: what takes them is said by
-//! a profile.
+//! Rules for limits of the machine: cores and memory. They report symptoms and recommend nothing, because only a
+//! profile shows what uses these resources.
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
@@ -7,15 +7,16 @@ use crate::results::{Confidence, Resource, ScenarioResult, Severity};
 use crate::threshold::RUN_DELAY_AT_MOST;
 
 const RULE: &str = "resource-constraint";
-/// Above this share of all cores, whatever else runs there is in the way.
+/// Above this share of all cores, other processes on the machine interfere.
 const MACHINE_CPU: f64 = 0.8;
 /// Above this share of a core, the cluster's thread is about to saturate.
 const CLUSTER_CORES: f64 = 0.8;
-/// Bytes per second that memory may grow.
+/// The allowed memory growth, in bytes per second.
 const MEMORY_GROWTH: f64 = 1024.0 * 1024.0;
-/// Share of time that threads wait for a core; the medium one also calls a run disturbed.
+/// The share of time waiting for a core above which the severity is high. The threshold for medium severity also marks
+/// a run as disturbed.
 const RUN_DELAY_HIGH: f64 = 0.1;
-/// Share of a CPU quota's periods in which it was used up.
+/// The share of exhausted CPU quota periods above which the severity is high.
 const QUOTA_HIGH: f64 = 0.1;
 const THROTTLED: &str = "throttled_share";
 
@@ -33,7 +34,8 @@ pub(super) fn cluster_thread(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// The CPU quota of the container or service that the run was in, which is in the result and not in the facts of a load.
+/// Finds that the CPU quota of the run's container or service was exhausted. It reads the result itself, because the
+/// facts do not include the quota.
 pub(in crate::findings) fn quota(result: &ScenarioResult) -> Option<Finding> {
     let share = result.throttled_share()?;
     let reason = format!(
@@ -47,7 +49,7 @@ pub(in crate::findings) fn quota(result: &ScenarioResult) -> Option<Finding> {
     Some(found.seen(&facts, THROTTLED, share, Some(0.0), "1"))
 }
 
-/// Whether a finding is that of [`quota`], which holds the generator back too.
+/// Returns whether a finding comes from [`quota`]. An exhausted quota slows down the generator too.
 pub(super) fn is_of_quota(found: &Finding) -> bool {
     found.evidence.iter().any(|seen| seen.what == THROTTLED)
 }

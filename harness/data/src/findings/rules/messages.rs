@@ -1,4 +1,4 @@
-//! More messages than a commit needs.
+//! The rule for protocols that send more messages than a commit needs.
 
 use protocol_core::{Order, Role};
 
@@ -6,14 +6,16 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, at_best};
 use crate::results::{Change, Confidence, Resource, Severity};
 
-/// Times the floor. Healthy protocols have 1 to 2: some announce commits to followers by separate messages.
+/// The threshold, as a multiple of the floor. Healthy protocols have 1 to 2, because some announce commits to followers
+/// in separate messages.
 const OVER_FLOOR: f64 = 3.0;
-/// Submissions sent again, per commit, that explain it.
+/// The number of resubmissions per commit above which they explain the extra messages.
 const RESENT: f64 = 0.05;
 
 pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
     let over = facts.messages_over_floor.filter(|&over| over.is_finite() && over >= OVER_FLOOR)?;
-    // A set has no proposals to share, and its repairs are what keeps it whole.
+    // Protocols that replicate a set have no proposals to share, and need their repair messages to keep the set
+    // complete.
     if facts.order == Some(Order::Set) {
         return None;
     }

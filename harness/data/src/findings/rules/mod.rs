@@ -1,4 +1,4 @@
-//! The rules: each a pure function from facts to a finding, or to none.
+//! The rules. Each is a pure function from facts to an optional finding.
 
 mod batching;
 mod disks;
@@ -31,9 +31,9 @@ pub use servers::{CONNECTIONS, PROXY};
 /// A rule.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// Its name, which is that of its page too. Several may share one.
+    /// The name of the rule and of its page. Several rules may share a name.
     pub name: &'static str,
-    /// What it finds.
+    /// The function that applies the rule.
     pub find: fn(&Facts) -> Option<Finding>,
 }
 
@@ -41,7 +41,7 @@ const fn rule(name: &'static str, find: fn(&Facts) -> Option<Finding>) -> Rule {
     Rule { name, find }
 }
 
-/// All rules. Where two find equally much, the earlier comes first.
+/// All rules. Findings of equal importance appear in this order.
 pub const RULES: [Rule; 26] = [
     rule(GENERATOR_LIMITED, generator::generator_limited),
     rule("election-too-twitchy", elections::too_twitchy),
@@ -71,12 +71,11 @@ pub const RULES: [Rule; 26] = [
     rule("latency-tail", symptoms::latency_tail),
 ];
 
-/// Rules about faults of disks, which look at whole results.
+/// The names of the rules about disk faults, which examine whole results.
 pub const DISK_RULES: [&str; 2] = ["disk-stall", "failed-flush"];
 
-/// Rules about places in code, which profiles find: a function that costs much, copies, memory, encoding, hashes and
-/// signatures, locks, work that grows, and more
-/// flushes and messages than needed.
+/// The names of the rules about places in the code, which profiles find: costly functions, copies, allocations,
+/// encoding, hashes and signatures, locks, growing work, and needless flushes and messages.
 pub const CODE_RULES: [&str; 9] = [
     "costly-function",
     "avoidable-copies",
@@ -89,8 +88,8 @@ pub const CODE_RULES: [&str; 9] = [
     "message-amplification",
 ];
 
-/// What all rules find in these facts. A generator that did not keep up leaves nothing to say about the protocol, unless
-/// the cluster could not have a leader for long.
+/// Applies all rules to `facts`. If the generator fell behind, only that is reported, unless the likely cause is that
+/// the cluster could not keep a leader.
 pub fn find(facts: &Facts) -> Vec<Finding> {
     let found = match generator::generator_limited(facts) {
         Some(found) => vec![elections::too_twitchy(facts).filter(elections::is_of_entries).unwrap_or(found)],
@@ -99,7 +98,7 @@ pub fn find(facts: &Facts) -> Vec<Finding> {
     found.into_iter().map(|one| Finding { cell: facts.cell.clone(), ..one }).collect()
 }
 
-/// Whether a finding holds of a run that was disturbed too: it says why.
+/// Returns whether a finding explains a disturbance, and is therefore valid for a disturbed run too.
 pub fn explains_disturbance(found: &Finding) -> bool {
     [GENERATOR_LIMITED, "snapshot-storm"].contains(&found.rule)
         || elections::is_of_entries(found)

@@ -1,12 +1,12 @@
-//! Links as the limit.
+//! Rules for limits of the links.
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
 use crate::results::{Change, Confidence, Resource, Severity};
 
-/// Share of a link's bandwidth.
+/// The threshold for the used share of a link's bandwidth.
 const BANDWIDTH: f64 = 0.8;
-/// Share of the median response that a round trip takes.
+/// The threshold for the share of the median response time that a round trip takes.
 const ROUND_TRIP: f64 = 0.5;
 
 pub(super) fn leader_bandwidth(facts: &Facts) -> Option<Finding> {

@@ -1,4 +1,4 @@
-//! Replicas that differ from the others.
+//! Rules for replicas that differ from the others.
 
 use protocol_core::Order;
 
@@ -6,15 +6,15 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, time};
 use crate::results::{Change, Confidence, Resource, Severity};
 
-/// A replica is slow when it is behind for this many times as long as the other followers …
+/// A replica is slow if its lag exceeds all four of these limits. The first is a multiple of the other followers' lag.
 const TIMES_THE_OTHERS: f64 = 4.0;
-/// … longer than this many round trips over the slowest link …
+/// The limit in round trips over the slowest link.
 const ROUND_TRIPS: f64 = 3.0;
-/// … and by more commands than are under way, or in one batch of them …
+/// The limit as a multiple of the commands in flight, which may all be in one batch.
 const TIMES_IN_FLIGHT: f64 = 2.0;
-/// … and longer than this, which threads that wait for a core may take.
+/// The absolute limit, which allows for threads that wait for a core.
 const LEAST_NS: f64 = 5e6;
-/// Of leaderless protocols, the share of messages of the busiest replica over an equal one.
+/// For leaderless protocols, the threshold for the busiest replica's messages as a multiple of an equal share.
 const TIMES_AN_EQUAL_SHARE: f64 = 1.8;
 
 pub(super) fn slow(facts: &Facts) -> Option<Finding> {
@@ -25,7 +25,7 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
     let mut behind: Vec<(usize, f64)> =
         conduct.replicas.iter().map(|replica| replica.behind_commands / rate * 1e9).enumerate().collect();
     behind.sort_by(|a, b| a.1.total_cmp(&b.1));
-    // The one furthest ahead is first; of the others, the middle one without the last.
+    // Skip the most advanced replica, and compare the slowest one with the median of the rest.
     let (&(index, lag), others) = behind.get(1..)?.split_last()?;
     let usual = others.get(others.len() / 2).map_or(0.0, |other| other.1);
     let under_way = facts.in_flight.unwrap_or(0.0) / rate * 1e9;

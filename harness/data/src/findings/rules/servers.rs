@@ -1,4 +1,4 @@
-//! Settings of servers that hardly anyone wants: their makers chose the defaults for most clusters.
+//! Rules for unusual settings of servers. The servers' authors chose the defaults to suit most clusters.
 
 use protocol_core::Role;
 
@@ -7,15 +7,15 @@ use crate::findings::finding::Finding;
 use crate::findings::tunables::Knob;
 use crate::results::{Confidence, Resource, Severity};
 
-/// Tunables of the bench's own connections to servers, which all servers have.
+/// The tunable for the benchmark's own connections to a server. All servers have it.
 pub const CONNECTIONS: &str = "connections";
-/// The same of its proxy between nodes.
+/// The tunable for the benchmark's proxy between nodes. All servers have it.
 pub const PROXY: &str = "proxy_flag";
-/// A server is busy with more snapshots than this.
+/// More snapshots per second than this keep a server busy.
 const SNAPSHOTS_PER_S: f64 = 1.0;
-/// What is this many times the default, or this part of it, was not set by feel.
+/// A value is questioned if it differs from the default by at least this factor, in either direction.
 const FAR: f64 = 5.0;
-/// What changing such a setting may bring is not known before it is tried.
+/// The assumed impact of such a setting. The real effect is unknown until it is tried.
 const GUESS: f64 = 0.1;
 
 pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
@@ -40,9 +40,9 @@ pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
 
 pub(super) fn far_from_default(facts: &Facts) -> Option<Finding> {
     let of_the_bench = [CONNECTIONS, PROXY];
-    // A flag is a decision, and is not compared with the default; so is a time or a number of 0.
+    // Flags and values of 0 are deliberate choices, so they are not compared with the default.
     let is_amount = |knob: &&Knob| knob.default >= 1.0 && knob.value > 0.0 && !knob.name.ends_with("_flag");
-    // That of too many snapshots is named already.
+    // Skip the snapshot interval if `snapshot_storm` already reports it.
     let is_named = |knob: &Knob| knob.role == Role::SnapshotInterval && snapshot_storm(facts).is_some();
     let own = facts.knobs.iter().filter(|_| is_server(facts)).filter(is_amount);
     let distance = |knob: &Knob| (knob.value.max(f64::MIN_POSITIVE) / knob.default).ln().abs();

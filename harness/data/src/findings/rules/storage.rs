@@ -1,4 +1,4 @@
-//! Flushes of the log.
+//! Rules for flushes of the log.
 
 use protocol_core::Role;
 
@@ -6,12 +6,12 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, at_best};
 use crate::results::{Confidence, Resource, Severity};
 
-/// Share of consensus time that flushes take.
+/// The share of consensus time spent in flushes above which the severity is medium or high.
 const FSYNC_MEDIUM: f64 = 0.5;
 const FSYNC_HIGH: f64 = 0.8;
-/// Requests under way below which there is nothing to share a flush with.
+/// The minimum number of requests in flight for sharing flushes to be useful.
 const SHARING: f64 = 4.0;
-/// Commands for each flush of a replica, below which flushes are not shared.
+/// With fewer commands per flush of a replica, flushes count as not shared.
 const UNSHARED: f64 = 1.5;
 
 pub(super) fn fsync_bound(facts: &Facts) -> Option<Finding> {
@@ -61,7 +61,7 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Commands for each flush of one replica.
+/// Returns the number of commands per flush of one replica.
 fn commands_per_sync(facts: &Facts) -> Option<f64> {
     let per_commit = facts.syncs_per_commit.filter(|&syncs| syncs > 0.0)?;
     Some(facts.replicas as f64 / per_commit)

@@ -1,17 +1,16 @@
-//! Symptoms of the whole system: that something is wrong, and not what.
+//! Rules for symptoms of the whole system, which show that something is wrong but not the cause.
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, time};
 use crate::results::{Confidence, Resource, Severity};
 
-/// Commands wait before a replica takes them up when that takes more than this many times what consensus
-/// takes …
+/// Commands count as queued if their wait for a replica exceeds this multiple of the consensus time.
 const TIMES_CONSENSUS: f64 = 2.0;
-/// … and more than a thread takes to wake up.
+/// The wait must also exceed this time, which allows for a thread to wake up.
 const LEAST_NS: f64 = 1e6;
-/// Of the highest throughput, the share that has to be reached while the target holds.
+/// The share of the highest throughput that must be reached within the latency target.
 const OPTIMAL: f64 = 0.8;
-/// The 99th percentile over the median.
+/// The threshold for the ratio of the 99th percentile to the median.
 const TAIL: f64 = 10.0;
 
 pub(super) fn queueing_before_leader(facts: &Facts) -> Option<Finding> {

@@ -1,4 +1,4 @@
-//! Each rule on facts that it must find, on those of healthy runs, and at its threshold.
+//! Tests each rule on facts that must trigger it, on facts of healthy runs, and at its threshold.
 
 use protocol_core::{Order, Role};
 
@@ -10,7 +10,7 @@ fn knob(name: &str, role: Role, value: f64, default: f64) -> Knob {
     Knob { name: name.into(), role, value, default, range: (0.0, 1e9) }
 }
 
-/// A healthy cluster in one data centre: 64 clients, whose commands share batches.
+/// Returns the facts of a healthy cluster in one data centre, with 64 clients whose commands share batches.
 fn healthy() -> Facts {
     let replica =
         |behind_commands| ReplicaConduct { messages: 1_000, bytes: 100_000, syncs: 1_000, behind_commands };
@@ -72,7 +72,8 @@ fn set(facts: &mut Facts, name: &str, value: f64) {
     facts.knobs.iter_mut().find(|knob| knob.name == name).unwrap().value = value;
 }
 
-/// The names of the rules that find something, and that each calls itself what it is.
+/// Returns the names of the rules that find something, and checks that every finding is well-formed and has its rule's
+/// name.
 fn found(facts: &Facts) -> Vec<&'static str> {
     let found = find(facts);
     for rule in RULES {
@@ -100,13 +101,13 @@ fn setting(facts: &Facts, rule: &str) -> (String, f64, f64) {
 }
 
 #[test]
-fn a_healthy_cluster_and_one_of_which_nothing_is_known_get_nothing() {
+fn healthy_or_unknown_cluster_has_no_findings() {
     assert_eq!(found(&healthy()), [""; 0]);
     assert_eq!(found(&Facts::default()), [""; 0]);
 }
 
 #[test]
-fn a_generator_that_did_not_keep_up_leaves_nothing_else_to_say() {
+fn lagging_generator_suppresses_other_findings() {
     let facts = with(|facts| {
         facts.achieved_over_offered = Some(0.9949);
         facts.response_ns_p99 = Some(1e9);
@@ -116,7 +117,7 @@ fn a_generator_that_did_not_keep_up_leaves_nothing_else_to_say() {
 }
 
 #[test]
-fn a_limit_on_batches_is_felt_when_more_requests_are_under_way() {
+fn batch_limit_matters_only_with_more_requests_in_flight() {
     let limited = |limit, in_flight, batch| {
         with(|facts| {
             set(facts, "largest_proposal_commands", limit);
@@ -141,7 +142,7 @@ fn a_limit_in_bytes_cuts_proposals_into_messages() {
         facts.knobs.push(knob("max_message_bytes", Role::BatchSize, 0.0, 1_048_576.0));
         facts.messages_over_floor = Some(64.0);
     });
-    // Advice drops the second, which is a guess, beside the first, which is sure.
+    // Advice later drops the second finding (low confidence) in favour of the first (high confidence).
     assert_eq!(found(&facts), ["batch-too-small", "message-amplification"]);
     assert_eq!(setting(&facts, "batch-too-small"), ("max_message_bytes".into(), 0.0, 1_048_576.0));
 }
@@ -191,7 +192,7 @@ fn a_full_window_makes_commands_wait() {
 }
 
 #[test]
-fn flushes_that_no_one_shares_are_seen() {
+fn unshared_and_slow_flushes_are_found() {
     let alone = |flag, in_flight, syncs| {
         with(|facts| {
             set(facts, "group_commit_flag", flag);
@@ -245,7 +246,7 @@ fn elections_have_to_fit_the_links() {
 }
 
 #[test]
-fn elections_have_to_outlast_an_entry_on_its_way() {
+fn election_timeout_must_exceed_the_transmission_of_an_entry() {
     let narrow = |election_min_ms, view_changes, leader| {
         with(|facts| {
             facts.payload_bytes = 1_048_576.0;
@@ -261,7 +262,7 @@ fn elections_have_to_outlast_an_entry_on_its_way() {
             (conduct.view_changes, conduct.leader, conduct.resubmissions) = (view_changes, leader, 9);
         })
     };
-    // The generator fell behind because no one led, so it is not what is spoken of.
+    // The generator fell behind because there was no leader, so the generator is not reported.
     for facts in [narrow(300.0, 33, Some(0)), narrow(300.0, 0, None)] {
         assert_eq!(found(&facts), ["election-too-twitchy"]);
         // An entry takes 699 ms.
@@ -275,7 +276,7 @@ fn elections_have_to_outlast_an_entry_on_its_way() {
 }
 
 #[test]
-fn views_that_end_by_time_out_are_seen_where_nobody_failed_and_nobody_is_busy() {
+fn view_timeouts_are_found_in_idle_fault_free_clusters() {
     // A quarter of the views wait for votes that were dropped, and leaders take turns.
     let waiting = |view_changes, response| {
         with(|facts| {
@@ -302,7 +303,7 @@ fn views_that_end_by_time_out_are_seen_where_nobody_failed_and_nobody_is_busy() 
     assert_eq!(found(&busy_elsewhere), [""; 0], "the library's own threads may have too much to do");
     let far = Facts { round_trip_ns_max: Some(2e8), consensus_floor_ns: None, ..timed_out.clone() };
     assert_eq!(found(&far), ["resource-constraint"], "the links take as long");
-    // Advice on less work would not help one that waits.
+    // The view changes come first, because reducing work would not help a cluster that is waiting.
     let both = Facts { allocations_per_commit: Some(60.0), ..timed_out.clone() };
     assert_eq!(found(&both), ["needless-view-change", "allocation-heavy"]);
     let in_virtual_time = Facts { cluster_thread_cores: None, ..timed_out };
@@ -340,7 +341,7 @@ fn more_messages_than_needed_are_a_guess_unless_something_explains_them() {
 }
 
 #[test]
-fn a_replica_is_slow_when_it_is_behind_by_more_than_the_others_and_the_links() {
+fn slow_replica_lags_more_than_its_peers_and_links_explain() {
     let behind =
         |commands| with(|facts| facts.conduct.as_mut().unwrap().replicas[2].behind_commands = commands);
     assert_eq!(found(&behind(1_500.0)), ["slow-replica"]);
@@ -356,7 +357,7 @@ fn a_replica_is_slow_when_it_is_behind_by_more_than_the_others_and_the_links() {
 }
 
 #[test]
-fn without_a_leader_no_replica_does_more_than_its_share() {
+fn imbalance_is_found_in_leaderless_protocols() {
     let busy = |messages| {
         with(|facts| {
             facts.order = Some(Order::Reads);
@@ -397,7 +398,7 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     assert_eq!(at, "some library");
     assert!(action.starts_with("find the allocation sites with an allocation profile"), "{action}");
     assert_eq!(evidence, known.places.protocol);
-    // A profile of allocations knows it better.
+    // An allocation profile takes precedence.
     known.places.allocations = vec![place("raft/src/log.rs: grow")];
     let (at, action, _) = change(&known);
     assert_eq!(at, "some library, first raft/src/log.rs: grow");
@@ -415,7 +416,7 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     assert_eq!(found(&than_usual(90.0)), [""; 0]);
 }
 
-/// What to set, a value at the threshold, one beyond it, and what is short then.
+/// A setter, a value at the threshold, a value beyond it, and the expected resource and severity.
 type Threshold = (fn(&mut Facts, f64), f64, f64, Resource, Severity);
 
 #[test]
@@ -464,7 +465,7 @@ fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
 }
 
 #[test]
-fn a_linger_is_recommended_only_where_cost_is_measured_and_is_not_taken_back_there() {
+fn linger_is_recommended_and_tolerated_only_in_cost_scenarios() {
     use crate::{plan::Work, row::Row, task::tests};
     let doing = |work| Row { work, ..tests::row(&format!("event = [{}]", tests::CRASH)) };
     let (of_cost, of_latency) = (doing(Work::Resources), doing(Work::Latency));

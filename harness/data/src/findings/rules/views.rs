@@ -1,4 +1,4 @@
-//! Views that end by time-out though no replica failed.
+//! The rule for views that time out although no replica failed.
 
 use protocol_core::Order;
 
@@ -6,15 +6,16 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, time};
 use crate::results::{Change, Confidence, Resource, Severity};
 
-/// Above this share of a core, requests may also wait because there is too much to do.
+/// Above this share of a core, requests may also be waiting because of load.
 const IDLE_CORES: f64 = 0.5;
-/// The same of all cores: a library may have threads of its own.
+/// The corresponding share of all cores, because a library may have its own threads.
 const IDLE_MACHINE: f64 = 0.8;
-/// What a change could bring at least and at most: how many of the views ended by time-out is not counted.
+/// The minimum and maximum impact. It is only an estimate, because views that end by timeout are not counted
+/// separately.
 const IMPACT: (f64, f64) = (0.25, 0.9);
 
-/// Where leaders take turns new views are usual, and so they count only if requests wait as long as a time-out takes. Where
-/// time-outs are too short for the links, that is another rule's.
+/// Finds views that time out needlessly. New views are normal if leaders rotate, so they count only if requests wait as
+/// long as a timeout. Another rule covers timeouts that are too short for the links.
 pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
     let (timing, conduct) = (facts.timing?, facts.conduct.as_ref()?);
     let (waited, seconds) = (facts.response_ns_p99?, facts.measured_s.filter(|&seconds| seconds > 0.0)?);
@@ -23,7 +24,7 @@ pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
     let links = facts.round_trip_ns_max.unwrap_or_default();
     let is_idle = match facts.cluster_thread_cores {
         Some(cores) => cores < IDLE_CORES,
-        // In virtual time nothing says how busy replicas are, but clients that wait for answers can't overload them.
+        // Virtual time does not show how busy replicas are, but closed-loop clients can't overload them.
         None => !facts.is_open_loop,
     };
     let is_idle = is_idle && facts.cpu_machine_share.is_none_or(|share| share < IDLE_MACHINE);

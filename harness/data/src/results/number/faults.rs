@@ -1,5 +1,5 @@
-//! What the numbers of a fault are. The benchmark ends every fault, and sends requests with gaps between them, so an
-//! outage can only be measured between these two limits.
+//! Classifies the numbers of a fault. The benchmark ends every fault and leaves gaps between requests, so it can only
+//! measure outages that are longer than these gaps and shorter than the fault.
 
 use consensus_bench_stats::FEWEST_FOR_MEDIAN;
 
@@ -8,21 +8,23 @@ use crate::results::declared::{Form, Kind};
 use crate::results::key::{Key, Variant};
 use crate::results::{Class, FaultCycle, FaultResult, Metric};
 
-/// An outage has to leave out this many requests in a row. Fewer are a client that changes its replica.
+/// An outage must span at least this many consecutive requests. A shorter gap may just be a client switching replicas.
 const GAPS: f64 = 10.0;
-/// It also has to be this many times as long as the longest gap before the fault, which was watched for a shorter time.
+/// An outage must also be this many times as long as the longest gap before the fault, because that period was observed
+/// for a shorter time.
 const TIMES_THE_CALM_GAP: f64 = 3.0;
-/// A cluster without a majority has stood still throughout when its outage is this share of the fault.
+/// A cluster without a majority counts as unavailable throughout the fault if its outage lasts this share of the fault.
 const THROUGHOUT: f64 = 0.9;
-/// Other clusters answer what was in flight, so their outage begins a little after the fault.
+/// The corresponding share for other clusters. They still answer requests in flight, so their outage begins shortly
+/// after the fault.
 const NEARLY_ALL: f64 = 0.95;
 
 const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended";
 const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
 
 impl FaultResult {
-    /// One of its metrics, with what kind of number it is. [`ScenarioResult::number`](crate::results::ScenarioResult::number)
-    /// also knows the client's time-out.
+    /// Returns the metric with this name as a classified number.
+    /// [`ScenarioResult::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
     pub fn number(&self, name: &str) -> Option<Number> {
         let metric = self.metric(name)?;
         let number = self.over_cycles(metric);
@@ -46,7 +48,7 @@ impl FaultResult {
             _ if is_outage && metric.value < resolution => {
                 number.bound(NumberKind::BelowResolution, resolution, NO_OUTAGE)
             }
-            // The end of the range is the fault's, and not the cluster's.
+            // The upper end reflects the fault's duration rather than the cluster, so the range is open.
             Some(lasted) if number.metric.upper.is_some_and(|upper| upper >= THROUGHOUT * lasted) => {
                 Number { metric: Metric { upper: None, ..number.metric }, ..number }
             }
@@ -58,12 +60,12 @@ impl FaultResult {
         self.metrics.iter().find(|metric| metric.name == name)
     }
 
-    /// A procedure ends by itself, and not when the benchmark ends it.
+    /// Returns whether the event is a procedure, which completes on its own instead of being ended by the benchmark.
     fn is_procedure(&self) -> bool {
         self.metric("changed_ns").is_some()
     }
 
-    /// A median over cycles has a 95 % interval, or a range where there are few cycles or where they are seeds.
+    /// Classifies a median over cycles. It has a 95 % interval, or a range if the cycles are few or are seeds.
     fn over_cycles(&self, metric: &Metric) -> Number {
         let mut number = Number::plain(metric);
         let key = Key::of(&metric.name);
@@ -84,16 +86,16 @@ impl FaultResult {
         number
     }
 
-    /// The shortest fault of those from which the cluster did not recover while they lasted.
+    /// Returns the shortest duration among the faults that ended before the cluster recovered.
     fn unrecovered_ns(&self) -> Option<f64> {
-        // Of a timeline, only its record tells which fault was behind the outage.
+        // For a timeline, only the record shows which fault caused the outage.
         let longest_ns = self.cycles.iter().map(|cycle| cycle.unavailability_ns).max()? as f64;
         if let Some(recorded) = self.metric("unrecovered_ns").filter(|_| longest_ns >= self.resolution_ns()) {
             return Some(recorded.value);
         }
         let lasted_throughout = |cycle: &&FaultCycle| match self.tolerated {
             true => {
-                // Where most requests were served during the fault, a longer outage came after it.
+                // If most requests were served during the fault, a long outage must have come after the fault.
                 let due = cycle.rate_before_per_s * cycle.fault_ns as f64 / 1e9;
                 let served_most = cycle.acknowledged_during as f64 > due / 2.0;
                 let outage_ns = if served_most { 0 } else { cycle.unavailability_ns };
@@ -106,7 +108,7 @@ impl FaultResult {
         faults.filter(lasted_throughout).map(|cycle| cycle.fault_ns).min().map(|ns| ns as f64)
     }
 
-    /// The shortest outage that can be distinguished from none.
+    /// Returns the shortest outage that can be distinguished from no outage.
     fn resolution_ns(&self) -> f64 {
         let rates = self.cycles.iter().map(|cycle| cycle.rate_before_per_s);
         let of_load = GAPS * 1e9 / rates.fold(0.0, f64::max);

@@ -1,5 +1,5 @@
-//! What a rising load shows: the rate that it reached, where it broke the target, and the time to recover. Where the load
-//! ended first, the number is a bound.
+//! The numbers of a rising load: the rate reached, the breaking point, and the recovery time. If the load ended before
+//! the observation was complete, the number is a bound.
 
 use super::{Number, NumberKind};
 use crate::results::{Interval, Metric, PhaseResult, ScenarioResult};
@@ -12,17 +12,17 @@ const BACKLOG_CUT: &str = "requests of the overload failed, which shortened its 
 const GENERATOR: &str = "the generator could not send faster";
 
 impl Interval {
-    /// Whether the generator sent what the interval was to offer.
+    /// Returns whether the generator sent the interval's planned load.
     pub fn was_sent(&self) -> bool {
         self.reached >= KEPT_UP
     }
 }
 
 impl ScenarioResult {
-    /// The most commits per second in an interval of the measured phase.
+    /// Returns the highest commit rate in any interval of the measured phase.
     pub fn reached_rate(&self) -> Option<Number> {
         let intervals = &self.phases.get(self.scenario.measured_phase()?)?.intervals;
-        // The backlog of a stall is served at once, which is no rate that the load has reached.
+        // The backlog after a stall is served in a burst, so each rate is capped at the offered rate.
         let rates = intervals.iter().map(|one| one.offered_per_s.min(one.succeeded as f64 / one.duration_s));
         let most = Number::of(&Metric::measured("maximum_per_s", rates.max_by(f64::total_cmp)?, None, 1));
         let fell_behind =
@@ -33,7 +33,7 @@ impl ScenarioResult {
         })
     }
 
-    /// The offered rate at which the stress phase first missed the target.
+    /// Returns the offered rate at which the stress phase first missed the latency target.
     pub fn breaking_point(&self) -> Option<Number> {
         const NAME: &str = "breaking_point_per_s";
         self.number(NAME).or_else(|| {
@@ -44,7 +44,7 @@ impl ScenarioResult {
         })
     }
 
-    /// The time from the end of the overload until p99 was back at its steady value.
+    /// Returns the time from the end of the overload until the p99 was back at its steady value.
     pub fn recovery_time(&self) -> Option<Number> {
         const NAME: &str = "recovery_ns";
         let phase = self.phase_of(PhaseKind::Recovery)?;

@@ -13,7 +13,7 @@ fn row() -> ScenarioResult {
     row
 }
 
-/// A fault of 2.5 s under 1,000 requests/s, with these outages in ascending order.
+/// Returns a fault of 2.5 s under 1,000 requests/s. The outages must be in ascending order.
 fn fault(outages_ms: &[u64]) -> FaultResult {
     let cycle = |outage: &u64| FaultCycle {
         replicas: vec![0],
@@ -46,7 +46,7 @@ fn outage(fault: &FaultResult) -> String {
 }
 
 #[test]
-fn an_outage_is_measured_only_between_the_gaps_of_the_load_and_the_end_of_the_fault() {
+fn outage_is_bounded_by_request_gaps_and_fault_duration() {
     for (outages_ms, expected) in [
         (&[356, 400, 420, 451, 500, 520, 546][..], "451 ms [356, 546]"),
         (&[356, 451, 546], "451 ms (356 to 546, n=3)"),
@@ -85,7 +85,7 @@ fn a_procedure_is_not_cut_short_by_the_benchmark() {
 }
 
 #[test]
-fn a_row_knows_the_faults_of_its_metrics() {
+fn row_classifies_fault_metrics_using_their_fault() {
     let mut row = row();
     row.faults = vec![fault(&[2_510; 3])];
     row.metrics =
@@ -114,7 +114,7 @@ fn a_response_time_at_the_time_out_is_a_lower_bound() {
 }
 
 #[test]
-fn a_number_that_follows_a_knob_is_marked_and_doubted() {
+fn knob_dependent_number_is_marked_and_not_comparable() {
     let mut row = row();
     let doubled = Metric { name: Knob::Rate.name_of("response_ns_p50"), ..row.metrics[0].clone() };
     assert_eq!(row.number("response_ns_p50").unwrap().doubt(), None);
@@ -160,7 +160,7 @@ fn a_busy_thread_queues_requests_inside_the_protocol() {
 }
 
 #[test]
-fn a_ramp_that_ends_before_the_cluster_does_gives_bounds() {
+fn ramp_that_ends_before_saturation_gives_bounds() {
     use crate::results::{Interval, PhaseResult};
     use crate::scenario::PhaseKind;
     let mut row = row();

@@ -1,4 +1,4 @@
-//! The machines that a simulated cluster runs on, and where its clients are.
+//! The machines of a simulated cluster, and the locations of its clients.
 
 use protocol_core::simulation::Card;
 use schemars::JsonSchema;
@@ -44,7 +44,7 @@ fn one() -> usize {
 }
 
 impl Deployment {
-    /// The card of each machine, where it has a limit.
+    /// Returns the network card of each machine, or `None` if its rate is unlimited.
     pub fn card(&self) -> Option<Card> {
         self.card_bytes_per_s.map(|rate| match rate {
             CardRate::Both(rate) => Card { incoming: rate, outgoing: rate },

@@ -1,4 +1,4 @@
-//! Events: everything that can happen to a cluster under load, as files list it and as a cluster is given it.
+//! Events that can happen to a cluster under load: their form in scenario files, and the actions that implement them.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use super::super::measure::{LOSS, SLOW_BY_MS};
 use super::super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
 use super::named::{Named, two_ends};
 
-/// The state of a replica that joins or returns, unless the event has its own.
+/// The default size of the state of a replica that joins or returns.
 const STATE_MB: u64 = 10;
-/// How far a clock jumps, unless the event has its own time.
+/// The default size of a clock jump.
 const JUMP_MS: f64 = 10_000.0;
 
 /// One thing that happens to a cluster.
@@ -62,7 +62,8 @@ pub struct Event {
     pub line: Line,
 }
 
-/// The line of a file at which an event begins, for errors. Events are equal wherever they were written.
+/// The line at which an event begins in its file, for error messages. All lines compare equal, so that an event's
+/// position does not affect equality.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Line(pub Option<usize>);
 
@@ -73,32 +74,32 @@ impl PartialEq for Line {
 }
 
 impl Line {
-    /// Puts it before a text, where it is known.
+    /// Prepends the line number to `text`, if it is known.
     pub fn before(self, text: String) -> String {
         self.0.map(|line| format!("line {line}: ")).unwrap_or_default() + &text
     }
 }
 
-/// A state that only one fault at a time can cause on a replica. A second fault of the same sort would add nothing there, so
-/// it needs another replica. All other faults overlap.
+/// An exclusive fault state, which only one fault at a time can cause on a replica. A second fault of the same sort
+/// would have no effect on that replica, so it needs another replica. All other faults can overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Seizure {
     /// The disk stalls, fails or is full.
     Disk,
     /// The replica is Byzantine.
     Behaviour,
-    /// Its process stands still.
+    /// The process is paused.
     Pause,
-    /// Its process is gone.
+    /// The process is not running.
     Down,
 }
 
-/// What happens.
+/// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
     /// A fault of replicas or of their links.
     Fault(FaultKind),
-    /// A fault of their disks.
+    /// A fault of the replicas' disks.
     Disk(DiskTrouble),
     /// A change of the members or of the leader.
     Change(Procedure),
@@ -111,7 +112,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// All kinds.
+    /// Returns all kinds.
     pub fn all() -> impl Iterator<Item = EventKind> {
         let faults = FaultKind::ALL.into_iter().map(EventKind::Fault);
         let disks = DiskTrouble::ALL.into_iter().chain([DiskTrouble::Control]).map(EventKind::Disk);
@@ -119,7 +120,7 @@ impl EventKind {
         faults.chain(disks).chain(changes).chain([EventKind::Join, EventKind::Return, EventKind::ClockJump])
     }
 
-    /// The name in files.
+    /// Returns the name used in scenario files.
     pub fn name(self) -> String {
         match self {
             EventKind::Fault(kind) => kind.name().into(),
@@ -131,12 +132,12 @@ impl EventKind {
         }
     }
 
-    /// Whether only a simulation can do this to a replica.
+    /// Returns whether this kind of event is possible only in a simulation.
     pub fn needs_virtual_time(self) -> bool {
         self == EventKind::ClockJump
     }
 
-    /// Whether a replica has to have a log on disk: it is restarted, or its disk fails.
+    /// Returns whether replicas need a log on disk, because the event restarts a replica or affects its disk.
     pub fn needs_log(self) -> bool {
         match self {
             EventKind::Fault(kind) => kind == FaultKind::Crash,
@@ -147,7 +148,7 @@ impl EventKind {
 }
 
 impl Event {
-    /// An event of this kind with every default.
+    /// Creates an event of this kind with default values.
     pub fn new(kind: EventKind, target: Option<FaultTarget>) -> Event {
         Event {
             kind,
@@ -166,7 +167,8 @@ impl Event {
         }
     }
 
-    /// The name in tables and metrics: `crash_leader`, `add_member`, `join_10mb`, `cut_link_0_2`.
+    /// Returns the name used in tables and metrics, such as `crash_leader`, `add_member`, `join_10mb` or
+    /// `cut_link_0_2`.
     pub fn name(&self) -> String {
         let kind = self.kind.name();
         match (self.procedure(), self.target, self.replica, self.link) {
@@ -178,12 +180,13 @@ impl Event {
         }
     }
 
-    /// The replica that it names, or the ends of its link; nothing for other events.
+    /// Returns the event's `replica` or the two ends of its `link`. The iterator is empty if the event has neither.
     pub fn named(&self) -> impl Iterator<Item = Named> + use<> {
         self.replica.into_iter().chain(self.link.into_iter().flatten())
     }
 
-    /// The keys that only some kinds have: each with its value, its range, and whether this kind has it.
+    /// Returns the keys that only some kinds of event accept, each with its value, its range, and whether this kind
+    /// accepts it.
     pub(crate) fn own_keys(&self) -> Vec<OwnKey> {
         let is_slow =
             matches!(self.kind, EventKind::Fault(FaultKind::Slow) | EventKind::Disk(DiskTrouble::Slow));
@@ -200,7 +203,7 @@ impl Event {
         ]
     }
 
-    /// What an operator does; none for faults.
+    /// Returns the operator's procedure, or `None` for a fault.
     pub fn procedure(&self) -> Option<Procedure> {
         let megabytes = self.state_mb.unwrap_or(STATE_MB);
         match self.kind {
@@ -211,23 +214,23 @@ impl Event {
         }
     }
 
-    /// What happens to the disk; none for other events.
+    /// Returns the disk fault, or `None` for other events.
     pub fn disk_trouble(&self) -> Option<DiskTrouble> {
         if let EventKind::Disk(trouble) = self.kind { Some(trouble) } else { None }
     }
 
-    /// The Byzantine behaviour; none for other events.
+    /// Returns the Byzantine behaviour, or `None` for other events.
     pub fn behaviour(&self) -> Option<Behaviour> {
         if let EventKind::Fault(kind) = self.kind { kind.behaviour() } else { None }
     }
 
-    /// Whether the other replicas have to do without those that it hits. Slow and lossy replicas still take part, and so
-    /// do the ends of a single link.
+    /// Returns whether the affected replicas stop taking part in the protocol. Slow and lossy replicas still take part,
+    /// and so do the two ends of a single faulty link.
     pub fn silences(&self) -> bool {
         self.link.is_none() && self.is_total()
     }
 
-    /// Whether it is a fault of one link that lets nothing pass, in one direction at least.
+    /// Returns whether the event blocks a single link completely, in at least one direction.
     pub fn severs(&self) -> bool {
         self.link.is_some() && self.is_total()
     }
@@ -241,7 +244,8 @@ impl Event {
         }
     }
 
-    /// What it takes for itself on the replicas that it hits; none where several such faults add up.
+    /// Returns the exclusive state that the event causes on the affected replicas, or `None` if several such faults can
+    /// overlap.
     pub fn seizes(&self) -> Option<Seizure> {
         match self.kind {
             EventKind::Fault(FaultKind::Crash) | EventKind::Disk(DiskTrouble::PowerFailure) => {
@@ -253,10 +257,10 @@ impl Event {
         }
     }
 
-    /// The order on a timeline: by time, and then by what the events are, so that the order in a file has no meaning.
+    /// Orders events on a timeline by time and then by content, so that their order in the file does not matter.
     ///
-    /// Of simultaneous faults, those that stop a replica come last, so that the others find it running. Of simultaneous
-    /// procedures, those that remove a member come last, so that the quorum is kept.
+    /// Among simultaneous faults, those that stop a replica come last, so that the replica is still running for the
+    /// other faults. Among simultaneous procedures, those that remove a member come last, so that the quorum is kept.
     pub fn order(&self, other: &Event) -> Ordering {
         let key = |event: &Event| {
             let procedure = event.procedure().map(|procedure| match procedure {
@@ -269,7 +273,7 @@ impl Event {
             let targets =
                 [FaultTarget::Majority, FaultTarget::Leader, FaultTarget::Minority, FaultTarget::Follower];
             let target = targets.iter().position(|&target| event.target == Some(target));
-            // The bits of numbers that are not negative are in the order of the numbers.
+            // The bit patterns of non-negative floats sort in the same order as their values.
             let values = [event.for_s, event.loss, event.extra_delay_ms, event.jump_ms]
                 .map(|one| one.map(f64::to_bits));
             (nanos(event.at_s.unwrap_or(0.0)), procedure, event.seizes(), target, event.name(), values)
@@ -277,7 +281,7 @@ impl Event {
         key(self).cmp(&key(other))
     }
 
-    /// What it does to one replica that it hits. Links are apart: see [`Event::on_links`].
+    /// Returns the action for one affected replica. For faults of links, see [`Event::on_links`].
     pub fn on_replica(&self, id: ReplicaId) -> Option<Action> {
         Some(match (self.kind, self.behaviour()) {
             (_, Some(behaviour)) => Action::Fault(Fault::Corrupt(id, behaviour)),
@@ -292,8 +296,8 @@ impl Event {
         })
     }
 
-    /// What it does to the links of a cluster of so many replicas. [`Fault::Heal`] ends all of that. A fault of one link
-    /// hits its two ends.
+    /// Returns the link faults that the event causes in a cluster of `replicas` replicas. [`Fault::Heal`] ends all of
+    /// them. For a fault of a single link, `hit` holds the link's two ends.
     pub fn on_links(&self, replicas: usize, leader: Option<ReplicaId>, hit: &[ReplicaId]) -> Vec<Fault> {
         let EventKind::Fault(kind) = self.kind else { return Vec::new() };
         let all = || ReplicaId::all(replicas);
@@ -325,10 +329,10 @@ impl Event {
     }
 }
 
-/// A key's name, its value, its range with the words for that, and whether the event's kind has the key.
+/// A key's name, its value, its range (bounds and description), and whether the event's kind accepts the key.
 pub(crate) type OwnKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
 
-/// Seconds as whole nanoseconds, in which 0.1 + 0.2 is 0.3.
+/// Converts seconds to whole nanoseconds, so that sums such as 0.1 + 0.2 compare equal to 0.3.
 pub fn nanos(seconds: f64) -> u64 {
     (seconds * 1e9).round() as u64
 }
@@ -343,7 +347,7 @@ impl Serialize for EventKind {
     }
 }
 
-// One line may hold all keys of an event, so errors name their key themselves.
+// All keys of an event may be on one line, so each error message names its key.
 impl<'de> Deserialize<'de> for EventKind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let refused = |why: String| D::Error::custom(format!("kind: {why}"));
@@ -364,14 +368,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_given_to_its_links_or_to_its_replica() {
+    fn fault_applies_to_its_links_or_its_replica() {
         let (one, others) = (ReplicaId(1), [ReplicaId(0), ReplicaId(2)]);
         let event = |kind| Event::new(kind, Some(FaultTarget::Leader));
         let cut = |from, to| Fault::Cut { from, to };
         for (kind, links) in [
             (FaultKind::CutOutgoing, others.map(|to| cut(one, to))),
             (FaultKind::CutIncoming, others.map(|from| cut(from, one))),
-            // Replica 0 is the hub: only the two others lose each other.
+            // Replica 0 is the hub, so only the link between the two other replicas is cut.
             (FaultKind::PartialConnectivity, [cut(one, others[1]), cut(others[1], one)]),
         ] {
             assert_eq!(event(EventKind::Fault(kind)).on_links(3, Some(one), &[one]), links, "{kind:?}");
@@ -401,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_is_read_by_its_name_and_does_something() {
+    fn every_kind_parses_by_name_and_has_an_effect() {
         for kind in EventKind::all() {
             assert_eq!(serde_json::from_value::<EventKind>(kind.name().into()).unwrap(), kind);
             let (event, one) = (Event::new(kind, None), ReplicaId(1));

@@ -1,5 +1,5 @@
-//! The plan of a measurement. Files, flags and released types resolve into a plan once, and whatever runs reads only the
-//! plan.
+//! The plan of a measurement. Files, flags and released types are resolved into a plan once, and the code that runs the
+//! measurement reads only the plan.
 
 mod deployment;
 mod episode;
@@ -15,34 +15,34 @@ pub use work::{Lifespan, Work, disk_faults, joinings, member_changes};
 
 use super::{Place, Scenario};
 
-/// A scenario with all that its file and the command line say about it.
+/// A scenario together with all further settings from its file and the command line.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
     /// The cluster, its links and its load.
     pub scenario: Scenario,
-    /// What is done under that load. It changes only through [`Plan::change_work`] and [`Plan::with_work`].
+    /// The work done under that load. Change it only through [`Plan::change_work`] and [`Plan::with_work`].
     pub work: Work,
-    /// The percentage of requests that are reads; none leaves that to the protocol's settings.
+    /// The percentage of requests that are reads. If `None`, the protocol's settings decide.
     pub read_percent: Option<f64>,
-    /// The machines of a cluster in virtual time; none leaves it to the topology and the costs.
+    /// The machines of a cluster in virtual time. If `None`, only the topology and the costs apply.
     pub deployment: Option<Deployment>,
-    /// Where replicas and generators run.
+    /// The placement of replicas and generators.
     pub placement: Where,
 }
 
-/// Where the scenarios of a file run, unless the command line says something else.
+/// The placement of a file's scenarios, unless the command line overrides it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Where {
-    /// Where replicas run, instead of all in one process.
+    /// The place where replicas run. If `None`, they all run in one process.
     pub place: Option<Place>,
     /// Hosts of that place, separated by commas.
     pub hosts: Option<String>,
-    /// Processes that send the load together.
+    /// The number of processes that generate the load together.
     pub generators: Option<u64>,
 }
 
 impl Plan {
-    /// Changes the work, and with it what the scenario says of the work.
+    /// Changes the work, and updates the scenario to match.
     pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
         let is_described_by_work = self.scenario.about == self.work.description();
         change(&mut self.work);
@@ -52,7 +52,7 @@ impl Plan {
         self.work.write_into(&mut self.scenario);
     }
 
-    /// The plan with other work.
+    /// Returns the plan with its work replaced.
     pub fn with_work(mut self, work: Work) -> Plan {
         self.change_work(|own| *own = work);
         self

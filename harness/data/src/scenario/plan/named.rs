@@ -1,4 +1,4 @@
-//! The replicas and links that the faults of a timeline name.
+//! References to specific replicas and links in the faults of a timeline.
 
 use std::fmt;
 
@@ -30,7 +30,7 @@ enum Written {
 }
 
 impl Named {
-    /// Whether a cluster that begins with so many members has it.
+    /// Returns whether this replica exists in a cluster that starts with `members` members.
     pub fn is_among(self, members: usize) -> bool {
         match self {
             Named::Number(number) | Named::Follower(number) => (number as usize) < members,
@@ -38,7 +38,8 @@ impl Named {
         }
     }
 
-    /// The replica, where `members` are ascending, and `roles` has the leader first and then its followers.
+    /// Resolves this reference to a replica id. `members` is in ascending order, and `roles` lists the leader first and
+    /// then its followers.
     pub fn among(self, members: &[ReplicaId], roles: &[ReplicaId]) -> Option<ReplicaId> {
         match self {
             Named::Number(number) => members.get(number as usize).copied(),
@@ -85,7 +86,7 @@ impl<'de> Deserialize<'de> for Named {
     }
 }
 
-/// Reads the two ends of a link. An array of a fixed size would drop further entries in silence.
+/// Deserializes the two ends of a link. A fixed-size array would silently drop extra entries.
 pub(super) fn two_ends<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<[Named; 2]>, D::Error> {
     let refused = |why: String| D::Error::custom(format!("link: {why}"));
     let ends = Vec::<Named>::deserialize(deserializer).map_err(|error| refused(error.to_string()))?;

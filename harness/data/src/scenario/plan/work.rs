@@ -7,19 +7,19 @@ use super::super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, S
 use super::episode::{Clock, Episode, EventLoad, TIMELINE};
 use super::event::{Event, EventKind};
 
-/// Events that the description of a timeline names, at most.
+/// The maximum number of events that the description of a timeline lists.
 const DESCRIBED: usize = 6;
 
-/// What is done to a cluster. The first four kinds run the scenario's phases, and the others make their own load.
+/// The kind of measurement. The first four kinds run the scenario's phases, and the others generate their own load.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Work {
     /// Throughput, latency and cost of the phases.
     Load,
-    /// Latency in detail, and where it goes inside the cluster.
+    /// Latency in detail, with a breakdown inside the cluster.
     Latency,
-    /// What the load costs in CPU, memory, network and storage, and what limits it.
+    /// The use of CPU, memory, network and storage, and the bottlenecks.
     Resources,
-    /// After the phases, a ladder of rates up to the highest that holds the target.
+    /// The phases, followed by a ladder of rates up to the highest one that meets the latency target.
     Throughput(KneeSearch),
     /// Closed loops over sizes of the cluster and numbers of clients.
     Scalability(Sweep),
@@ -30,7 +30,7 @@ pub enum Work {
         /// The numbers of groups that are measured.
         counts: Vec<u64>,
     },
-    /// One cluster commits for long enough to compact, grow and expire what it keeps.
+    /// One cluster commits for long enough to compact, grow and expire its data.
     LongLife(Lifespan),
     /// Events happen under a constant load, on either clock.
     Events {
@@ -38,7 +38,7 @@ pub enum Work {
         load: EventLoad,
         /// Events that each have a cluster of their own.
         faults: Vec<Event>,
-        /// Events that happen to one cluster, each at its time.
+        /// Events that happen to one cluster at given times.
         timeline: Vec<Event>,
     },
 }
@@ -61,17 +61,17 @@ impl Default for Lifespan {
 }
 
 impl Work {
-    /// The sizes of the state in `joining`, unless a file has its own.
+    /// The default sizes of the state in `joining`.
     pub const STATES_MB: [u64; 2] = [10, 100];
-    /// The numbers of groups, likewise.
+    /// The default numbers of groups.
     pub const GROUPS: [u64; 4] = [1, 100, 1_000, 10_000];
 
-    /// Events that each have a cluster of their own.
+    /// Creates work in which each event runs on its own cluster.
     pub fn apart(load: EventLoad, faults: impl IntoIterator<Item = Event>) -> Work {
         Work::Events { load, faults: faults.into_iter().collect(), timeline: Vec::new() }
     }
 
-    /// What a benchmark's id ends in.
+    /// Returns the last part of a benchmark's id.
     pub fn id(&self) -> &'static str {
         match self {
             Work::Load => "open_loop",
@@ -86,17 +86,17 @@ impl Work {
         }
     }
 
-    /// Whether the scenario's phases give the numbers.
+    /// Returns whether the measurements come from the scenario's phases.
     pub fn needs_phases(&self) -> bool {
         matches!(self, Work::Load | Work::Latency | Work::Resources | Work::Throughput(_))
     }
 
-    /// Whether it runs in virtual time, over the links of a topology.
+    /// Returns whether the work runs in virtual time, over the links of a topology.
     pub fn is_virtual(&self) -> bool {
         matches!(self, Work::Exact(_)) || self.event_load().is_some_and(|load| load.clock != Clock::Real)
     }
 
-    /// The load under which its events happen; none for work without events.
+    /// Returns the load under which the events happen, or `None` for work without events.
     pub fn event_load(&self) -> Option<&EventLoad> {
         match self {
             Work::Events { load, .. } => Some(load),
@@ -104,7 +104,7 @@ impl Work {
         }
     }
 
-    /// The topologies that it runs over, as its file calls them.
+    /// Returns the topologies that the work uses, as its file refers to them.
     pub fn topologies(&self) -> Vec<&str> {
         match self {
             Work::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
@@ -115,7 +115,7 @@ impl Work {
         }
     }
 
-    /// The same, to be changed.
+    /// Returns mutable references to the topologies that the work uses.
     pub fn topologies_mut(&mut self) -> Vec<&mut String> {
         match self {
             Work::Exact(plan) => plan.topologies.iter_mut().collect(),
@@ -126,7 +126,8 @@ impl Work {
         }
     }
 
-    /// The events of its timeline in words, for a scenario that does not describe itself; empty without a timeline.
+    /// Describes the timeline's events, for a scenario without its own description. Returns an empty string if there is
+    /// no timeline.
     pub fn description(&self) -> String {
         let Work::Events { timeline, .. } = self else { return String::new() };
         let mut timeline = timeline.clone();
@@ -139,7 +140,7 @@ impl Work {
         words.join(", ")
     }
 
-    /// All events, wherever they are listed.
+    /// Returns all events, both the separate faults and those of the timeline.
     pub fn events(&self) -> impl Iterator<Item = &Event> {
         let (faults, timeline): (&[Event], &[Event]) = match self {
             Work::Events { faults, timeline, .. } => (faults, timeline),
@@ -148,7 +149,7 @@ impl Work {
         faults.iter().chain(timeline)
     }
 
-    /// The same work with one size, of the state in megabytes or of groups; none where it has no sizes.
+    /// Returns this work with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes.
     pub fn resized(&self, size: u64) -> Option<Work> {
         let has_state = |event: &Event| matches!(event.kind, EventKind::Join | EventKind::Return);
         let resized = |event: &Event| Event { state_mb: has_state(event).then_some(size), ..*event };
@@ -168,7 +169,7 @@ impl Work {
         }
     }
 
-    /// The numbers of members of all clusters that it launches under a scenario.
+    /// Returns the number of members of each cluster that the work launches for `scenario`.
     pub fn sizes(&self, scenario: &Scenario) -> Vec<usize> {
         match self {
             Work::Events { .. } => self.episodes(scenario).iter().map(|episode| episode.members).collect(),
@@ -179,7 +180,7 @@ impl Work {
         }
     }
 
-    /// The episodes under a scenario; none for work without events.
+    /// Returns the episodes for `scenario`. The list is empty for work without events.
     pub fn episodes(&self, scenario: &Scenario) -> Vec<Episode> {
         let Work::Events { load, faults, timeline } = self else { return Vec::new() };
         let episode = |name, events: Vec<Event>| Episode {
@@ -196,7 +197,7 @@ impl Work {
     }
 }
 
-/// Every fault of a disk at the leader and at a follower, and a control without a fault.
+/// Returns every disk fault, once at the leader and once at a follower, and a control without a fault.
 pub fn disk_faults() -> Vec<Event> {
     let event = |trouble, target| Event::new(EventKind::Disk(trouble), Some(target));
     let of_both = |trouble| [FaultTarget::Leader, FaultTarget::Follower].map(|target| event(trouble, target));
@@ -204,12 +205,12 @@ pub fn disk_faults() -> Vec<Event> {
     DiskTrouble::ALL.into_iter().flat_map(of_both).chain([control]).collect()
 }
 
-/// Every change of the members and of the leader.
+/// Returns an event for every change of the members or of the leader.
 pub fn member_changes() -> Vec<Event> {
     Procedure::CHANGES.map(|procedure| Event::new(EventKind::Change(procedure), None)).into()
 }
 
-/// A replica joins, and one returns, with a state of each of these sizes.
+/// Returns a `join` and a `return` event for each of the given state sizes.
 pub fn joinings(states_mb: &[u64]) -> Vec<Event> {
     let event = |kind, size| Event { state_mb: Some(size), ..Event::new(kind, None) };
     states_mb

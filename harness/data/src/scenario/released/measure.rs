@@ -1,4 +1,4 @@
-//! What a released scenario measures. Inside the harness, [`Work`](crate::plan::Work) says that and more.
+//! The kinds of measurement of a released scenario. Inside the harness, [`Work`](crate::plan::Work) extends them.
 
 use std::path::Path;
 
@@ -38,7 +38,7 @@ pub enum Measure {
 }
 
 impl Measure {
-    /// The name in files.
+    /// Returns the name used in files.
     pub fn name(&self) -> &'static str {
         match self {
             Measure::Load => "load",
@@ -52,17 +52,17 @@ impl Measure {
         }
     }
 
-    /// What a benchmark's id ends in.
+    /// Returns the last part of a benchmark's id.
     pub fn id(&self) -> &'static str {
         if matches!(self, Measure::Load) { "open_loop" } else { self.name() }
     }
 
-    /// Whether it is the scenario's phases that give the numbers.
+    /// Returns whether the measurements come from the scenario's phases.
     pub fn needs_phases(&self) -> bool {
         !matches!(self, Measure::Scalability(_) | Measure::FaultTolerance(_)) && !self.is_virtual()
     }
 
-    /// The topologies that it runs over, as the scenario calls them.
+    /// Returns the topologies that the measurement uses, as the scenario refers to them.
     pub fn topologies(&self) -> Vec<&str> {
         match self {
             Measure::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
@@ -71,7 +71,7 @@ impl Measure {
         }
     }
 
-    /// The same, to be changed.
+    /// Returns mutable references to the topologies that the measurement uses.
     pub fn topologies_mut(&mut self) -> Vec<&mut String> {
         match self {
             Measure::Exact(plan) => plan.topologies.iter_mut().collect(),
@@ -80,29 +80,29 @@ impl Measure {
         }
     }
 
-    /// Whether it runs in virtual time, over links of a topology.
+    /// Returns whether the measurement runs in virtual time, over the links of a topology.
     pub fn is_virtual(&self) -> bool {
         matches!(self, Measure::Exact(_) | Measure::VirtualFaultTolerance(_))
     }
 }
 
 impl Scenario {
-    /// Whether several protocols can run it in turns.
+    /// Returns whether several protocols can be interleaved in this scenario.
     pub fn can_take_turns(&self) -> bool {
         matches!(self.measure, Measure::Load | Measure::Latency)
             && !self.phases.iter().any(|phase| matches!(phase.kind, PhaseKind::Stress | PhaseKind::Recovery))
             && self.hooks.is_empty()
-            // Clusters that are there at the same time can't listen on the same ports.
+            // Clusters that run at the same time can't listen on the same ports.
             && self.network.base_port.is_none()
     }
 
-    /// How messages move: in virtual time over neither channels nor sockets.
+    /// Returns the name of the transport, which is `virtual` in virtual time.
     pub fn network_name(&self) -> &'static str {
         if self.measure.is_virtual() { "virtual" } else { self.network.kind.name() }
     }
 
-    /// The scenario as far as it changes what is measured: what it says about itself does not, nor does the folder of
-    /// a topology's file.
+    /// Returns the scenario without the details that do not affect the measurement: its description, and the folders of
+    /// topology files.
     pub fn as_measured(&self) -> Scenario {
         let mut scenario = Scenario { about: String::new(), ..self.clone() };
         let name_only = |reference: &mut String| {

@@ -1,4 +1,5 @@
-//! Where released versions ran a protocol: its name has the place, and statics have the hosts and generators.
+//! Placement as in released versions: the protocol's name includes the place, and statics hold the hosts and
+//! generators.
 
 use std::sync::OnceLock;
 
@@ -8,29 +9,29 @@ use crate::scenario::{Place, Where};
 static HOSTS: OnceLock<String> = OnceLock::new();
 static GENERATORS: OnceLock<u64> = OnceLock::new();
 
-/// Where a protocol of this name runs, and what the program chose for all of its runs.
+/// Returns the place in the protocol's name, with the hosts and generators that the program set for all its runs.
 pub fn placement_of(protocol: &str) -> Where {
     Where { place: Place::in_name(protocol), hosts: HOSTS.get().cloned(), generators: generators() }
 }
 
-/// Uses these hosts instead of those of the environment: names separated by commas, each perhaps with its address
-/// behind `=`.
+/// Sets the hosts, overriding those from the environment. `list` holds comma-separated names, each optionally followed
+/// by `=` and an address.
 pub fn use_hosts(list: &str) {
     HOSTS.set(list.into()).ok();
 }
 
-/// Has this many generators send each load from now on.
+/// Sets the number of generators that send each subsequent load.
 pub fn use_generators(count: u64) {
     GENERATORS.set(count).ok();
 }
 
-/// What [`use_generators`] chose; none when this process sends the load.
+/// Returns the number set by [`use_generators`], or `None` if this process sends the load.
 pub fn generators() -> Option<u64> {
     GENERATORS.get().copied()
 }
 
 impl Place {
-    /// Where a protocol of this name runs; none when its replicas are threads of one process.
+    /// Returns the place in a protocol's name, or `None` if its replicas are threads of one process.
     pub fn in_name(protocol: &str) -> Option<Place> {
         let (_, place) = protocol.rsplit_once(AT)?;
         Place::ALL.into_iter().find(|known| known.name() == place)

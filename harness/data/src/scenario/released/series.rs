@@ -1,11 +1,12 @@
-//! The series of events and sizes that released versions took from a scenario's name or from an empty list.
+//! The series of events and sizes that released versions inferred from a scenario's name or from an empty list.
 
 use crate::scenario::plan::{Event, Plan, Work, disk_faults, joinings, member_changes};
 use crate::scenario::{
     DiskTrouble, FaultConfig, FaultPlan, FaultTarget, Measure, Procedure, Scenario, VirtualFaultPlan,
 };
 
-/// What a scenario without a list runs, and how its file would state that; none where nothing is implied.
+/// Returns a hint that names the series which a scenario implies and shows how to state it explicitly, or `None` if no
+/// series is implied.
 pub(crate) fn hint_for(scenario: &Scenario) -> Option<String> {
     let clock = if scenario.measure.is_virtual() { "virtual_" } else { "" };
     let (runs, keys) = match scenario.series()? {
@@ -28,8 +29,9 @@ pub(crate) fn hint_for(scenario: &Scenario) -> Option<String> {
 }
 
 impl Plan {
-    /// The plan with one size, of the state in megabytes or of groups; none where it has no sizes. The size also ends the
-    /// scenario's name, by which stored baselines and histories know such rows.
+    /// Returns the plan with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes.
+    /// The size is also appended to the scenario's name, because stored baselines and histories identify such rows by
+    /// name.
     pub fn resized(&self, size: u64) -> Option<Plan> {
         let mut plan = self.clone().with_work(self.work.resized(size)?);
         let unit = if matches!(self.work, Work::Groups { .. }) { "" } else { "mb" };
@@ -40,22 +42,24 @@ impl Plan {
     }
 }
 
-/// What a scenario without a list measures.
+/// The series of measurements that a scenario implies when it lists no faults or phases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Series {
-    /// Faults of disks: a plan of faults with any name but those below.
+    /// Disk faults. They are implied by a fault plan whose name matches none of the variants below.
     Disks,
-    /// Changes of members: `members`.
+    /// Membership changes, implied by the name `members`.
     Members,
-    /// Replicas that join or return, with states of so many megabytes: `joining`, or `joining_500mb`.
+    /// Replicas that join or return, with these state sizes in megabytes. They are implied by a name such as `joining`
+    /// or `joining_500mb`.
     Joining(Vec<u64>),
-    /// So many groups in one process: `groups` or `groups_500`, of the kind `resources`.
+    /// These numbers of groups in one process, implied by the kind `resources` with a name such as `groups` or
+    /// `groups_500`.
     Groups(Vec<u64>),
 }
 
 impl Series {
-    /// What an operator does in it.
+    /// Returns the procedures that an operator performs in this series.
     pub fn procedures(&self) -> Vec<Procedure> {
         let events = match self {
             Series::Members => member_changes(),
@@ -67,7 +71,8 @@ impl Series {
 }
 
 impl Scenario {
-    /// The series that it runs; none when it has a list of its own.
+    /// Returns the series that the scenario implies, or `None` if it implies none, for example because it lists its own
+    /// faults.
     pub fn series(&self) -> Option<Series> {
         let name = self.name.to_lowercase();
         let words = || name.split(['_', '-']);
@@ -98,13 +103,15 @@ impl Scenario {
         }
     }
 
-    /// Its series with this one size, of the state in megabytes or of groups; none where it has no sizes.
+    /// Returns the scenario with a single size (megabytes of state, or a number of groups), or `None` if it has no
+    /// sizes.
     pub fn with_size(&self, size: u64) -> Option<Scenario> {
         Some(Plan::from(self.clone()).resized(size)?.scenario)
     }
 }
 
-/// The number in a word of digits and one of these units. One that is too large is the largest, for checks to refuse.
+/// Parses a word that consists of digits and one of `units`. A number that overflows becomes `u64::MAX`, so that the
+/// range checks reject it.
 fn number(word: &str, units: &[(&str, u64)]) -> Option<u64> {
     let unit = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let digits = word.strip_suffix(unit).filter(|digits| !digits.is_empty())?;
@@ -112,7 +119,7 @@ fn number(word: &str, units: &[(&str, u64)]) -> Option<u64> {
     Some(digits.parse().unwrap_or(u64::MAX).saturating_mul(*factor))
 }
 
-/// What a plan gives to a cluster.
+/// A fault that a plan injects into a cluster.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum PlannedFault {
@@ -138,7 +145,7 @@ impl PlannedFault {
         }
     }
 
-    /// The name in tables and metrics: `crash_leader`.
+    /// Returns the name used in tables and metrics, such as `crash_leader`.
     pub fn name(&self) -> String {
         match self {
             PlannedFault::Listed(fault) => fault.name(),
@@ -146,7 +153,7 @@ impl PlannedFault {
         }
     }
 
-    /// Whom it hits.
+    /// Returns the affected replicas.
     pub fn target(&self) -> FaultTarget {
         match self {
             PlannedFault::Listed(fault) => fault.target,
@@ -154,31 +161,31 @@ impl PlannedFault {
         }
     }
 
-    /// Size of its cluster, instead of the scenario's.
+    /// Returns the cluster size, if the fault overrides the scenario's size.
     pub fn replicas(&self) -> Option<usize> {
         self.listed()?.replicas
     }
 
-    /// How long it lasts, instead of the plan's time.
+    /// Returns the duration, if the fault overrides the plan's duration.
     pub fn for_s(&self) -> Option<f64> {
         self.listed()?.for_s
     }
 
-    /// How often it is given, instead of the plan's number.
+    /// Returns the number of cycles, if the fault overrides the plan's number.
     pub fn cycles(&self) -> Option<usize> {
         self.listed()?.cycles
     }
 }
 
 impl FaultPlan {
-    /// The faults that it gives.
+    /// Returns the faults that the plan injects.
     pub fn planned(&self) -> Vec<PlannedFault> {
         PlannedFault::all(&self.faults)
     }
 }
 
 impl VirtualFaultPlan {
-    /// The faults that it gives.
+    /// Returns the faults that the plan injects.
     pub fn planned(&self) -> Vec<PlannedFault> {
         PlannedFault::all(&self.faults)
     }
@@ -197,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_says_which_series_runs() {
+    fn name_determines_the_series() {
         for (name, kind, series) in [
             ("ours", "disks", Series::Disks),
             ("wan-members", "virtual_fault_tolerance", Series::Members),
@@ -212,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn released_scenarios_come_back_from_their_plans() {
+    fn released_scenarios_round_trip_through_plans() {
         for scenario in
             ["quick", "full", "servers"].iter().flat_map(|name| crate::scenario::profile(name).unwrap())
         {

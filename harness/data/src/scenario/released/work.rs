@@ -1,5 +1,5 @@
-//! Conversions between a released scenario and the work of a plan. The scenario of a plan always says as much of the plan's
-//! work as it can hold, because results store it and released functions read it.
+//! Conversions between a released scenario and the work of a plan. A plan's scenario always mirrors as much of the work
+//! as it can represent, because results store the scenario and released functions read it.
 
 use super::measure::Measure;
 use super::series::Series;
@@ -16,7 +16,7 @@ impl From<Scenario> for Plan {
     }
 }
 
-/// What a released scenario does. A plan's own work may say more, such as a timeline.
+/// Derives the work from a released scenario. A plan's own work may contain more, such as a timeline.
 impl From<&Scenario> for Work {
     fn from(scenario: &Scenario) -> Work {
         let series = scenario.series();
@@ -51,7 +51,7 @@ impl From<&Scenario> for Work {
 }
 
 impl Work {
-    /// Makes a scenario say as much of this work as it can hold.
+    /// Copies into `scenario` as much of this work as it can represent.
     pub fn write_into(&self, scenario: &mut Scenario) {
         scenario.measure = match self.clone() {
             Work::Load => Measure::Load,
@@ -90,7 +90,7 @@ fn measure_of_events(load: EventLoad, events: &[Event]) -> Measure {
     }
 }
 
-/// The scenario of a plan, if released rules read the whole plan from it.
+/// Returns the scenario of a plan, or an error if the released rules cannot reconstruct the whole plan from it.
 pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
     let lost = match plan.read_percent {
         Some(_) => "its `read_percent`",
@@ -112,7 +112,8 @@ fn event_of(fault: &FaultConfig) -> Event {
     without_idle_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
 }
 
-/// Released files may give every fault a `loss` and an `extra_delay_ms`, whether its kind uses them or not.
+/// Clears `loss` and `extra_delay_ms` if the fault's kind ignores them or they have the default values. Released files
+/// may set both on any fault.
 pub(crate) fn without_idle_keys(event: Event) -> Event {
     let EventKind::Fault(kind) = event.kind else { return event };
     Event {

@@ -1,9 +1,11 @@
-//! The engine of A/B comparisons in rounds: the gate's paired tier, `--baseline`, `pair`, trials and the studies of their errors.
+//! Runs comparisons in interleaved rounds. The gate's paired tier, `--baseline`, `pair`, trials and the studies of
+//! their error rates all use this engine.
 //!
-//! A *round* measures one block of every side, in an order that is drawn and then reversed. Comparisons take turns round by
-//! round, so whatever drifts meets all sides and all comparisons alike. [`screen_and_confirm`] gives every comparison a few
-//! rounds, and each suspect fresh ones: a suspect was chosen for how its first rounds came out, so they can't also convict it.
-//! Callers say how a block is measured ([`Sides`]) and what the first rounds show ([`Screening`]).
+//! A *round* measures one block of every side, in a random order that the next round reverses. Comparisons alternate
+//! round by round, so drift affects all sides and all comparisons equally. [`screen_and_confirm`] gives every
+//! comparison a few rounds, and then gives each suspected change fresh rounds. The first rounds selected the suspect,
+//! so they can't also confirm it. Callers define how a block is measured ([`Sides`]) and how the first rounds are
+//! judged ([`Screening`]).
 
 mod budget;
 
@@ -20,14 +22,14 @@ use consensus_bench_stats::order;
 pub use budget::time_per_block;
 use budget::{Deadline, Planned};
 
-/// What a round is for.
+/// The purpose of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It fills caches and shows how long a round takes. Its blocks are not recorded.
+    /// A round that fills caches and measures how long a round takes. Its blocks are not recorded.
     WarmUp,
-    /// Every comparison gets these.
+    /// A screening round, which every comparison gets.
     Screen,
-    /// Fresh rounds of a suspect.
+    /// A fresh round that confirms or refutes a suspected change.
     Confirm,
 }
 
@@ -36,91 +38,93 @@ pub enum Stage {
 pub struct Round {
     /// The index of the comparison.
     pub comparison: usize,
-    /// What it is for.
+    /// The purpose of the round.
     pub stage: Stage,
-    /// Decides the order of its sides. No two recorded rounds of a comparison have the same.
+    /// The number that determines the order of the sides. It is unique among the recorded rounds of a comparison.
     pub number: u64,
-    /// How many came before it in this series of rounds.
+    /// The position of the round in its series, from 0.
     pub index: usize,
-    /// How many the series has.
+    /// The number of rounds in the series.
     pub count: usize,
 }
 
-/// How the blocks of some comparisons are measured, and where they go.
+/// The interface through which the engine measures and records the blocks of comparisons.
 pub trait Sides {
-    /// What a block found.
+    /// The measurements of one block.
     type Block;
-    /// What ends all comparisons.
+    /// An error that ends all comparisons.
     type Error;
 
-    /// How many sides take part in a stage.
+    /// Returns the number of sides that take part in a stage.
     fn sides(&self, stage: Stage) -> usize;
 
-    /// Is called before each round.
+    /// Announces a round before it starts.
     fn announce(&self, _round: Round) {}
 
-    /// Measures one block of a side. None ends this comparison without the round, and the others go on.
+    /// Measures one block of a side. Returning `Ok(None)` discards the round and ends this comparison, while the others
+    /// continue.
     fn measure(&mut self, round: Round, side: usize) -> Result<Option<Self::Block>, Self::Error>;
 
-    /// Takes a complete round, with its blocks in the order of the sides.
+    /// Records a complete round. The blocks are in the order of the sides.
     fn record(&mut self, round: Round, blocks: Vec<Self::Block>);
 }
 
-/// What the screening rounds of a comparison show so far.
+/// The interim result of a comparison's screening rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Look {
-    /// There is no change to be found.
+    /// There is no change.
     Clear,
-    /// A change neither shows nor can be excluded.
+    /// A change is neither evident nor excluded.
     Open,
-    /// It needs confirmation.
+    /// A change is suspected and needs confirmation.
     Suspect,
 }
 
-/// How screening rounds are judged.
+/// The interface through which the engine judges screening rounds.
 pub trait Screening: Sides {
-    /// What the recorded rounds show of each of these comparisons.
+    /// Returns the interim result of each of these comparisons, based on the recorded rounds.
     fn look(&self, comparisons: &[usize]) -> Vec<Look>;
 
-    /// How many fresh rounds a suspect needs, where the design has `usual`.
+    /// Returns the number of fresh rounds that a suspect needs. `usual` is the design's default.
     fn rounds_to_confirm(&self, _comparison: usize, usual: usize) -> usize {
         usual
     }
 }
 
-/// How many rounds comparisons get.
+/// The numbers of rounds and the other parameters of a set of comparisons.
 #[derive(Clone, Copy, Debug)]
 pub struct Design {
-    /// How many comparisons there are.
+    /// The number of comparisons.
     pub comparisons: usize,
     /// Seed of the order.
     pub seed: u64,
-    /// Rounds from one look to the next.
+    /// The number of screening rounds between two interim results.
     pub screen_rounds: usize,
-    /// An open comparison is screened again while it stays within this many rounds.
+    /// The maximum number of screening rounds of a comparison that stays undecided.
     pub most_screen_rounds: usize,
-    /// Fresh rounds of a suspect.
+    /// The number of fresh rounds for a suspect.
     pub confirm_rounds: usize,
     /// Whether each comparison begins with a round that is not recorded.
     pub warms_up: bool,
-    /// When all rounds should be over, judged by the time of the warm-up. No round is cut off.
+    /// The time by which all rounds should be over. Their duration is estimated from the warm-up, and no round is cut
+    /// off.
     pub until: Option<Instant>,
 }
 
-/// What the engine did besides the rounds that it handed over.
+/// A report of the engine's decisions, in addition to the rounds that it recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Course {
-    /// Comparisons that only their fresh rounds decide.
+    /// The comparisons that are decided only by their fresh rounds.
     pub suspects: BTreeSet<usize>,
     /// Comparisons that Ctrl-C ended early.
     pub interrupted: BTreeSet<usize>,
-    /// Comparisons that there was no time for, each with the time of its round.
+    /// The comparisons that were dropped for lack of time, each with the duration of its round.
     pub left_out: Vec<(usize, Duration)>,
-    /// The fewest fresh rounds of a suspect, if there was no time for the usual number.
+    /// The lowest number of fresh rounds of any suspect, if there was no time for the usual number.
     pub shortened_to: Option<usize>,
 }
 
-/// Runs the rounds of these numbers of a single comparison, as its screening stage.
+/// Runs the rounds with these numbers as the screening stage of a single comparison.
 pub fn interleave<S: Sides>(sides: &mut S, seed: u64, numbers: Range<u64>) -> Result<Course, S::Error> {
     let mut engine = Engine::new(sides, seed, &interrupt::requested);
     let count = numbers.end.saturating_sub(numbers.start) as usize;
@@ -147,7 +151,7 @@ impl<'a, S: Sides> Engine<'a, S> {
         Engine { sides, seed, is_interrupted, ended: BTreeSet::new(), course: Course::default() }
     }
 
-    /// All comparisons once, then all again.
+    /// Runs the planned rounds: one round of every comparison, then the next round of every comparison.
     fn rounds(&mut self, stage: Stage, first: u64, planned: &[Planned]) -> Result<(), S::Error> {
         for index in 0..planned.iter().map(|one| one.count).max().unwrap_or(0) {
             for &Planned { comparison, count, .. } in planned.iter().filter(|one| index < one.count) {
@@ -196,7 +200,7 @@ impl<S: Screening> Engine<'_, S> {
             all.push(Planned { took, count: design.screen_rounds, ..one });
         }
         self.course.left_out = deadline.leave_out(&mut all);
-        // Without time for two stages every comparison is measured as suspects are.
+        // If there is no time for two stages, every comparison is treated as a suspect.
         let of_one_suspect = design.confirm_rounds.div_ceil(all.len().max(1));
         let screens = deadline.rounds(&all) >= design.screen_rounds + of_one_suspect;
         if screens {
@@ -215,7 +219,7 @@ impl<S: Screening> Engine<'_, S> {
         Ok(self.course)
     }
 
-    /// A busy machine needs more rounds to exclude a change, and a quiet one should not wait for them.
+    /// Screens in several series, because a busy machine needs more rounds to exclude a change than a quiet one.
     fn screen(&mut self, mut open: Vec<Planned>, design: &Design) -> Result<(), S::Error> {
         for series in 0..design.most_screen_rounds / design.screen_rounds.max(1) {
             self.rounds(Stage::Screen, (series * design.screen_rounds) as u64, &open)?;

@@ -2,13 +2,13 @@ use std::cell::Cell;
 
 use super::*;
 
-/// Comparisons whose looks are given, and whose blocks are the numbers of their sides.
+/// Comparisons with scripted interim results. Each block is the index of its side.
 #[derive(Default)]
 struct Scripted<'a> {
     looks: Vec<Look>,
-    /// The comparison that can't be measured from a round on.
+    /// The comparison that fails, and the number of the round in which it does.
     fails: Option<(usize, u64)>,
-    /// Is set in the middle of the round of this number.
+    /// The number of the round during which the interrupt flag is set, and the flag.
     interrupts: Option<(u64, &'a Cell<bool>)>,
     measured: Vec<(Round, usize)>,
     recorded: Vec<Round>,
@@ -84,7 +84,7 @@ fn open_comparisons_are_screened_again_and_only_suspects_get_fresh_rounds() {
 }
 
 #[test]
-fn a_comparison_that_fails_takes_nothing_from_the_others() {
+fn failed_comparison_does_not_affect_the_others() {
     let mut scripted = Scripted { looks: vec![Look::Suspect; 3], fails: Some((1, 1)), ..Scripted::default() };
     let course = screen_and_confirm(&mut scripted, &DESIGN).unwrap();
     assert_eq!(course.suspects, [0, 2].into());
@@ -104,7 +104,7 @@ fn an_interrupt_keeps_complete_rounds_and_is_no_failure() {
 }
 
 #[test]
-fn without_time_nothing_is_recorded_and_all_are_named() {
+fn expired_deadline_drops_and_reports_all_comparisons() {
     let mut scripted = Scripted::default();
     let course =
         screen_and_confirm(&mut scripted, &Design { until: Some(Instant::now()), ..DESIGN }).unwrap();
